@@ -13,10 +13,10 @@ use crate::store::{Entry, Store, Transacted};
 
 /// A store error and the operation that caused it.
 #[derive(Debug, thiserror::Error)]
-#[error("{coordinator}: the {kind} store failed while {doing}")]
+#[error("{coordinator}: the {kind} store failed while {operation}")]
 struct StoreFailure<E: Error + 'static> {
     coordinator: Label,
-    doing: &'static str,
+    operation: &'static str,
     kind: &'static str,
     source: E,
 }
@@ -43,18 +43,18 @@ impl StoreClient {
         Keyspace::new(&self.root, recipe, name)
     }
 
-    pub(crate) fn announce(&self, event: CoordinationEvent) {
+    pub(crate) fn emit(&self, event: CoordinationEvent) {
         self.node.announce(&Event::Coordination(event));
     }
 
     /// Reports an error of the store as an incident.
-    pub(crate) fn report<E>(&self, severity: Severity, doing: &'static str, source: E)
+    pub(crate) fn report<E>(&self, severity: Severity, operation: &'static str, source: E)
     where
         E: Error + Send + 'static,
     {
         let failure = StoreFailure {
             coordinator: self.name.clone(),
-            doing,
+            operation,
             kind: self.store.kind(),
             source,
         };

@@ -8,7 +8,7 @@ use std::time::Duration;
 use super::client::{StoreClient, first_entry};
 use super::coordinator::Coordinator;
 use super::excerpt::excerpt;
-use super::retry::{Attempts, may_pass};
+use super::retry::{RetryBudget, is_retryable};
 use crate::event::{ConsensusEvent, CoordinationEvent};
 use crate::label::Label;
 use crate::process::ends_a_process;
@@ -29,7 +29,7 @@ pub struct Decision {
 }
 
 impl Decision {
-    fn of(entry: Entry) -> Self {
+    fn from_entry(entry: Entry) -> Self {
         Self {
             value: entry.value,
             index: entry.create_revision,
@@ -163,24 +163,24 @@ impl Instance {
         within: Duration,
     ) -> BoxFuture<'_, Result<Decision, ConsensusError>> {
         Box::pin(async move {
-            let attempts = Attempts::begin(&self.client, within);
-            self.announce(ConsensusEvent::Proposed {
+            let budget = RetryBudget::new(&self.client, within);
+            self.emit(ConsensusEvent::Proposed {
                 instance: self.name.clone(),
                 value: excerpt(&value),
             });
             let mut proposal = Proposal {
                 instance: self,
-                attempts,
+                budget,
                 excerpt: excerpt(&value),
                 pending: false,
-                over: false,
+                is_finished: false,
             };
             let outcome = proposal.run(value).await;
-            proposal.over = true;
+            proposal.is_finished = true;
             match &outcome {
-                Ok(decision) => self.announce_decision(decision, &proposal.attempts),
-                Err(ConsensusError::TimedOut { .. }) => proposal.over = false,
-                Err(error) => self.announce(ConsensusEvent::Aborted {
+                Ok(decision) => self.emit_decision(decision, &proposal.budget),
+                Err(ConsensusError::TimedOut { .. }) => proposal.is_finished = false,
+                Err(error) => self.emit(ConsensusEvent::Aborted {
                     instance: self.name.clone(),
                     value: proposal.excerpt.clone(),
                     why: error.to_string().into(),
@@ -192,43 +192,43 @@ impl Instance {
 
     fn learn(&self, within: Duration) -> BoxFuture<'_, Result<Option<Decision>, ConsensusError>> {
         Box::pin(async move {
-            let mut attempts = Attempts::begin(&self.client, within);
-            let reading = attempts.read("reading a decision", &self.key).await;
+            let mut budget = RetryBudget::new(&self.client, within);
+            let reading = budget.read("reading a decision", &self.key).await;
             let reading = reading.map_err(|source| ConsensusError::Unreadable {
                 instance: self.name.clone(),
                 source,
             })?;
-            let decision = reading.into_first().map(Decision::of);
+            let decision = reading.into_first().map(Decision::from_entry);
             if let Some(decision) = &decision {
-                self.announce_decision(decision, &attempts);
+                self.emit_decision(decision, &budget);
             }
             Ok(decision)
         })
     }
 
-    fn announce_decision(&self, decision: &Decision, attempts: &Attempts<'_>) {
-        self.announce(ConsensusEvent::Committed {
+    fn emit_decision(&self, decision: &Decision, budget: &RetryBudget<'_>) {
+        self.emit(ConsensusEvent::Committed {
             instance: self.name.clone(),
             value: excerpt(&decision.value),
             index: decision.index,
-            took: attempts.took(),
+            took: budget.elapsed(),
         });
     }
 
-    fn announce(&self, event: ConsensusEvent) {
-        self.client.announce(CoordinationEvent::Consensus(event));
+    fn emit(&self, event: ConsensusEvent) {
+        self.client.emit(CoordinationEvent::Consensus(event));
     }
 }
 
 /// One proposal. Emits a timeout event if dropped before completion.
 struct Proposal<'a> {
     instance: &'a Instance,
-    attempts: Attempts<'a>,
+    budget: RetryBudget<'a>,
     /// The value as shown in events.
     excerpt: Label,
     /// Whether the value may have been chosen, or may yet be.
     pending: bool,
-    over: bool,
+    is_finished: bool,
 }
 
 impl Proposal<'_> {
@@ -236,49 +236,49 @@ impl Proposal<'_> {
     /// first value.
     async fn run(&mut self, value: Value) -> Result<Decision, ConsensusError> {
         let key = &self.instance.key;
-        let step = Transaction::when([Compare::missing(key)])
+        let transaction = Transaction::when([Compare::missing(key)])
             .then([Operation::put(key, &value)])
             .otherwise([Operation::read(key)]);
         loop {
             // Pending until the response arrives, even if the future is dropped meanwhile.
             let before = std::mem::replace(&mut self.pending, true);
-            let error = match self.attempts.store().transact(step.clone()).await {
+            let error = match self.budget.store().transact(transaction.clone()).await {
                 Ok(done) if done.succeeded => {
                     let index = done.revision;
                     return Ok(Decision { value, index });
                 }
                 Ok(done) => match first_entry(&done) {
-                    Some(entry) => return Ok(Decision::of(entry)),
+                    Some(entry) => return Ok(Decision::from_entry(entry)),
                     None => contradiction(key),
                 },
                 Err(error) => error,
             };
             self.pending = before || matches!(error, TransactError::Unknown(_));
-            if let Some(decision) = self.known_locally().await {
+            if let Some(decision) = self.read_local().await {
                 return Ok(decision);
             }
-            if !self.attempts.after("proposing a value", &error).await {
-                return Err(self.given_up(error));
+            if !self.budget.should_retry("proposing a value", &error).await {
+                return Err(self.final_error(error));
             }
         }
     }
 
     /// Returns the decision from a local read. That needs no quorum, and a decision is
     /// final.
-    async fn known_locally(&self) -> Option<Decision> {
+    async fn read_local(&self) -> Option<Decision> {
         let read = Read::new(KeyRange::key(&self.instance.key)).consistency(Consistency::Local);
-        let reading = self.attempts.store().read(read).await;
+        let reading = self.budget.store().read(read).await;
         // If the read fails, the earlier error is reported.
-        reading.ok()?.into_first().map(Decision::of)
+        reading.ok()?.into_first().map(Decision::from_entry)
     }
 
-    fn given_up(&self, source: TransactError) -> ConsensusError {
+    fn final_error(&self, source: TransactError) -> ConsensusError {
         let instance = self.instance.name.clone();
         let pending = self.pending;
-        if pending || may_pass(&source) {
+        if pending || is_retryable(&source) {
             return ConsensusError::TimedOut {
                 instance,
-                waited: self.attempts.took(),
+                waited: self.budget.elapsed(),
                 pending,
                 source,
             };
@@ -298,11 +298,11 @@ fn contradiction(key: &Key) -> TransactError {
 
 impl Drop for Proposal<'_> {
     fn drop(&mut self) {
-        if !self.over {
-            self.instance.announce(ConsensusEvent::TimedOut {
+        if !self.is_finished {
+            self.instance.emit(ConsensusEvent::TimedOut {
                 instance: self.instance.name.clone(),
                 value: self.excerpt.clone(),
-                waited: self.attempts.took(),
+                waited: self.budget.elapsed(),
                 pending: self.pending,
             });
         }

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::client::StoreClient;
 use super::session::{
-    CoordinatorState, HeldPlaces, Outcome, Session, SessionError, SessionOptions, Sessions,
+    CoordinatorState, HeldEntries, OpenResult, Session, SessionError, SessionOptions, Sessions,
     Withdrawals, run_session, run_withdrawals,
 };
 use crate::event::SupervisionEvent;
@@ -227,7 +227,7 @@ impl Shared {
             client: Arc::new(client),
             withdrawals: Withdrawals::new(options.requests_max),
             sessions: Sessions::default(),
-            held_places: HeldPlaces::default(),
+            held_entries: HeldEntries::default(),
             observers: AtomicU64::new(0),
         };
         Self {
@@ -279,11 +279,11 @@ impl Shared {
             let supervisor = supervisor.ok_or(SessionError::NotRunning)?;
             let sessions = supervisor.child_dynamic_supervisor(SESSIONS).await;
             let sessions = sessions.map_err(|_| SessionError::NotRunning)?;
-            let outcome = Outcome::default();
-            let (state, inside) = (self.state.clone(), outcome.clone());
+            let outcome = OpenResult::default();
+            let (state, slot) = (self.state.clone(), outcome.clone());
             let body = move |context| {
-                let (state, inside) = (state.clone(), inside.clone());
-                run_session(context, state, options, owner.clone(), inside)
+                let (state, slot) = (state.clone(), slot.clone());
+                run_session(context, state, options, owner.clone(), slot)
             };
             // Allows for a grant, a put and their retries.
             let limit = self.state.client.store.limit().saturating_mul(4);

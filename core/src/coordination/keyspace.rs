@@ -18,26 +18,26 @@ impl Keyspace {
         Self { prefix }
     }
 
-    /// Returns the key with the suffix `last`.
-    pub(crate) fn key(&self, last: &str) -> Key {
-        format!("{}{last}", self.prefix).into()
+    /// Returns the key with the given suffix.
+    pub(crate) fn key(&self, suffix: &str) -> Key {
+        format!("{}{suffix}", self.prefix).into()
     }
 
     /// Returns the unique queue entry key of one attempt of a session.
-    pub(crate) fn place(&self, session: LeaseId, attempt: u64) -> Key {
+    pub(crate) fn entry_key(&self, session: LeaseId, attempt: u64) -> Key {
         self.key(&format!("{:016x}-{attempt:08x}", session.0))
     }
 
     /// Returns the key in `other` that has the same suffix as `key`.
-    pub(crate) fn moved(&self, key: &Key, other: &Self) -> Key {
-        let last = key.get(self.prefix.len()..).unwrap_or_default();
-        [other.prefix.as_bytes(), last].concat().into()
+    pub(crate) fn rebase(&self, key: &Key, other: &Self) -> Key {
+        let suffix = key.get(self.prefix.len()..).unwrap_or_default();
+        [other.prefix.as_bytes(), suffix].concat().into()
     }
 
     /// Returns the suffix of a key in this keyspace.
-    pub(crate) fn last<'a>(&self, key: &'a Key) -> Option<&'a str> {
-        let last = key.strip_prefix(self.prefix.as_bytes())?;
-        std::str::from_utf8(last).ok()
+    pub(crate) fn suffix<'a>(&self, key: &'a Key) -> Option<&'a str> {
+        let suffix = key.strip_prefix(self.prefix.as_bytes())?;
+        std::str::from_utf8(suffix).ok()
     }
 
     /// Returns the range of all keys.
@@ -48,7 +48,7 @@ impl Keyspace {
 
 /// The keys of one queue entry of a request.
 #[derive(Debug, Clone)]
-pub(crate) struct PlaceKeys {
+pub(crate) struct EntryKeys {
     pub(crate) queue: KeyRange,
     pub(crate) key: Key,
     /// The key for revocation requests, if they are supported.
@@ -73,9 +73,9 @@ mod tests {
         ];
         let spaces = names.map(|name| Keyspace::new("root", "lock", &name.into()));
         for (index, space) in spaces.iter().enumerate() {
-            let place = space.place(LeaseId(1), 1);
+            let key = space.entry_key(LeaseId(1), 1);
             for (other, found) in spaces.iter().enumerate() {
-                assert_eq!(found.range().contains(&place), other == index, "{place}");
+                assert_eq!(found.range().contains(&key), other == index, "{key}");
             }
         }
     }
@@ -84,6 +84,6 @@ mod tests {
     fn recipes_of_one_name_are_independent() {
         let lock = Keyspace::new("root", "lock", &"a".into());
         let election = Keyspace::new("root", "election", &"a".into());
-        assert!(!lock.range().contains(&election.place(LeaseId(1), 1)));
+        assert!(!lock.range().contains(&election.entry_key(LeaseId(1), 1)));
     }
 }

@@ -54,7 +54,7 @@ pub use election::{
     Observer as LeaderObserver,
 };
 pub use lock::{LockError, LockGuard, MultiLock, Mutex, ReadWriteLock, Semaphore, WriteGuard};
-pub(crate) use overview::{Overview, PlaceView, QueueView, SessionView};
+pub(crate) use overview::{EntryView, Overview, QueueView, SessionView};
 pub use permits::{LockKind, PermitRequest};
 pub use queue::ReleaseError;
 pub use session::{CloseError, Session, SessionError, SessionOptions};

@@ -2,7 +2,7 @@
 
 use super::coordinator::Coordinator;
 use super::excerpt::excerpt;
-use super::queue::{Place, Queue};
+use super::queue::{Queue, QueueEntry};
 use crate::label::Label;
 use crate::runtime::NodeId;
 use crate::store::{Consistency, Entry, KeyRange, LeaseId, Read, ReadError, Reading, Store};
@@ -24,7 +24,7 @@ pub(crate) struct SessionView {
 
 /// A queue entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct PlaceView {
+pub(crate) struct EntryView {
     pub(crate) session: Option<LeaseId>,
     pub(crate) token: FencingToken,
     pub(crate) permits: u64,
@@ -38,8 +38,8 @@ pub(crate) struct QueueView {
     /// The recipe name, as used in store keys.
     pub(crate) recipe: &'static str,
     pub(crate) name: Label,
-    pub(crate) holders: Vec<PlaceView>,
-    pub(crate) waiting: Vec<PlaceView>,
+    pub(crate) holders: Vec<EntryView>,
+    pub(crate) waiting: Vec<EntryView>,
 }
 
 /// The sessions and queues in a node's store.
@@ -98,12 +98,12 @@ fn queues(recipe: &'static str, prefix: &str, reading: Reading) -> Vec<QueueView
         }
     }
     let view = |(name, entries): (Label, Vec<Entry>)| {
-        let (holders, waiting) = Queue::of_entries(&entries).divide();
+        let (holders, waiting) = Queue::from_entries(&entries).partition();
         QueueView {
             recipe,
             name,
-            holders: holders.into_iter().map(place).collect(),
-            waiting: waiting.into_iter().map(place).collect(),
+            holders: holders.into_iter().map(entry_view).collect(),
+            waiting: waiting.into_iter().map(entry_view).collect(),
         }
     };
     queues.into_iter().map(view).collect()
@@ -115,12 +115,12 @@ fn name<'a>(prefix: &str, entry: &'a Entry) -> Option<&'a str> {
     rest.get(..len.parse().ok()?)
 }
 
-fn place(place: Place) -> PlaceView {
-    PlaceView {
-        session: place.session,
-        token: place.token,
-        permits: place.permits.units,
-        value: excerpt(&place.payload.into()),
+fn entry_view(entry: QueueEntry) -> EntryView {
+    EntryView {
+        session: entry.session,
+        token: entry.token,
+        permits: entry.permits.units,
+        value: excerpt(&entry.payload.into()),
     }
 }
 
@@ -151,10 +151,10 @@ mod tests {
             let (first, second) = (session().await, session().await);
             let held = Mutex::new(&first, "a/1:b").lock(LIMIT).await.unwrap();
             let read = ReadWriteLock::new(&first, "rw").read(LIMIT).await.unwrap();
-            let lead = Election::new(&first, "shop").campaign("tea", LIMIT).await;
-            let inside = coordinator.clone();
+            let leadership = Election::new(&first, "shop").campaign("tea", LIMIT).await;
+            let shared = coordinator.clone();
             let waiting = node.start(ProcessSpec::new("waiter"), |_context| async move {
-                let third = inside.session(SessionOptions::default()).await.unwrap();
+                let third = shared.session(SessionOptions::default()).await.unwrap();
                 drop(Mutex::new(&third, "a/1:b").lock(LIMIT).await);
             });
             waiting.unwrap();
@@ -184,7 +184,7 @@ mod tests {
             assert_eq!(waiter.process.as_deref(), Some("waiter"));
             assert_eq!(waiter.node, Some(node.runtime().node()));
             assert_eq!(owner(Some(second.id())).process, None);
-            drop((held, read, lead));
+            drop((held, read, leadership));
             node.stop(LIMIT).await;
         });
     }

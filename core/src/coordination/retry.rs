@@ -12,37 +12,45 @@ use crate::store::{
 };
 
 /// The backoff state of one call, and whether an error has been reported.
-pub(crate) struct Patience<'a> {
+pub(crate) struct Backoff<'a> {
     client: &'a StoreClient,
     next: Duration,
     reported: bool,
 }
 
-impl<'a> Patience<'a> {
-    const FIRST: Duration = Duration::from_millis(10);
-    const LONGEST: Duration = Duration::from_millis(500);
+impl<'a> Backoff<'a> {
+    const INITIAL_DELAY: Duration = Duration::from_millis(10);
+    const MAX_DELAY: Duration = Duration::from_millis(500);
 
     pub(crate) const fn new(client: &'a StoreClient) -> Self {
         Self {
             client,
-            next: Self::FIRST,
+            next: Self::INITIAL_DELAY,
             reported: false,
         }
     }
 
     /// Waits before the next attempt. Only the first error of a call is reported, as a
     /// warning; the others are most likely the same.
-    pub(crate) async fn pause(&mut self, doing: &'static str, error: impl Error + Send + 'static) {
-        let delay = self.next_pause(doing, error);
+    pub(crate) async fn sleep(
+        &mut self,
+        operation: &'static str,
+        error: impl Error + Send + 'static,
+    ) {
+        let delay = self.next_delay(operation, error);
         self.client.runtime().sleep(delay).await;
     }
 
-    /// Like [`pause`](Self::pause), but returns the delay instead of sleeping.
-    fn next_pause(&mut self, doing: &'static str, error: impl Error + Send + 'static) -> Duration {
+    /// Like [`sleep`](Self::sleep), but returns the delay instead of sleeping.
+    fn next_delay(
+        &mut self,
+        operation: &'static str,
+        error: impl Error + Send + 'static,
+    ) -> Duration {
         let delay = self.next;
-        self.next = (self.next * 2).min(Self::LONGEST);
+        self.next = (self.next * 2).min(Self::MAX_DELAY);
         if !std::mem::replace(&mut self.reported, true) {
-            self.client.report(Severity::Warning, doing, error);
+            self.client.report(Severity::Warning, operation, error);
         }
         delay
     }
@@ -50,20 +58,20 @@ impl<'a> Patience<'a> {
     /// Retries a read until it succeeds or fails permanently.
     pub(crate) async fn read(
         &mut self,
-        doing: &'static str,
+        operation: &'static str,
         read: Read,
     ) -> Result<Reading, ReadError> {
         loop {
             match self.client.store.read(read.clone()).await {
                 Err(ReadError::Unavailable(unavailable)) if unavailable.may_pass() => {
-                    self.pause(doing, unavailable).await;
+                    self.sleep(operation, unavailable).await;
                 }
-                answer => return answer,
+                result => return result,
             }
         }
     }
 
-    /// Waits for the first change after `after` that satisfies `matters`. Returns `false`
+    /// Waits for the first change after `after` that satisfies `is_relevant`. Returns `false`
     /// if the watch failed first, in which case the caller must read again.
     ///
     /// # Cancel safety
@@ -71,16 +79,16 @@ impl<'a> Patience<'a> {
     /// This method is cancel safe.
     pub(crate) async fn wait_for_change(
         &mut self,
-        doing: &'static str,
+        operation: &'static str,
         range: KeyRange,
         after: Revision,
-        matters: impl Fn(&Change) -> bool + Send,
+        is_relevant: impl Fn(&Change) -> bool + Send,
     ) -> bool {
         let watching = async {
             let mut watch = self.client.store.watch_from(range, after.next()).await?;
             loop {
                 let changes = watch.next().await?;
-                if changes.changes.iter().any(&matters) {
+                if changes.changes.iter().any(&is_relevant) {
                     return Ok(());
                 }
             }
@@ -88,14 +96,14 @@ impl<'a> Patience<'a> {
         match watching.await {
             Ok(()) => return true,
             Err(WatchError::Compacted { .. }) => {}
-            Err(error) => self.pause(doing, error).await,
+            Err(error) => self.sleep(operation, error).await,
         }
         false
     }
 }
 
 /// Returns `true` if retrying the transaction may have a different outcome.
-pub(crate) const fn may_pass(error: &TransactError) -> bool {
+pub(crate) const fn is_retryable(error: &TransactError) -> bool {
     match error {
         TransactError::Unknown(_) => true,
         TransactError::Unavailable(error) => error.may_pass(),
@@ -108,13 +116,13 @@ pub(crate) const fn may_pass(error: &TransactError) -> bool {
 /// The state of a retried transaction. Kept outside the retrying future so that it can be
 /// inspected after a timeout.
 #[derive(Default)]
-pub(crate) struct RetryUntilKnown {
+pub(crate) struct IdempotentRetry {
     /// Whether an attempt had an unknown outcome and may have taken effect.
     pub(crate) in_doubt: bool,
     pub(crate) last_error: Option<TransactError>,
 }
 
-impl RetryUntilKnown {
+impl IdempotentRetry {
     /// Retries `change`, which must be idempotent, until it completes or fails permanently.
     ///
     /// # Cancel safety
@@ -122,42 +130,42 @@ impl RetryUntilKnown {
     /// If the future is dropped, the change may or may not take effect.
     pub(crate) async fn transact(
         &mut self,
-        patience: &mut Patience<'_>,
+        backoff: &mut Backoff<'_>,
         change: Transaction,
-        doing: &'static str,
+        operation: &'static str,
     ) -> Result<Transacted, TransactError> {
         loop {
-            let error = match patience.client.store.transact(change.clone()).await {
+            let error = match backoff.client.store.transact(change.clone()).await {
                 Ok(done) => return Ok(done),
-                Err(error) if !may_pass(&error) => return Err(error),
+                Err(error) if !is_retryable(&error) => return Err(error),
                 Err(error) => error,
             };
             self.in_doubt |= matches!(error, TransactError::Unknown(_));
             self.last_error = Some(error.clone());
-            patience.pause(doing, error).await;
+            backoff.sleep(operation, error).await;
         }
     }
 }
 
 /// Retries until the outcome is known, an error is permanent, or the timeout elapses. The
 /// first attempt is made even with a zero timeout.
-pub(crate) struct Attempts<'a> {
+pub(crate) struct RetryBudget<'a> {
     client: &'a StoreClient,
-    began: Timestamp,
+    started_at: Timestamp,
     within: Duration,
-    patience: Patience<'a>,
+    backoff: Backoff<'a>,
 }
 
-impl<'a> Attempts<'a> {
+impl<'a> RetryBudget<'a> {
     /// The minimum timeout of one attempt, if that much time remains.
-    const SHORTEST: Duration = Duration::from_millis(50);
+    const MIN_ATTEMPT_TIMEOUT: Duration = Duration::from_millis(50);
 
-    pub(crate) fn begin(client: &'a StoreClient, within: Duration) -> Self {
+    pub(crate) fn new(client: &'a StoreClient, within: Duration) -> Self {
         Self {
             client,
-            began: client.runtime().now(),
+            started_at: client.runtime().now(),
             within,
-            patience: Patience::new(client),
+            backoff: Backoff::new(client),
         }
     }
 
@@ -166,26 +174,28 @@ impl<'a> Attempts<'a> {
     }
 
     /// Returns the time elapsed since the call began.
-    pub(crate) fn took(&self) -> Duration {
-        self.client.runtime().now().since(self.began)
+    pub(crate) fn elapsed(&self) -> Duration {
+        self.client.runtime().now().since(self.started_at)
     }
 
-    pub(crate) fn left(&self) -> Duration {
-        self.within.saturating_sub(self.took())
+    pub(crate) fn remaining(&self) -> Duration {
+        self.within.saturating_sub(self.elapsed())
     }
 
     /// Returns a store handle for one attempt. Its timeout is half of the remaining time,
     /// which leaves the rest to resolve an attempt with an unknown outcome.
     pub(crate) fn store(&self) -> Store {
-        let (store, left) = (&self.client.store, self.left());
-        let limit = (left / 2).max(Self::SHORTEST).min(left);
+        let (store, remaining) = (&self.client.store, self.remaining());
+        let limit = (remaining / 2)
+            .max(Self::MIN_ATTEMPT_TIMEOUT)
+            .min(remaining);
         store.within(limit.min(store.limit()))
     }
 
     /// Performs a linearizable read of one key.
     pub(crate) async fn read(
         &mut self,
-        doing: &'static str,
+        operation: &'static str,
         key: &Key,
     ) -> Result<Reading, ReadError> {
         loop {
@@ -194,22 +204,29 @@ impl<'a> Attempts<'a> {
                 Ok(reading) => return Ok(reading),
                 Err(error) => error,
             };
-            let may_pass = matches!(&error, ReadError::Unavailable(error) if error.may_pass());
-            if !may_pass || !self.pause(doing, error.clone()).await {
+            let is_retryable = matches!(&error, ReadError::Unavailable(error) if error.may_pass());
+            if !is_retryable || !self.sleep(operation, error.clone()).await {
                 return Err(error);
             }
         }
     }
 
     /// Backs off after a failed transaction. Returns `true` if it should be retried.
-    pub(crate) async fn after(&mut self, doing: &'static str, error: &TransactError) -> bool {
-        may_pass(error) && self.pause(doing, error.clone()).await
+    pub(crate) async fn should_retry(
+        &mut self,
+        operation: &'static str,
+        error: &TransactError,
+    ) -> bool {
+        is_retryable(error) && self.sleep(operation, error.clone()).await
     }
 
     /// Backs off before the next attempt. Returns `true` if time remains for it.
-    async fn pause(&mut self, doing: &'static str, error: impl Error + Send + 'static) -> bool {
-        let delay = self.patience.next_pause(doing, error);
-        self.client.runtime().sleep(delay.min(self.left())).await;
-        !self.left().is_zero()
+    async fn sleep(&mut self, operation: &'static str, error: impl Error + Send + 'static) -> bool {
+        let delay = self.backoff.next_delay(operation, error);
+        self.client
+            .runtime()
+            .sleep(delay.min(self.remaining()))
+            .await;
+        !self.remaining().is_zero()
     }
 }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::report::{ElectionStatus, LockStatus, QueuePlace, SessionStatus, Status};
-use crate::coordination::{Overview, PlaceView, QueueView, SessionView};
+use crate::coordination::{EntryView, Overview, QueueView, SessionView};
 use crate::store::LeaseId;
 
 /// The status lists that are read from the store.
@@ -26,13 +26,13 @@ impl Queues {
             .iter()
             .map(|session| (session.session, session))
             .collect();
-        let place = |place: PlaceView| {
-            let owner = place.session.and_then(|session| owners.get(&session));
+        let entry = |entry: EntryView| {
+            let owner = entry.session.and_then(|session| owners.get(&session));
             QueuePlace {
-                session: place.session,
+                session: entry.session,
                 node: owner.and_then(|owner| owner.node),
                 process: owner.and_then(|owner| owner.process.clone()),
-                token: place.token,
+                token: entry.token,
             }
         };
         let (mut locks, mut elections) = (Vec::new(), Vec::new());
@@ -43,13 +43,13 @@ impl Queues {
                 holders,
                 waiting,
             } = queue;
-            let waiting = waiting.into_iter().map(place).collect();
+            let waiting = waiting.into_iter().map(entry).collect();
             if recipe == "election" {
                 let leader = holders.into_iter().next();
                 elections.push(ElectionStatus {
                     name,
                     value: leader.as_ref().map_or("".into(), |it| it.value.clone()),
-                    leader: leader.map(place),
+                    leader: leader.map(entry),
                     candidates: waiting,
                 });
             } else {
@@ -61,7 +61,7 @@ impl Queues {
                 locks.push(LockStatus {
                     name,
                     kind: kind.into(),
-                    holders: holders.into_iter().map(place).collect(),
+                    holders: holders.into_iter().map(entry).collect(),
                     waiting,
                 });
             }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::time::Duration;
 
 use super::error::BarrierError;
-use super::protocol::{BarrierClient, Inside};
+use super::protocol::{BarrierClient, Participant};
 use crate::coordination::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Runtime};
@@ -115,9 +115,12 @@ impl<R: Runtime> DoubleBarrier<R> {
     /// Dropping the future withdraws the participant in the background or, if the store is
     /// unavailable, when its session ends.
     pub async fn enter(&self, within: Duration) -> Result<DoubleBarrierGuard<R>, BarrierError> {
-        let inside = self.client().enter(self.expected, within).await?;
+        let participant = self.client().enter(self.expected, within).await?;
         let session = self.session.clone();
-        Ok(DoubleBarrierGuard { inside, session })
+        Ok(DoubleBarrierGuard {
+            participant,
+            session,
+        })
     }
 
     /// Ends the current generation. All participants waiting to enter or leave fail with
@@ -150,7 +153,7 @@ impl<R: Runtime> fmt::Debug for DoubleBarrier<R> {
 /// background without waiting for the others.
 #[must_use = "a participant stays inside as long as its guard exists"]
 pub struct DoubleBarrierGuard<R: Runtime = AnyRuntime> {
-    inside: Inside,
+    participant: Participant,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
@@ -160,7 +163,7 @@ impl<R: Runtime> DoubleBarrierGuard<R> {
     /// and increases with each round.
     #[must_use]
     pub const fn generation(&self) -> Revision {
-        self.inside.generation()
+        self.participant.generation()
     }
 
     /// Returns the participant's session.
@@ -173,7 +176,7 @@ impl<R: Runtime> DoubleBarrierGuard<R> {
     /// participant before leaving.
     #[must_use]
     pub fn is_inside(&self) -> bool {
-        self.inside.held().is_held()
+        self.participant.grant().is_held()
     }
 
     /// Waits until this participant no longer counts, because its session ended or its key
@@ -183,7 +186,7 @@ impl<R: Runtime> DoubleBarrierGuard<R> {
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
-        self.inside.held().lost().await
+        self.participant.grant().lost().await
     }
 
     /// Leaves the barrier. Waits up to `within` until all others are leaving or gone, then
@@ -199,14 +202,14 @@ impl<R: Runtime> DoubleBarrierGuard<R> {
     ///
     /// Dropping the future leaves without waiting for the others.
     pub async fn leave(self, within: Duration) -> Result<(), BarrierError> {
-        self.inside.leave(within).await
+        self.participant.leave(within).await
     }
 }
 
 impl<R: Runtime> fmt::Debug for DoubleBarrierGuard<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("DoubleBarrierGuard")
-            .field("barrier", self.inside.barrier())
+            .field("barrier", self.participant.barrier())
             .field("generation", &self.generation())
             .field("inside", &self.is_inside())
             .finish_non_exhaustive()

@@ -125,7 +125,7 @@ pub enum BarrierError {
 }
 
 impl BarrierError {
-    pub(super) fn of(error: QueueError, barrier: Label) -> Self {
+    pub(super) fn from_queue(error: QueueError, barrier: Label) -> Self {
         match error {
             // A barrier has one holder, so these all mean that it is held.
             QueueError::Taken { .. } | QueueError::TooLong { .. } | QueueError::Capacity { .. } => {

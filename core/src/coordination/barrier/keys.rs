@@ -78,11 +78,11 @@ impl BarrierKeys {
     }
 
     /// Returns the range of one generation's entries.
-    pub(super) fn places(&self, generation: Revision) -> KeyRange {
+    pub(super) fn participants(&self, generation: Revision) -> KeyRange {
         KeyRange::prefix(self.0.key(&format!("{:016x}/", generation.0)))
     }
 
-    pub(super) fn place(&self, generation: Revision, id: ParticipantId) -> Key {
+    pub(super) fn participant(&self, generation: Revision, id: ParticipantId) -> Key {
         let ParticipantId { session, attempt } = id;
         let (generation, session) = (generation.0, session.0);
         self.0
@@ -90,12 +90,12 @@ impl BarrierKeys {
     }
 
     /// Returns the generation of an entry, or `None` for any other key.
-    pub(super) fn generation_of(&self, place: &Key) -> Option<Revision> {
-        let (generation, _) = self.0.last(place)?.split_once('/')?;
+    pub(super) fn generation_of(&self, key: &Key) -> Option<Revision> {
+        let (generation, _) = self.0.suffix(key)?.split_once('/')?;
         u64::from_str_radix(generation, 16).ok().map(Revision)
     }
 
-    pub(super) fn place_value(leaving: bool) -> Value {
+    pub(super) fn participant_value(leaving: bool) -> Value {
         Value::from(if leaving { Self::LEAVING } else { "" })
     }
 
@@ -123,7 +123,7 @@ impl BarrierKeys {
     pub(super) fn end_if_empty(&self, generation: Revision) -> Transaction {
         let key = self.generation();
         let same = Compare::create_revision(&key, generation);
-        let empty = Compare::empty(self.places(generation));
+        let empty = Compare::empty(self.participants(generation));
         Transaction::when([same, empty]).then([Operation::delete(key)])
     }
 

@@ -5,13 +5,13 @@ use std::time::Duration;
 
 use super::error::BarrierError;
 use super::keys::{BarrierKeys, Generation, ParticipantId, Phase};
-use super::state::{Admission, BarrierState, Exit, Opening, Progress};
-use crate::coordination::keyspace::PlaceKeys;
+use super::state::{Admission, BarrierState, EntryConditions, Exit, Progress};
+use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::queue::{
-    Changed, Held, QueueError, ReleaseError, prepare_retry, reserve, with_timeout,
+    Grant, QueueError, ReleaseError, UpdateOutcome, prepare_retry, reserve, with_timeout,
 };
 use crate::coordination::resource::{BarrierRole, Resource};
-use crate::coordination::retry::{Patience, RetryUntilKnown};
+use crate::coordination::retry::{Backoff, IdempotentRetry};
 use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, Withdrawal};
 use crate::event::{BarrierEvent, CoordinationEvent};
 use crate::failure::Severity;
@@ -52,7 +52,7 @@ impl BarrierClient {
         self,
         expected: u64,
         within: Duration,
-    ) -> BoxFuture<'static, Result<Inside, BarrierError>> {
+    ) -> BoxFuture<'static, Result<Participant, BarrierError>> {
         Box::pin(async move {
             let expected_max = Self::expected_max(&self.session);
             if expected == 0 || expected > expected_max {
@@ -62,7 +62,7 @@ impl BarrierClient {
                     expected_max,
                 });
             }
-            Participation::new(self, expected)?.run(within).await
+            EnterRequest::new(self, expected)?.run(within).await
         })
     }
 
@@ -82,7 +82,7 @@ impl BarrierClient {
             };
             if let Some(generation) = ended {
                 let barrier = self.barrier.clone();
-                self.announce(BarrierEvent::Reset {
+                self.emit(BarrierEvent::Reset {
                     barrier,
                     generation,
                 });
@@ -92,16 +92,16 @@ impl BarrierClient {
     }
 
     async fn end_generation(&self) -> Result<Option<Revision>, BarrierError> {
-        let doing = "resetting a barrier";
-        let mut patience = self.session.backoff();
+        let operation = "resetting a barrier";
+        let mut backoff = self.session.backoff();
         let read = Read::new(KeyRange::key(self.keys.generation()));
-        let reading = patience.read(doing, read).await;
+        let reading = backoff.read(operation, read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
         let Some(generation) = reading.into_first().map(|it| it.create_revision) else {
             return Ok(None);
         };
-        let (mut retry, end) = (RetryUntilKnown::default(), self.keys.end(generation));
-        let done = retry.transact(&mut patience, end, doing).await;
+        let (mut retry, end) = (IdempotentRetry::default(), self.keys.end(generation));
+        let done = retry.transact(&mut backoff, end, operation).await;
         let done = done.map_err(|error| self.error(QueueError::Transact(error)))?;
         Ok((done.succeeded || retry.in_doubt).then_some(generation))
     }
@@ -116,19 +116,19 @@ impl BarrierClient {
         }
     }
 
-    async fn state(&self, patience: &mut Patience<'_>) -> Result<BarrierState, BarrierError> {
+    async fn read_state(&self, backoff: &mut Backoff<'_>) -> Result<BarrierState, BarrierError> {
         let range = self.keys.range();
         let read = Read::new(range.clone());
-        let reading = patience.read("reading a barrier", read).await;
+        let reading = backoff.read("reading a barrier", read).await;
         let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
-        let held_places = &self.session.coordinator().held_places;
-        held_places.compare(&range, &reading.entries, reading.revision);
-        self.state_of(Some(&reading))
+        let held_entries = &self.session.coordinator().held_entries;
+        held_entries.detect_losses(&range, &reading.entries, reading.revision);
+        self.parse_state(Some(&reading))
     }
 
-    fn state_of(&self, reading: Option<&Reading>) -> Result<BarrierState, BarrierError> {
-        let state = reading.and_then(|reading| BarrierState::of(&self.keys, reading));
-        state.ok_or_else(|| self.corrupt())
+    fn parse_state(&self, reading: Option<&Reading>) -> Result<BarrierState, BarrierError> {
+        let state = reading.and_then(|reading| BarrierState::from_reading(&self.keys, reading));
+        state.ok_or_else(|| self.corrupt_error())
     }
 
     fn resource(&self, generation: Revision, leaves: bool) -> Resource {
@@ -139,13 +139,13 @@ impl BarrierClient {
         })
     }
 
-    fn announce(&self, event: BarrierEvent) {
+    fn emit(&self, event: BarrierEvent) {
         let event = CoordinationEvent::Barrier(event);
-        self.session.announce(event);
+        self.session.emit(event);
     }
 
-    fn announce_error(&self, error: &BarrierError) {
-        self.announce(BarrierEvent::Refused {
+    fn emit_error(&self, error: &BarrierError) {
+        self.emit(BarrierEvent::Refused {
             barrier: self.barrier.clone(),
             session: self.session.id(),
             why: Label::from(format!("{error}")),
@@ -153,15 +153,15 @@ impl BarrierClient {
     }
 
     fn error(&self, error: QueueError) -> BarrierError {
-        BarrierError::of(error, self.barrier.clone())
+        BarrierError::from_queue(error, self.barrier.clone())
     }
 
-    fn corrupt(&self) -> BarrierError {
+    fn corrupt_error(&self) -> BarrierError {
         let barrier = self.barrier.clone();
         BarrierError::Corrupt { barrier }
     }
 
-    fn was_reset(&self) -> BarrierError {
+    fn reset_error(&self) -> BarrierError {
         let barrier = self.barrier.clone();
         BarrierError::Reset { barrier }
     }
@@ -169,7 +169,7 @@ impl BarrierClient {
 
 /// A participant's entry.
 #[derive(Clone)]
-struct Place {
+struct ParticipantEntry {
     generation: Revision,
     key: Key,
 }
@@ -179,12 +179,12 @@ enum Entered {
     /// There is no entry, and no request in flight can create one.
     No,
     /// An unacknowledged request may have created the entry, or may still do so.
-    Unknown(Place),
-    Yes(Place, FencingToken),
+    Unknown(ParticipantEntry),
+    Yes(ParticipantEntry, FencingToken),
 }
 
 /// One call to enter. Dropping it at any point removes its entry in the background.
-struct Participation {
+struct EnterRequest {
     barrier: BarrierClient,
     id: ParticipantId,
     expected: u64,
@@ -194,7 +194,7 @@ struct Participation {
     others: u64,
 }
 
-impl Participation {
+impl EnterRequest {
     fn new(barrier: BarrierClient, expected: u64) -> Result<Self, BarrierError> {
         let session = &barrier.session;
         let slot = reserve(session).map_err(|error| barrier.error(error))?;
@@ -212,26 +212,26 @@ impl Participation {
         })
     }
 
-    async fn run(mut self, within: Duration) -> Result<Inside, BarrierError> {
+    async fn run(mut self, within: Duration) -> Result<Participant, BarrierError> {
         let session = self.barrier.session.clone();
         let waiting = timeout(session.runtime(), within, self.wait(&session));
         let outcome = match session.unless_ended(waiting).await {
             Err(end) => Err(self.barrier.error(QueueError::Session(end))),
-            Ok(Err(_)) => self.give_up(&session, within).await,
+            Ok(Err(_)) => self.handle_timeout(&session, within).await,
             Ok(Ok(outcome)) => outcome,
         };
         let passed = outcome.and_then(|()| self.hold(&session));
-        passed.inspect_err(|error| self.barrier.announce_error(error))
+        passed.inspect_err(|error| self.barrier.emit_error(error))
     }
 
     /// Converts the entry into a hold.
-    fn hold(&mut self, session: &Arc<SessionState>) -> Result<Inside, BarrierError> {
-        let Entered::Yes(Place { generation, key }, token) = &self.entered else {
+    fn hold(&mut self, session: &Arc<SessionState>) -> Result<Participant, BarrierError> {
+        let Entered::Yes(ParticipantEntry { generation, key }, token) = &self.entered else {
             return Err(self.barrier.error(QueueError::Removed));
         };
         let (generation, token) = (*generation, *token);
-        let place = PlaceKeys {
-            queue: self.barrier.keys.places(generation),
+        let entry = EntryKeys {
+            queue: self.barrier.keys.participants(generation),
             key: key.clone(),
             revocation: None,
         };
@@ -243,8 +243,8 @@ impl Participation {
         let hold = hold.map_err(|end| self.barrier.error(QueueError::Session(end)))?;
         self.entered = Entered::No;
         let slot = self.slot.take();
-        Ok(Inside {
-            held: Held::new(token.0, session.clone(), hold, vec![place], slot),
+        Ok(Participant {
+            grant: Grant::new(token.0, session.clone(), hold, vec![entry], slot),
             barrier: self.barrier.clone(),
             generation,
         })
@@ -252,12 +252,12 @@ impl Participation {
 
     /// Enters and waits until all participants have arrived.
     async fn wait(&mut self, session: &SessionState) -> Result<(), BarrierError> {
-        let (Place { generation, key }, state) = self.enter(session).await?;
-        let (mut known, mut patience) = (Some(state), session.backoff());
+        let (ParticipantEntry { generation, key }, state) = self.enter(session).await?;
+        let (mut known, mut backoff) = (Some(state), session.backoff());
         loop {
             let state = match known.take() {
                 Some(state) => state,
-                None => self.barrier.state(&mut patience).await?,
+                None => self.barrier.read_state(&mut backoff).await?,
             };
             self.others = state.others(generation, &key);
             if let Some(outcome) = self.outcome(state.progress(generation, &key)) {
@@ -265,9 +265,11 @@ impl Participation {
             }
             let keys = &self.barrier.keys;
             let range = KeyRange::key(keys.generation());
-            let (doing, after) = ("watching a barrier", state.revision);
+            let (operation, after) = ("watching a barrier", state.revision);
             let may_end = |change: &_| keys.may_end_gathering(change);
-            patience.wait_for_change(doing, range, after, may_end).await;
+            backoff
+                .wait_for_change(operation, range, after, may_end)
+                .await;
         }
     }
 
@@ -277,7 +279,7 @@ impl Participation {
         match progress {
             Progress::Gathering => None,
             Progress::Passed => Some(Ok(())),
-            Progress::Reset => Some(Err(self.barrier.was_reset())),
+            Progress::Reset => Some(Err(self.barrier.reset_error())),
             Progress::Missing => Some(Err(self.barrier.error(QueueError::Removed))),
         }
     }
@@ -290,29 +292,29 @@ impl Participation {
     async fn enter(
         &mut self,
         session: &SessionState,
-    ) -> Result<(Place, BarrierState), BarrierError> {
-        let (mut known, mut patience) = (None, session.backoff());
+    ) -> Result<(ParticipantEntry, BarrierState), BarrierError> {
+        let (mut known, mut backoff) = (None, session.backoff());
         loop {
             let state = match known.take() {
                 Some(state) => state,
-                None => self.barrier.state(&mut patience).await?,
+                None => self.barrier.read_state(&mut backoff).await?,
             };
-            let admission = self.take_in(&state);
+            let admission = self.apply_state(&state);
             let (barrier, expected) = (self.barrier.barrier.clone(), self.expected);
             let step = match admission {
                 Admission::Begin => self.barrier.keys.begin(expected),
                 Admission::End(generation) => self.barrier.keys.end(generation),
-                Admission::Enter(opening) => {
-                    let place = self.place(opening.generation);
-                    let enter = self.enter_transaction(session, &place, &opening);
-                    self.entered = Entered::Unknown(place);
+                Admission::Enter(conditions) => {
+                    let entry = self.entry(conditions.generation);
+                    let enter = self.enter_transaction(session, &entry, &conditions);
+                    self.entered = Entered::Unknown(entry);
                     enter
                 }
                 Admission::Entered(generation, _) => {
-                    self.announce_arrival(generation);
-                    return Ok((self.place(generation), state));
+                    self.emit_arrival(generation);
+                    return Ok((self.entry(generation), state));
                 }
-                Admission::Reset(..) => return Err(self.barrier.was_reset()),
+                Admission::Reset(..) => return Err(self.barrier.reset_error()),
                 Admission::Full => return Err(BarrierError::TooMany { barrier, expected }),
                 Admission::Mismatch { found } => {
                     return Err(BarrierError::Mismatch {
@@ -322,39 +324,39 @@ impl Participation {
                     });
                 }
             };
-            known = self.step(session, &mut patience, step).await?;
+            known = self.step(session, &mut backoff, step).await?;
         }
     }
 
     /// Updates this participant from a barrier state. No request with an unknown outcome
     /// may be in flight.
-    fn take_in(&mut self, state: &BarrierState) -> Admission {
+    fn apply_state(&mut self, state: &BarrierState) -> Admission {
         let admission = state.admission(&self.barrier.keys, self.id, self.expected);
         match &admission {
             Admission::Entered(generation, token) | Admission::Reset(generation, token) => {
-                let place = self.place(*generation);
-                self.others = state.others(*generation, &place.key);
-                self.entered = Entered::Yes(place, *token);
+                let entry = self.entry(*generation);
+                self.others = state.others(*generation, &entry.key);
+                self.entered = Entered::Yes(entry, *token);
             }
             Admission::Begin
             | Admission::End(_)
             | Admission::Enter(_)
             | Admission::Full
             | Admission::Mismatch { .. } => {
-                self.others = state.gathered();
+                self.others = state.arrived();
                 self.entered = Entered::No;
             }
         }
         admission
     }
 
-    fn place(&self, generation: Revision) -> Place {
-        let key = self.barrier.keys.place(generation, self.id);
-        Place { generation, key }
+    fn entry(&self, generation: Revision) -> ParticipantEntry {
+        let key = self.barrier.keys.participant(generation, self.id);
+        ParticipantEntry { generation, key }
     }
 
-    fn announce_arrival(&self, generation: Revision) {
-        self.barrier.announce(BarrierEvent::Arrived {
+    fn emit_arrival(&self, generation: Revision) {
+        self.barrier.emit(BarrierEvent::Arrived {
             barrier: self.barrier.barrier.clone(),
             session: self.id.session,
             generation,
@@ -366,19 +368,19 @@ impl Participation {
     fn enter_transaction(
         &self,
         session: &SessionState,
-        place: &Place,
-        opening: &Opening,
+        entry: &ParticipantEntry,
+        conditions: &EntryConditions,
     ) -> Transaction {
         let generation = self.barrier.keys.generation();
-        let others = opening.others.iter();
+        let others = conditions.others.iter();
         let others = others.map(|(key, token)| Compare::create_revision(key, token.0));
-        let mut compares = vec![session.fence(), Compare::missing(&place.key)];
-        compares.push(Compare::mod_revision(&generation, opening.changed));
+        let mut compares = vec![session.fence(), Compare::missing(&entry.key)];
+        compares.push(Compare::mod_revision(&generation, conditions.changed));
         compares.extend(others);
-        let value = BarrierKeys::place_value(false);
+        let value = BarrierKeys::participant_value(false);
         Transaction::when(compares).then([
-            Operation::put_leased(&place.key, value, session.id()),
-            Operation::put(&generation, opening.stored.encode()),
+            Operation::put_leased(&entry.key, value, session.id()),
+            Operation::put(&generation, conditions.stored.encode()),
         ])
     }
 
@@ -387,20 +389,20 @@ impl Participation {
     async fn step(
         &mut self,
         session: &SessionState,
-        patience: &mut Patience<'_>,
+        backoff: &mut Backoff<'_>,
         step: Transaction,
     ) -> Result<Option<BarrierState>, BarrierError> {
         let read = Operation::Read(Read::new(self.barrier.keys.range()));
         let step = step.then([read.clone()]);
         let step = step.otherwise([Operation::read(session.fence_key()), read]);
         let error = match session.store().transact(step).await {
-            Ok(done) => return self.read_answer(session, &done).map(Some),
+            Ok(done) => return self.handle_response(session, &done).map(Some),
             Err(error) => error,
         };
         match &error {
             TransactError::Unknown(unknown) if unknown.is_settled() => {
-                let state = self.barrier.state(patience).await?;
-                if let Admission::Entered(..) = self.take_in(&state) {
+                let state = self.barrier.read_state(backoff).await?;
+                if let Admission::Entered(..) = self.apply_state(&state) {
                     return Ok(Some(state));
                 }
                 return Err(self.barrier.error(QueueError::Transact(error)));
@@ -411,12 +413,12 @@ impl Participation {
             | TransactError::Full { .. }
             | TransactError::Unavailable(_) => self.entered = Entered::No,
         }
-        let waited = prepare_retry(session, patience, "entering a barrier", error).await;
+        let waited = prepare_retry(session, backoff, "entering a barrier", error).await;
         waited.map_err(|error| self.barrier.error(error))?;
         Ok(None)
     }
 
-    fn read_answer(
+    fn handle_response(
         &self,
         session: &SessionState,
         done: &Transacted,
@@ -425,17 +427,17 @@ impl Participation {
         if !done.succeeded {
             let fence = readings.next().cloned().and_then(Reading::into_first);
             let Some(fence) = fence else {
-                return Err(self.barrier.error(QueueError::Session(session.gone())));
+                return Err(self.barrier.error(QueueError::Session(session.mark_gone())));
             };
-            session.fence_found(fence.mod_revision);
+            session.observe_fence(fence.mod_revision);
         }
-        self.barrier.state_of(readings.next())
+        self.barrier.parse_state(readings.next())
     }
 
     /// Handles a timeout by removing the entry, unless all participants have arrived
     /// meanwhile, in which case this one passes. Takes at most one store operation timeout;
     /// anything unresolved by then is finished in the background.
-    async fn give_up(
+    async fn handle_timeout(
         &mut self,
         session: &SessionState,
         within: Duration,
@@ -460,21 +462,21 @@ impl Participation {
     async fn withdraw(&mut self, session: &SessionState) -> Result<bool, BarrierError> {
         if let Entered::Unknown(_) = self.entered {
             session.fence_late_requests().await;
-            let state = self.barrier.state(&mut session.backoff()).await?;
-            if let Admission::Entered(generation, _) = self.take_in(&state) {
-                self.announce_arrival(generation);
+            let state = self.barrier.read_state(&mut session.backoff()).await?;
+            if let Admission::Entered(generation, _) = self.apply_state(&state) {
+                self.emit_arrival(generation);
             }
         }
-        let Entered::Yes(Place { generation, key }, token) = &self.entered else {
+        let Entered::Yes(ParticipantEntry { generation, key }, token) = &self.entered else {
             return Ok(true);
         };
         let (generation, key, token) = (*generation, key.clone(), *token);
         let remove = self.withdraw_transaction(generation, &key, token);
-        let (mut retry, mut patience) = (RetryUntilKnown::default(), session.backoff());
-        let removing = retry.transact(&mut patience, remove, "withdrawing from a barrier");
+        let (mut retry, mut backoff) = (IdempotentRetry::default(), session.backoff());
+        let removing = retry.transact(&mut backoff, remove, "withdrawing from a barrier");
         let done = removing.await;
         let done = done.map_err(|error| self.barrier.error(QueueError::Transact(error)))?;
-        let state = self.barrier.state_of(done.readings().next())?;
+        let state = self.barrier.parse_state(done.readings().next())?;
         let progress = state.progress(generation, &key);
         let removed = done.succeeded || (retry.in_doubt && progress == Progress::Missing);
         if !removed {
@@ -482,12 +484,12 @@ impl Participation {
                 .outcome(progress)
                 .map(|outcome| outcome.map(|()| false));
             // Otherwise the comparisons and the read contradict each other.
-            return outcome.unwrap_or_else(|| Err(self.barrier.corrupt()));
+            return outcome.unwrap_or_else(|| Err(self.barrier.corrupt_error()));
         }
         self.others = state.others(generation, &key);
         self.entered = Entered::No;
         let resource = self.barrier.resource(generation, false);
-        session.announce_all(resource.withdrawn(session.id(), Some(token)));
+        session.emit_all(resource.withdrawn(session.id(), Some(token)));
         if self.others == 0 {
             self.barrier.end_if_empty(generation).await;
         }
@@ -499,7 +501,7 @@ impl Participation {
     fn withdraw_transaction(
         &self,
         generation: Revision,
-        place: &Key,
+        entry: &Key,
         token: FencingToken,
     ) -> Transaction {
         let gathering = Generation {
@@ -509,30 +511,30 @@ impl Participation {
         let keys = &self.barrier.keys;
         let (key, read) = (keys.generation(), Read::new(keys.range()));
         let compares = [
-            Compare::create_revision(place, token.0),
+            Compare::create_revision(entry, token.0),
             Compare::create_revision(&key, generation),
             Compare::value(&key, gathering.encode()),
         ];
         Transaction::when(compares)
-            .then([Operation::delete(place), Operation::Read(read.clone())])
+            .then([Operation::delete(entry), Operation::Read(read.clone())])
             .otherwise([Operation::Read(read)])
     }
 }
 
-impl Drop for Participation {
+impl Drop for EnterRequest {
     fn drop(&mut self) {
-        let (place, token) = match std::mem::replace(&mut self.entered, Entered::No) {
+        let (entry, token) = match std::mem::replace(&mut self.entered, Entered::No) {
             Entered::No => return,
-            Entered::Unknown(place) => (place, None),
-            Entered::Yes(place, token) => (place, Some(token)),
+            Entered::Unknown(entry) => (entry, None),
+            Entered::Yes(entry, token) => (entry, Some(token)),
         };
         let Some(slot) = self.slot.take() else { return };
-        let resource = Arc::new(self.barrier.resource(place.generation, false));
+        let resource = Arc::new(self.barrier.resource(entry.generation, false));
         let session = self.barrier.session.clone();
-        session.announce_all(resource.withdrawn(session.id(), token));
+        session.emit_all(resource.withdrawn(session.id(), token));
         slot.withdraw(Withdrawal {
             session,
-            keys: vec![place.key],
+            keys: vec![entry.key],
             token,
             resource,
         });
@@ -540,15 +542,15 @@ impl Drop for Participation {
 }
 
 /// A participant that has entered. Dropping it removes its entry in the background.
-pub(super) struct Inside {
-    held: Held,
+pub(super) struct Participant {
+    grant: Grant,
     barrier: BarrierClient,
     generation: Revision,
 }
 
-impl Inside {
-    pub(super) const fn held(&self) -> &Held {
-        &self.held
+impl Participant {
+    pub(super) const fn grant(&self) -> &Grant {
+        &self.grant
     }
 
     pub(super) const fn barrier(&self) -> &Label {
@@ -565,11 +567,11 @@ impl Inside {
             let session = &self.barrier.session;
             let outcome = with_timeout(session, within, self.wait(session)).await;
             let outcome = outcome.map_err(|error| self.barrier.error(error)).flatten();
-            outcome.inspect_err(|error| self.barrier.announce_error(error))?;
+            outcome.inspect_err(|error| self.barrier.emit_error(error))?;
             let left = self.barrier.resource(self.generation, true);
-            self.held.set_resource(left);
+            self.grant.set_resource(left);
             // All participants are leaving, so it does not matter how the entry is removed.
-            if let Err(ReleaseError::Unconfirmed(error)) = self.held.release().await {
+            if let Err(ReleaseError::Unconfirmed(error)) = self.grant.release().await {
                 session
                     .client()
                     .report(Severity::Warning, "leaving a barrier", error);
@@ -581,14 +583,14 @@ impl Inside {
 
     /// Marks the entry as leaving and waits until all participants are leaving.
     async fn wait(&self, session: &SessionState) -> Result<(), BarrierError> {
-        let value = BarrierKeys::place_value(true);
+        let value = BarrierKeys::participant_value(true);
         let mark = |key| Operation::put_leased(key, &value, session.id());
-        let places = self.held.places().iter().map(|place| &place.key);
-        let leave = Transaction::when(self.held.still_held()).then(places.map(mark));
-        match self.held.change(leave, "leaving a barrier").await {
-            Ok(Changed::Done) => {}
-            Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {
-                let end = match self.held.not_held() {
+        let entries = self.grant.entries().iter().map(|entry| &entry.key);
+        let leave = Transaction::when(self.grant.still_held()).then(entries.map(mark));
+        match self.grant.change(leave, "leaving a barrier").await {
+            Ok(UpdateOutcome::Done) => {}
+            Ok(UpdateOutcome::NotHeld { .. } | UpdateOutcome::SessionEnded(_)) => {
+                let end = match self.grant.mark_lost() {
                     HoldEnd::Lost(LossCause::Session(end)) => QueueError::Session(end),
                     HoldEnd::Lost(LossCause::Removed) | HoldEnd::Released => QueueError::Removed,
                 };
@@ -596,18 +598,18 @@ impl Inside {
             }
             Err(error) => return Err(self.barrier.error(QueueError::Transact(error))),
         }
-        let (keys, mut patience) = (&self.barrier.keys, session.backoff());
+        let (keys, mut backoff) = (&self.barrier.keys, session.backoff());
         loop {
-            let state = self.barrier.state(&mut patience).await?;
+            let state = self.barrier.read_state(&mut backoff).await?;
             let inside = match state.exit(self.generation) {
                 Exit::Open => return Ok(()),
                 Exit::Blocked(inside) => inside,
-                Exit::Reset => return Err(self.barrier.was_reset()),
+                Exit::Reset => return Err(self.barrier.reset_error()),
             };
-            let (doing, after) = ("watching a barrier", state.revision);
+            let (operation, after) = ("watching a barrier", state.revision);
             let may_end = |change: &_| keys.may_end_leaving(change, &inside);
-            patience
-                .wait_for_change(doing, keys.range(), after, may_end)
+            backoff
+                .wait_for_change(operation, keys.range(), after, may_end)
                 .await;
         }
     }

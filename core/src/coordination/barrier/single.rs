@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::error::BarrierError;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::queue::{Held, QueueError, ReleaseError, Request, with_timeout};
+use crate::coordination::queue::{Grant, QueueError, ReleaseError, Request, with_timeout};
 use crate::coordination::resource::{BarrierRole, Resource};
 use crate::coordination::session::{Session, SessionState};
 use crate::event::{BarrierEvent, CoordinationEvent};
@@ -78,9 +78,9 @@ impl<R: Runtime> Barrier<R> {
     /// Dropping the future restores the barrier's previous state, immediately or in the
     /// background.
     pub async fn hold(&self) -> Result<BarrierGuard<R>, BarrierError> {
-        let held = hold(self.session.state(), &self.name).await?;
+        let grant = hold(self.session.state(), &self.name).await?;
         let session = self.session.clone();
-        Ok(BarrierGuard { held, session })
+        Ok(BarrierGuard { grant, session })
     }
 
     /// Waits up to `within` for the current holder to release the barrier. Returns
@@ -111,7 +111,7 @@ impl<R: Runtime> fmt::Debug for Barrier<R> {
 /// waiters may wait slightly longer than after [`release`](Self::release).
 #[must_use = "a barrier is held as long as its guard exists"]
 pub struct BarrierGuard<R: Runtime = AnyRuntime> {
-    held: Held,
+    grant: Grant,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
@@ -120,7 +120,7 @@ impl<R: Runtime> BarrierGuard<R> {
     /// Returns the generation, which increases each time the barrier is held.
     #[must_use]
     pub fn generation(&self) -> Revision {
-        self.held.token().0
+        self.grant.token().0
     }
 
     /// Returns the session that holds the barrier.
@@ -133,7 +133,7 @@ impl<R: Runtime> BarrierGuard<R> {
     /// store's responses, and the local waiters that have passed.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.held.is_held()
+        self.grant.is_held()
     }
 
     /// Waits until the barrier is lost because its session ended or its key was deleted
@@ -143,7 +143,7 @@ impl<R: Runtime> BarrierGuard<R> {
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
-        self.held.lost().await
+        self.grant.lost().await
     }
 
     /// Releases the barrier and waits for the store's acknowledgement, up to its operation
@@ -158,7 +158,7 @@ impl<R: Runtime> BarrierGuard<R> {
     ///
     /// Dropping the future releases the barrier in the background.
     pub async fn release(&self) -> Result<(), ReleaseError> {
-        self.held.release().await
+        self.grant.release().await
     }
 }
 
@@ -178,11 +178,11 @@ fn keyspace(session: &SessionState, barrier: &Label) -> Keyspace {
 fn hold<'a>(
     session: &'a Arc<SessionState>,
     barrier: &'a Label,
-) -> BoxFuture<'a, Result<Held, BarrierError>> {
+) -> BoxFuture<'a, Result<Grant, BarrierError>> {
     Box::pin(async move {
         let keyspace = keyspace(session, barrier);
         let resource = Resource::Barrier(BarrierRole::Holder(barrier.clone()));
-        let failed = |error| BarrierError::of(error, barrier.clone());
+        let failed = |error| BarrierError::from_queue(error, barrier.clone());
         let request = Request::exclusive(session, resource, None, keyspace, Vec::new());
         let request = request.map_err(failed)?;
         request.try_acquire().await.map_err(failed)
@@ -195,7 +195,7 @@ fn wait<'a>(
     within: Duration,
 ) -> BoxFuture<'a, Result<(), BarrierError>> {
     Box::pin(async move {
-        let outcome = pass(session, barrier, within).await;
+        let outcome = wait_until_open(session, barrier, within).await;
         let (id, barrier) = (session.id(), barrier.clone());
         let event = match &outcome {
             Ok(generation) => BarrierEvent::Passed {
@@ -209,17 +209,17 @@ fn wait<'a>(
                 why: Label::from(format!("{error}")),
             },
         };
-        session.announce(CoordinationEvent::Barrier(event));
+        session.emit(CoordinationEvent::Barrier(event));
         outcome.map(drop)
     })
 }
 
-async fn pass(
+async fn wait_until_open(
     session: &SessionState,
     barrier: &Label,
     within: Duration,
 ) -> Result<Revision, BarrierError> {
-    let failed = |error| BarrierError::of(error, barrier.clone());
+    let failed = |error| BarrierError::from_queue(error, barrier.clone());
     session
         .check()
         .map_err(QueueError::Session)
@@ -231,22 +231,22 @@ async fn pass(
 /// Waits for the release and returns the generation that was waited for.
 async fn wait_for_release(session: &SessionState, barrier: &Label) -> Result<Revision, QueueError> {
     let range = keyspace(session, barrier).range();
-    let held_places = &session.coordinator().held_places;
-    let (mut waiter, mut patience) = (Waiter::default(), session.backoff());
+    let held_entries = &session.coordinator().held_entries;
+    let (mut waiter, mut backoff) = (Waiter::default(), session.backoff());
     loop {
         let read = Read::new(range.clone());
-        let reading = patience.read("reading a barrier", read).await;
+        let reading = backoff.read("reading a barrier", read).await;
         let reading = reading.map_err(QueueError::Read)?;
-        held_places.compare(&range, &reading.entries, reading.revision);
-        if waiter.may_pass(&reading) {
+        held_entries.detect_losses(&range, &reading.entries, reading.revision);
+        if waiter.observe(&reading) {
             return Ok(waiter.generation());
         }
-        let (doing, after) = ("watching a barrier", reading.revision);
-        let may_end = |change: &_| waiter.may_end(change);
-        let released = patience.wait_for_change(doing, range.clone(), after, may_end);
+        let (operation, after) = ("watching a barrier", reading.revision);
+        let is_release = |change: &_| waiter.is_release(change);
+        let released = backoff.wait_for_change(operation, range.clone(), after, is_release);
         if released.await {
             // Notify a local holder of its loss before any waiter passes.
-            held_places.compare(&range, &[], waiter.generation());
+            held_entries.detect_losses(&range, &[], waiter.generation());
             return Ok(waiter.generation());
         }
     }
@@ -264,7 +264,7 @@ struct Waiter {
 
 impl Waiter {
     /// Processes a read of the holders. Returns `true` if the waiter may pass.
-    fn may_pass(&mut self, reading: &Reading) -> bool {
+    fn observe(&mut self, reading: &Reading) -> bool {
         let holders = reading.entries.iter();
         let mut holders = holders.map(|entry| (&entry.key, entry.create_revision));
         match &self.held {
@@ -278,7 +278,7 @@ impl Waiter {
     }
 
     /// Returns `true` if a change may end the wait.
-    fn may_end(&self, change: &Change) -> bool {
+    fn is_release(&self, change: &Change) -> bool {
         let held = self.held.as_ref();
         matches!(change, Change::Deleted { key, .. } if held.is_some_and(|(own, _)| own == key))
     }
@@ -302,31 +302,31 @@ mod tests {
     #[test]
     fn a_barrier_that_nobody_holds_is_passed_at_once() {
         let mut waiter = Waiter::default();
-        assert!(waiter.may_pass(&reading(100, Vec::new())));
+        assert!(waiter.observe(&reading(100, Vec::new())));
         assert_eq!(waiter.generation(), Revision::NONE);
     }
 
     #[test]
     fn g07_what_is_not_the_end_of_the_generation_lets_nobody_pass() {
         let mut waiter = Waiter::default();
-        assert!(!waiter.may_pass(&holder("a", 5)));
-        assert!(!waiter.may_end(&deleted("b")));
-        assert!(!waiter.may_end(&put(stored("a", "", 5))));
-        assert!(!waiter.may_pass(&holder("a", 5)));
-        assert!(waiter.may_end(&deleted("a")));
-        assert!(waiter.may_pass(&reading(100, Vec::new())));
+        assert!(!waiter.observe(&holder("a", 5)));
+        assert!(!waiter.is_release(&deleted("b")));
+        assert!(!waiter.is_release(&put(stored("a", "", 5))));
+        assert!(!waiter.observe(&holder("a", 5)));
+        assert!(waiter.is_release(&deleted("a")));
+        assert!(waiter.observe(&reading(100, Vec::new())));
         assert_eq!(waiter.generation(), Revision(5));
     }
 
     #[test]
     fn whoever_holds_it_again_does_not_catch_those_who_waited_before() {
         let mut waiter = Waiter::default();
-        assert!(!waiter.may_pass(&holder("a", 5)));
-        assert!(waiter.may_pass(&holder("b", 8)));
+        assert!(!waiter.observe(&holder("a", 5)));
+        assert!(waiter.observe(&holder("b", 8)));
         assert_eq!(waiter.generation(), Revision(5));
         // The same key, recreated by an external writer.
         let mut waiter = Waiter::default();
-        assert!(!waiter.may_pass(&holder("a", 5)));
-        assert!(waiter.may_pass(&holder("a", 8)));
+        assert!(!waiter.observe(&holder("a", 5)));
+        assert!(waiter.observe(&holder("a", 8)));
     }
 }

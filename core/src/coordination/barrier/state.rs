@@ -25,7 +25,7 @@ struct Member {
 
 /// The conditions under which a participant can enter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Opening {
+pub(super) struct EntryConditions {
     pub(super) generation: Revision,
     /// The revision at which a participant last entered. It must be unchanged.
     pub(super) changed: Revision,
@@ -42,7 +42,7 @@ pub(super) enum Admission {
     Begin,
     /// End this generation: all its participants are leaving.
     End(Revision),
-    Enter(Opening),
+    Enter(EntryConditions),
     /// Wait: an earlier attempt has entered this generation.
     Entered(Revision, FencingToken),
     /// Fail: an earlier attempt entered this generation, which has since ended.
@@ -90,7 +90,7 @@ pub(super) struct BarrierState {
 impl BarrierState {
     /// Builds the state from a read of all the barrier's keys. Returns `None` if the read
     /// is truncated or the data is malformed.
-    pub(super) fn of(keys: &BarrierKeys, reading: &Reading) -> Option<Self> {
+    pub(super) fn from_reading(keys: &BarrierKeys, reading: &Reading) -> Option<Self> {
         let (mut current, mut members) = (None, Vec::new());
         let generation_key = keys.generation();
         for entry in &reading.entries {
@@ -133,7 +133,7 @@ impl BarrierState {
     }
 
     /// Returns the number of participants in the current generation.
-    pub(super) fn gathered(&self) -> u64 {
+    pub(super) fn arrived(&self) -> u64 {
         let current = self.current.iter();
         current.flat_map(|it| self.members(it.since)).count() as u64
     }
@@ -146,7 +146,7 @@ impl BarrierState {
         id: ParticipantId,
         expected: u64,
     ) -> Admission {
-        let own = |member: &&Member| member.key == keys.place(member.generation, id);
+        let own = |member: &&Member| member.key == keys.participant(member.generation, id);
         if let Some(own) = self.members.iter().find(own) {
             return if self.is_current(own.generation) {
                 Admission::Entered(own.generation, own.token)
@@ -186,7 +186,7 @@ impl BarrierState {
         } else {
             Phase::Gathering
         };
-        Admission::Enter(Opening {
+        Admission::Enter(EntryConditions {
             generation: since,
             changed,
             stored: Generation { expected, phase },

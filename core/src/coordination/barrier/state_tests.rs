@@ -6,100 +6,108 @@ use crate::coordination::tests::samples::{deleted, put, reading, stored};
 use crate::store::{Entry, LeaseId, Value};
 
 /// The current generation in these tests.
-const NOW: Revision = Revision(10);
+const CURRENT: Revision = Revision(10);
 
 fn keys() -> BarrierKeys {
     BarrierKeys::new(Keyspace::new("root", "double-barrier", &"x".into()))
 }
 
-fn who(session: u64) -> ParticipantId {
+fn id(session: u64) -> ParticipantId {
     ParticipantId {
         session: LeaseId(session),
         attempt: 1,
     }
 }
 
-fn place(generation: Revision, session: u64) -> Key {
-    keys().place(generation, who(session))
+fn entry_key(generation: Revision, session: u64) -> Key {
+    keys().participant(generation, id(session))
 }
 
-fn goes_on(expected: u64, phase: Phase) -> Entry {
+fn generation_entry(expected: u64, phase: Phase) -> Entry {
     let generation = Generation { expected, phase };
-    stored(keys().generation(), generation.encode(), NOW.0)
+    stored(keys().generation(), generation.encode(), CURRENT.0)
 }
 
-fn has_place(generation: Revision, session: u64, leaving: bool) -> Entry {
+fn participant_entry(generation: Revision, session: u64, leaving: bool) -> Entry {
     let created = generation.0 + session;
-    let key = place(generation, session);
-    stored(key, BarrierKeys::place_value(leaving), created)
+    let key = entry_key(generation, session);
+    stored(key, BarrierKeys::participant_value(leaving), created)
 }
 
 fn state(entries: Vec<Entry>) -> BarrierState {
-    BarrierState::of(&keys(), &reading(100, entries)).unwrap()
+    BarrierState::from_reading(&keys(), &reading(100, entries)).unwrap()
 }
 
 fn gathering(expected: u64, sessions: &[u64]) -> BarrierState {
-    let places = sessions
+    let entries = sessions
         .iter()
-        .map(|session| has_place(NOW, *session, false));
-    let all = [goes_on(expected, Phase::Gathering)].into_iter();
-    state(all.chain(places).collect())
+        .map(|session| participant_entry(CURRENT, *session, false));
+    let all = [generation_entry(expected, Phase::Gathering)].into_iter();
+    state(all.chain(entries).collect())
 }
 
 fn inside(expected: u64, sessions: &[(u64, bool)]) -> BarrierState {
     let sessions = sessions.iter();
-    let places = sessions.map(|(session, leaving)| has_place(NOW, *session, *leaving));
-    let all = [goes_on(expected, Phase::Inside)].into_iter();
-    state(all.chain(places).collect())
+    let entries = sessions.map(|(session, leaving)| participant_entry(CURRENT, *session, *leaving));
+    let all = [generation_entry(expected, Phase::Inside)].into_iter();
+    state(all.chain(entries).collect())
 }
 
 fn admission(state: &BarrierState, session: u64, expected: u64) -> Admission {
-    state.admission(&keys(), who(session), expected)
+    state.admission(&keys(), id(session), expected)
 }
 
-fn opening(state: &BarrierState, session: u64, expected: u64) -> Opening {
+fn conditions(state: &BarrierState, session: u64, expected: u64) -> EntryConditions {
     let admission = admission(state, session, expected);
-    let Admission::Enter(opening) = admission else {
+    let Admission::Enter(conditions) = admission else {
         panic!("{admission:?}");
     };
-    opening
+    conditions
 }
 
 #[test]
 fn g04_only_whoever_completes_the_number_says_that_all_are_there() {
-    let first = opening(&gathering(3, &[]), 1, 3);
+    let first = conditions(&gathering(3, &[]), 1, 3);
     assert_eq!(first.stored.phase, Phase::Gathering);
-    let second = opening(&gathering(3, &[1]), 2, 3);
+    let second = conditions(&gathering(3, &[1]), 2, 3);
     assert_eq!(second.stored.phase, Phase::Gathering);
-    let last = opening(&gathering(3, &[1, 2]), 3, 3);
+    let last = conditions(&gathering(3, &[1, 2]), 3, 3);
     assert_eq!(last.stored.phase, Phase::Inside);
-    let others = [1, 2].map(|session| (place(NOW, session), FencingToken(Revision(10 + session))));
+    let others = [1, 2].map(|session| {
+        (
+            entry_key(CURRENT, session),
+            FencingToken(Revision(10 + session)),
+        )
+    });
     assert_eq!(last.others, others);
-    let alone = opening(&gathering(1, &[]), 1, 1);
+    let alone = conditions(&gathering(1, &[]), 1, 1);
     assert_eq!(alone.stored.phase, Phase::Inside);
 }
 
 #[test]
 fn g04_one_who_is_counted_passes_once_all_are_there() {
-    let own = place(NOW, 1);
+    let own = entry_key(CURRENT, 1);
     let waiting = gathering(2, &[1]);
-    assert_eq!(waiting.progress(NOW, &own), Progress::Gathering);
+    assert_eq!(waiting.progress(CURRENT, &own), Progress::Gathering);
     let all = inside(2, &[(1, false), (2, false)]);
-    assert_eq!(all.progress(NOW, &own), Progress::Passed);
+    assert_eq!(all.progress(CURRENT, &own), Progress::Passed);
     // One participant has crashed or is already leaving.
     assert_eq!(
-        inside(2, &[(1, false)]).progress(NOW, &own),
+        inside(2, &[(1, false)]).progress(CURRENT, &own),
         Progress::Passed
     );
-    assert_eq!(gathering(2, &[2]).progress(NOW, &own), Progress::Missing);
+    assert_eq!(
+        gathering(2, &[2]).progress(CURRENT, &own),
+        Progress::Missing
+    );
 }
 
 #[test]
 fn g04_nobody_leaves_as_long_as_one_wants_to_stay() {
     let one = inside(3, &[(1, true), (2, false), (3, true)]);
-    assert_eq!(one.exit(NOW), Exit::Blocked(place(NOW, 2)));
+    assert_eq!(one.exit(CURRENT), Exit::Blocked(entry_key(CURRENT, 2)));
     let gone = inside(3, &[(1, true), (3, true)]);
-    assert_eq!(gone.exit(NOW), Exit::Open);
+    assert_eq!(gone.exit(CURRENT), Exit::Open);
 }
 
 #[test]
@@ -119,41 +127,53 @@ fn those_who_expect_another_number_are_refused_until_the_others_are_gone() {
     );
     let all = inside(3, &[(1, false)]);
     assert_eq!(admission(&all, 2, 2), Admission::Mismatch { found });
-    let opening = opening(&gathering(3, &[]), 2, 2);
-    assert_eq!((opening.stored.expected, opening.changed), (2, NOW));
+    let conditions = conditions(&gathering(3, &[]), 2, 2);
+    assert_eq!(
+        (conditions.stored.expected, conditions.changed),
+        (2, CURRENT)
+    );
 }
 
 #[test]
 fn g09_a_generation_of_which_all_are_leaving_is_over_and_counts_for_nothing() {
     let over = inside(2, &[(1, true), (2, true)]);
-    assert_eq!(admission(&over, 3, 2), Admission::End(NOW));
-    assert_eq!(admission(&inside(2, &[]), 3, 2), Admission::End(NOW));
+    assert_eq!(admission(&over, 3, 2), Admission::End(CURRENT));
+    assert_eq!(admission(&inside(2, &[]), 3, 2), Admission::End(CURRENT));
     let before = Revision(5);
-    let ghosts = vec![has_place(before, 1, true), has_place(before, 2, false)];
-    assert_eq!(admission(&state(ghosts.clone()), 3, 2), Admission::Begin);
-    let mut next = ghosts;
-    next.push(goes_on(2, Phase::Gathering));
+    let stale = vec![
+        participant_entry(before, 1, true),
+        participant_entry(before, 2, false),
+    ];
+    assert_eq!(admission(&state(stale.clone()), 3, 2), Admission::Begin);
+    let mut next = stale;
+    next.push(generation_entry(2, Phase::Gathering));
     let next = state(next);
-    assert_eq!(opening(&next, 3, 2).stored.phase, Phase::Gathering);
-    assert_eq!(next.others(NOW, &place(NOW, 3)), 0);
+    assert_eq!(conditions(&next, 3, 2).stored.phase, Phase::Gathering);
+    assert_eq!(next.others(CURRENT, &entry_key(CURRENT, 3)), 0);
 }
 
 #[test]
 fn g10_those_whose_generation_was_ended_are_told() {
-    let own = place(NOW, 1);
-    let ended = state(vec![has_place(NOW, 1, false), has_place(NOW, 2, false)]);
-    assert_eq!(ended.progress(NOW, &own), Progress::Reset);
-    assert_eq!(ended.exit(NOW), Exit::Reset);
+    let own = entry_key(CURRENT, 1);
+    let ended = state(vec![
+        participant_entry(CURRENT, 1, false),
+        participant_entry(CURRENT, 2, false),
+    ]);
+    assert_eq!(ended.progress(CURRENT, &own), Progress::Reset);
+    assert_eq!(ended.exit(CURRENT), Exit::Reset);
     let token = FencingToken(Revision(11));
-    assert_eq!(admission(&ended, 1, 2), Admission::Reset(NOW, token));
-    let left = state(vec![has_place(NOW, 1, true), has_place(NOW, 2, true)]);
-    assert_eq!(left.exit(NOW), Exit::Open);
+    assert_eq!(admission(&ended, 1, 2), Admission::Reset(CURRENT, token));
+    let left = state(vec![
+        participant_entry(CURRENT, 1, true),
+        participant_entry(CURRENT, 2, true),
+    ]);
+    assert_eq!(left.exit(CURRENT), Exit::Open);
 }
 
 #[test]
 fn an_attempt_that_came_through_is_not_made_again() {
     let token = FencingToken(Revision(11));
-    let counted = Admission::Entered(NOW, token);
+    let counted = Admission::Entered(CURRENT, token);
     assert_eq!(admission(&gathering(2, &[1]), 1, 2), counted);
     assert_eq!(
         admission(&inside(2, &[(1, false), (2, true)]), 1, 2),
@@ -164,32 +184,35 @@ fn an_attempt_that_came_through_is_not_made_again() {
 #[test]
 fn g12_only_those_who_have_a_place_are_counted() {
     let all = gathering(3, &[1, 2]);
-    assert_eq!(all.others(NOW, &place(NOW, 1)), 1);
-    assert_eq!(all.others(NOW, &place(NOW, 3)), 2);
+    assert_eq!(all.others(CURRENT, &entry_key(CURRENT, 1)), 1);
+    assert_eq!(all.others(CURRENT, &entry_key(CURRENT, 3)), 2);
 }
 
 #[test]
 fn g07_that_somebody_came_or_went_ends_no_wait() {
-    let (keys, inside) = (keys(), place(NOW, 2));
+    let (keys, inside) = (keys(), entry_key(CURRENT, 2));
     let ends = |change| keys.may_end_gathering(&change);
-    assert!(!ends(put(goes_on(3, Phase::Gathering))));
-    assert!(!ends(put(has_place(NOW, 2, false))));
+    assert!(!ends(put(generation_entry(3, Phase::Gathering))));
+    assert!(!ends(put(participant_entry(CURRENT, 2, false))));
     assert!(!ends(deleted(inside.clone())));
-    assert!(ends(put(goes_on(3, Phase::Inside))));
+    assert!(ends(put(generation_entry(3, Phase::Inside))));
     assert!(ends(deleted(keys.generation())));
     let ends = |change| keys.may_end_leaving(&change, &inside);
-    assert!(!ends(put(has_place(NOW, 3, true))));
-    assert!(!ends(deleted(place(NOW, 3))));
-    assert!(ends(put(has_place(NOW, 2, true))));
+    assert!(!ends(put(participant_entry(CURRENT, 3, true))));
+    assert!(!ends(deleted(entry_key(CURRENT, 3))));
+    assert!(ends(put(participant_entry(CURRENT, 2, true))));
     assert!(ends(deleted(inside.clone())));
     assert!(ends(deleted(keys.generation())));
 }
 
 #[test]
 fn what_nobody_has_written_or_not_all_was_read_of_is_no_state() {
-    let broken = stored(keys().generation(), Value::from("?"), 1);
-    assert_eq!(BarrierState::of(&keys(), &reading(100, vec![broken])), None);
-    let mut cut = reading(100, vec![goes_on(1, Phase::Inside)]);
-    cut.more = true;
-    assert_eq!(BarrierState::of(&keys(), &cut), None);
+    let malformed = stored(keys().generation(), Value::from("?"), 1);
+    assert_eq!(
+        BarrierState::from_reading(&keys(), &reading(100, vec![malformed])),
+        None
+    );
+    let mut truncated = reading(100, vec![generation_entry(1, Phase::Inside)]);
+    truncated.more = true;
+    assert_eq!(BarrierState::from_reading(&keys(), &truncated), None);
 }

@@ -20,12 +20,12 @@ pub(super) enum Change {
 
 /// The result of reading a counter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct Snapshot {
     pub(super) revision: Revision,
     pub(super) entry: Option<Entry>,
 }
 
-impl From<Reading> for Found {
+impl From<Reading> for Snapshot {
     fn from(reading: Reading) -> Self {
         Self {
             revision: reading.revision,
@@ -34,7 +34,7 @@ impl From<Reading> for Found {
     }
 }
 
-impl Found {
+impl Snapshot {
     /// Returns the value, or `None` if the key does not exist.
     pub(super) fn value(&self, counter: &Label) -> Result<Option<i64>, CounterError> {
         let Some(entry) = &self.entry else {
@@ -55,7 +55,7 @@ impl Change {
     pub(super) fn apply(
         self,
         counter: &Label,
-        found: &Found,
+        found: &Snapshot,
     ) -> Result<(Option<i64>, i64), CounterError> {
         let before = found.value(counter);
         if let Self::Store(value) = self {
@@ -91,26 +91,26 @@ mod tests {
     use crate::coordination::tests::samples::stored;
     use crate::store::Value;
 
-    fn found(value: impl Into<Value>) -> Found {
+    fn found(value: impl Into<Value>) -> Snapshot {
         let entry = Some(stored("key", value, 2));
-        Found { entry, ..MISSING }
+        Snapshot { entry, ..MISSING }
     }
 
-    fn number(value: i64) -> Found {
-        let operation = 7;
-        found(Record { value, operation }.encode())
+    fn number(value: i64) -> Snapshot {
+        let update_id = 7;
+        found(Record { value, update_id }.encode())
     }
 
     const fn set_to_four_if(expected: i64) -> Change {
         Change::Set { expected, value: 4 }
     }
 
-    const MISSING: Found = Found {
+    const MISSING: Snapshot = Snapshot {
         revision: Revision(4),
         entry: None,
     };
 
-    fn apply(change: Change, found: &Found) -> Result<(Option<i64>, i64), CounterError> {
+    fn apply(change: Change, found: &Snapshot) -> Result<(Option<i64>, i64), CounterError> {
         change.apply(&"hits".into(), found)
     }
 

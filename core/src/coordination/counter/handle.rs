@@ -5,12 +5,12 @@ use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::change::{Change, Found};
+use super::change::{Change, Snapshot};
 use super::error::CounterError;
-use super::update::{Changed, Changing};
+use super::update::{Applied, Update};
 use crate::coordination::client::StoreClient;
 use crate::coordination::coordinator::Coordinator;
-use crate::coordination::retry::Attempts;
+use crate::coordination::retry::RetryBudget;
 use crate::event::{CoordinationEvent, CounterEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
@@ -82,8 +82,8 @@ impl<R: Runtime> Counter<R> {
     /// Returns [`CounterError`] on failure, in particular `Overflow` if the sum does not
     /// fit in an `i64`.
     pub async fn add(&self, by: i64, within: Duration) -> Result<i64, CounterError> {
-        let changed = self.shared.change(Change::Add(by), within).await?;
-        Ok(changed.value)
+        let applied = self.shared.change(Change::Add(by), within).await?;
+        Ok(applied.value)
     }
 
     /// Returns the current value.
@@ -107,8 +107,8 @@ impl<R: Runtime> Counter<R> {
     /// Returns [`CounterError`] if the store fails, the update times out, or its outcome is
     /// unknown.
     pub async fn store(&self, value: i64, within: Duration) -> Result<Option<i64>, CounterError> {
-        let changed = self.shared.change(Change::Store(value), within).await?;
-        Ok(changed.from)
+        let applied = self.shared.change(Change::Store(value), within).await?;
+        Ok(applied.from)
     }
 
     /// Replaces the value if it equals `expected`. A counter that was never written has the
@@ -165,18 +165,18 @@ impl SharedCounter {
     fn load(&self, within: Duration) -> BoxFuture<'_, Result<i64, CounterError>> {
         Box::pin(async move {
             let value = self.read(within).await;
-            value.inspect_err(|error| self.announce_error(error))
+            value.inspect_err(|error| self.emit_error(error))
         })
     }
 
     async fn read(&self, within: Duration) -> Result<i64, CounterError> {
-        let mut attempts = Attempts::begin(&self.client, within);
+        let mut budget = RetryBudget::new(&self.client, within);
         let counter = self.name.clone();
-        let reading = attempts.read("reading a counter", &self.key).await;
+        let reading = budget.read("reading a counter", &self.key).await;
         let reading = reading.map_err(|source| CounterError::Unreadable { counter, source });
-        let found = Found::from(reading?);
+        let found = Snapshot::from(reading?);
         let value = found.value(&self.name)?.unwrap_or(0);
-        self.announce(CounterEvent::Loaded {
+        self.emit(CounterEvent::Loaded {
             counter: self.name.clone(),
             value,
             revision: found.revision,
@@ -188,43 +188,43 @@ impl SharedCounter {
         &self,
         change: Change,
         within: Duration,
-    ) -> BoxFuture<'_, Result<Changed, CounterError>> {
+    ) -> BoxFuture<'_, Result<Applied, CounterError>> {
         Box::pin(async move {
-            let attempts = Attempts::begin(&self.client, within);
+            let budget = RetryBudget::new(&self.client, within);
             let (name, key) = (&self.name, &self.key);
-            let changed = Changing::new(&self.client, name, key, change, attempts)
+            let applied = Update::new(&self.client, name, key, change, budget)
                 .run()
                 .await;
-            let changed = changed.inspect_err(|error| self.announce_error(error))?;
-            let (counter, revision) = (name.clone(), changed.revision);
-            self.announce(match change {
+            let applied = applied.inspect_err(|error| self.emit_error(error))?;
+            let (counter, revision) = (name.clone(), applied.revision);
+            self.emit(match change {
                 Change::Add(by) => CounterEvent::Added {
                     counter,
                     by,
-                    value: changed.value,
+                    value: applied.value,
                     revision,
                 },
                 Change::Store(_) | Change::Set { .. } => CounterEvent::Stored {
                     counter,
-                    from: changed.from,
-                    to: changed.value,
+                    from: applied.from,
+                    to: applied.value,
                     revision,
                 },
             });
-            Ok(changed)
+            Ok(applied)
         })
     }
 
-    fn announce_error(&self, error: &CounterError) {
+    fn emit_error(&self, error: &CounterError) {
         // An update with an unknown outcome has already emitted its own event.
         if !matches!(error, CounterError::Unknown { .. }) {
             let counter = self.name.clone();
             let why = error.to_string().into();
-            self.announce(CounterEvent::Refused { counter, why });
+            self.emit(CounterEvent::Refused { counter, why });
         }
     }
 
-    fn announce(&self, event: CounterEvent) {
-        self.client.announce(CoordinationEvent::Counter(event));
+    fn emit(&self, event: CounterEvent) {
+        self.client.emit(CoordinationEvent::Counter(event));
     }
 }

@@ -11,22 +11,22 @@ const VERSION: &str = "1:";
 pub(super) struct Record {
     pub(super) value: i64,
     /// Unique among all operations of all participants.
-    pub(super) operation: u128,
+    pub(super) update_id: u128,
 }
 
 impl Record {
     pub(super) fn encode(&self) -> Value {
-        let Self { value, operation } = self;
-        format!("{VERSION}{value}:{operation:032x}").into()
+        let Self { value, update_id } = self;
+        format!("{VERSION}{value}:{update_id:032x}").into()
     }
 
     /// Decodes a record. Returns `None` for anything that `encode` does not produce.
     pub(super) fn decode(bytes: &Value) -> Option<Self> {
         let text = std::str::from_utf8(bytes).ok()?;
-        let (value, operation) = text.strip_prefix(VERSION)?.split_once(':')?;
+        let (value, update_id) = text.strip_prefix(VERSION)?.split_once(':')?;
         let record = Self {
             value: value.parse().ok()?,
-            operation: u128::from_str_radix(operation, 16).ok()?,
+            update_id: u128::from_str_radix(update_id, 16).ok()?,
         };
         // Reject non-canonical numbers such as `+1`.
         (record.encode() == *bytes).then_some(record)
@@ -41,8 +41,8 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_record_is_read_as_it_was_written(value in any::<i64>(), operation in any::<u128>()) {
-            let record = Record { value, operation };
+        fn a_record_is_read_as_it_was_written(value in any::<i64>(), update_id in any::<u128>()) {
+            let record = Record { value, update_id };
             prop_assert_eq!(Record::decode(&record.encode()), Some(record));
         }
 
@@ -57,21 +57,21 @@ mod tests {
 
     #[test]
     fn g17_what_is_no_record_is_not_read() {
-        let operation = "0".repeat(31) + "1";
-        let good = format!("1:5:{operation}");
+        let update_id = "0".repeat(31) + "1";
+        let good = format!("1:5:{update_id}");
         assert!(Record::decode(&good.into()).is_some());
         for bad in [
             String::new(),
             "5".into(),
             "1:5".into(),
             "1:5:1".into(),
-            format!("2:5:{operation}"),
-            format!("1:+5:{operation}"),
-            format!("1:05:{operation}"),
-            format!("1:5.0:{operation}"),
-            format!("1:9223372036854775808:{operation}"),
-            format!("1:5:{operation} "),
-            format!("1:5:+{}", &operation[1..]),
+            format!("2:5:{update_id}"),
+            format!("1:+5:{update_id}"),
+            format!("1:05:{update_id}"),
+            format!("1:5.0:{update_id}"),
+            format!("1:9223372036854775808:{update_id}"),
+            format!("1:5:{update_id} "),
+            format!("1:5:+{}", &update_id[1..]),
         ] {
             assert_eq!(Record::decode(&bad.as_str().into()), None, "{bad}");
         }

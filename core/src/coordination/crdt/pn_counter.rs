@@ -180,7 +180,7 @@ mod tests {
     }
 
     /// Generates replicas in which each participant's part may be arbitrarily stale.
-    fn copy() -> impl Strategy<Value = Count> {
+    fn replica() -> impl Strategy<Value = Count> {
         changes(0..3).prop_map(|changes| counter(&changes))
     }
 
@@ -208,7 +208,7 @@ mod tests {
     proptest! {
         #[test]
         fn g19_merge_is_commutative_associative_and_idempotent(
-            a in copy(), b in copy(), c in copy(),
+            a in replica(), b in replica(), c in replica(),
         ) {
             prop_assert_eq!(merged(&a, &b), merged(&b, &a));
             prop_assert_eq!(merged(&merged(&a, &b), &c), merged(&a, &merged(&b, &c)));
@@ -238,7 +238,7 @@ mod tests {
         }
 
         #[test]
-        fn g19_a_change_that_adds_nothing_leaves_no_trace(a in copy(), participant in 0..4_u8) {
+        fn g19_a_change_that_adds_nothing_leaves_no_trace(a in replica(), participant in 0..4_u8) {
             let mut same = a.clone();
             same.add(participant, 0).unwrap();
             prop_assert_eq!(same, a);

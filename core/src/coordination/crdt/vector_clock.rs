@@ -235,9 +235,9 @@ mod tests {
         fn g20_a_missing_participant_is_zero(a in clock(), participant in 0..4_u8) {
             let mut counts: BTreeMap<_, _> = a.iter().map(|(of, count)| (*of, count)).collect();
             counts.entry(participant).or_insert(0);
-            let said = Clock::from(counts);
-            prop_assert_eq!(said.compare(&a), Causality::Equal);
-            prop_assert_eq!(&said, &a);
+            let explicit = Clock::from(counts);
+            prop_assert_eq!(explicit.compare(&a), Causality::Equal);
+            prop_assert_eq!(&explicit, &a);
         }
 
         #[test]

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use super::error::ElectionError;
 use super::leader::{Leader, LeaderRecord};
-use super::leadership::{Leadership, Led};
+use super::leadership::{Leadership, LeadershipState};
 use super::observer::Observer;
 use super::resume::Resume;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::queue::{Held, Queue, QueueError, Request};
+use crate::coordination::queue::{Grant, Queue, QueueError, Request};
 use crate::coordination::resource::Resource;
 use crate::coordination::session::{Claim, Session, SessionState};
 use crate::label::Label;
@@ -97,8 +97,8 @@ impl<R: Runtime> Election<R> {
         value: impl Into<Value>,
         within: Duration,
     ) -> Result<Leadership<R>, ElectionError> {
-        let led = self.candidate().campaign(value.into(), within).await?;
-        Ok(Leadership::new(led, &self.session))
+        let state = self.candidate().campaign(value.into(), within).await?;
+        Ok(Leadership::new(state, &self.session))
     }
 
     /// Resumes a saved leadership under this election's session, with the same term. The
@@ -121,15 +121,15 @@ impl<R: Runtime> Election<R> {
         record: &LeaderRecord,
         value: impl Into<Value>,
     ) -> Result<Leadership<R>, ElectionError> {
-        let led = self.candidate().resume(record, value.into()).await?;
-        Ok(Leadership::new(led, &self.session))
+        let state = self.candidate().resume(record, value.into()).await?;
+        Ok(Leadership::new(state, &self.session))
     }
 
     /// Returns the session's leadership, if it is the leader.
     #[must_use]
     pub fn leadership(&self) -> Option<Leadership<R>> {
-        let led = self.candidate().leadership()?;
-        Some(Leadership::new(led, &self.session))
+        let state = self.candidate().leadership()?;
+        Some(Leadership::new(state, &self.session))
     }
 
     /// Returns the current leader.
@@ -179,11 +179,11 @@ impl<'a> Candidate<'a> {
         self,
         value: Value,
         within: Duration,
-    ) -> BoxFuture<'a, Result<Arc<Led>, ElectionError>> {
+    ) -> BoxFuture<'a, Result<Arc<LeadershipState>, ElectionError>> {
         Box::pin(async move {
-            if let Some(led) = self.leadership() {
-                led.proclaim(value).await?;
-                return Ok(led);
+            if let Some(state) = self.leadership() {
+                state.proclaim(value).await?;
+                return Ok(state);
             }
             let claim = self.claim()?;
             let (keyspace, payload) = (self.keyspace(), value.to_vec());
@@ -191,8 +191,8 @@ impl<'a> Candidate<'a> {
             let request =
                 Request::exclusive(self.session, resource, Some(claim), keyspace, payload);
             let request = request.map_err(|error| self.error(error))?;
-            let held = request.acquire(within).await;
-            Ok(self.lead(held.map_err(|error| self.error(error))?))
+            let grant = request.acquire(within).await;
+            Ok(self.share_leadership(grant.map_err(|error| self.error(error))?))
         })
     }
 
@@ -200,7 +200,7 @@ impl<'a> Candidate<'a> {
         self,
         record: &'a LeaderRecord,
         value: Value,
-    ) -> BoxFuture<'a, Result<Arc<Led>, ElectionError>> {
+    ) -> BoxFuture<'a, Result<Arc<LeadershipState>, ElectionError>> {
         Box::pin(async move {
             let not_leader = || ElectionError::NotLeader {
                 election: self.election.clone(),
@@ -218,20 +218,22 @@ impl<'a> Candidate<'a> {
                 record,
                 value,
             };
-            let held = resume.run(claim).await.map_err(|error| self.error(error))?;
-            held.map(|held| self.lead(held)).ok_or_else(not_leader)
+            let grant = resume.run(claim).await.map_err(|error| self.error(error))?;
+            grant
+                .map(|grant| self.share_leadership(grant))
+                .ok_or_else(not_leader)
         })
     }
 
-    fn lead(self, held: Held) -> Arc<Led> {
-        let led = Arc::new(Led::new(self.election.clone(), held));
-        self.session.share(RECIPE, self.election, &led);
-        led
+    fn share_leadership(self, grant: Grant) -> Arc<LeadershipState> {
+        let state = Arc::new(LeadershipState::new(self.election.clone(), grant));
+        self.session.share(RECIPE, self.election, &state);
+        state
     }
 
-    fn leadership(self) -> Option<Arc<Led>> {
-        let led: Arc<Led> = self.session.shared(RECIPE, self.election)?;
-        led.held.is_held().then_some(led)
+    fn leadership(self) -> Option<Arc<LeadershipState>> {
+        let state: Arc<LeadershipState> = self.session.shared(RECIPE, self.election)?;
+        state.grant.is_held().then_some(state)
     }
 
     fn claim(self) -> Result<Claim, ElectionError> {
@@ -248,9 +250,9 @@ impl<'a> Candidate<'a> {
             let read = read.order(Order::CreateRevision).limit(1);
             let reading = self.session.store().read(read).await;
             let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
-            let first = Queue::of(&reading).into_first();
+            let first = Queue::from_reading(&reading).into_first();
             first
-                .map(Leader::of)
+                .map(Leader::from_entry)
                 .ok_or_else(|| ElectionError::NoLeader {
                     election: self.election.clone(),
                 })
@@ -258,6 +260,6 @@ impl<'a> Candidate<'a> {
     }
 
     fn error(self, error: QueueError) -> ElectionError {
-        ElectionError::of(error, self.election.clone())
+        ElectionError::from_queue(error, self.election.clone())
     }
 }

@@ -96,7 +96,7 @@ fn why(cause: Option<&LossCause>) -> String {
 }
 
 impl ElectionError {
-    pub(super) fn of(error: QueueError, election: Label) -> Self {
+    pub(super) fn from_queue(error: QueueError, election: Label) -> Self {
         match error {
             QueueError::TimedOut { within } => Self::TimedOut { election, within },
             QueueError::Session(end) => Self::SessionEnded { election, end },

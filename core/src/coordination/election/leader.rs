@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::coordination::queue::Place;
+use crate::coordination::queue::QueueEntry;
 use crate::store::{Key, LeaseId, Revision, Value};
 use crate::types::FencingToken;
 
@@ -21,12 +21,12 @@ pub struct Leader {
 }
 
 impl Leader {
-    pub(super) fn of(place: Place) -> Self {
+    pub(super) fn from_entry(entry: QueueEntry) -> Self {
         Self {
-            term: place.token,
-            session: place.session,
-            value: place.payload.into(),
-            said: place.changed,
+            term: entry.token,
+            session: entry.session,
+            value: entry.payload.into(),
+            said: entry.changed,
         }
     }
 }

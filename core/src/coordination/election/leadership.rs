@@ -6,7 +6,7 @@ use std::sync::Arc;
 use super::error::ElectionError;
 use super::leader::LeaderRecord;
 use crate::coordination::permits::PermitRequest;
-use crate::coordination::queue::{Changed, Held, ReleaseError};
+use crate::coordination::queue::{Grant, ReleaseError, UpdateOutcome};
 use crate::coordination::session::{HoldEnd, Session};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
@@ -26,28 +26,28 @@ use crate::types::{FencingToken, LossCause};
 /// resource it writes to.
 #[must_use = "a leader leads as long as its leadership exists"]
 pub struct Leadership<R: Runtime = AnyRuntime> {
-    led: Arc<Led>,
+    state: Arc<LeadershipState>,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
 
 impl<R: Runtime> Clone for Leadership<R> {
     fn clone(&self) -> Self {
-        Self::new(self.led.clone(), &self.session)
+        Self::new(self.state.clone(), &self.session)
     }
 }
 
 impl<R: Runtime> Leadership<R> {
-    pub(super) fn new(led: Arc<Led>, session: &Session<R>) -> Self {
+    pub(super) fn new(state: Arc<LeadershipState>, session: &Session<R>) -> Self {
         let session = session.clone();
-        Self { led, session }
+        Self { state, session }
     }
 
     /// Returns the term, which is higher than that of every earlier leader of this
     /// election.
     #[must_use]
     pub fn term(&self) -> FencingToken {
-        self.led.held.token()
+        self.state.grant.token()
     }
 
     /// Returns the leader's session.
@@ -60,7 +60,7 @@ impl<R: Runtime> Leadership<R> {
     /// the store's responses, and the results of local candidates.
     #[must_use]
     pub fn is_leading(&self) -> bool {
-        self.led.held.is_held()
+        self.state.grant.is_held()
     }
 
     /// Waits until the leadership is lost because its session ended or its key was deleted
@@ -70,14 +70,14 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
-        self.led.held.lost().await
+        self.state.grant.lost().await
     }
 
     /// Returns the record that [`Election::resume`](super::Election::resume) needs to
     /// resume the leadership after a restart.
     #[must_use]
     pub fn record(&self) -> Option<LeaderRecord> {
-        self.led.record()
+        self.state.record()
     }
 
     /// Changes the value that observers see.
@@ -91,7 +91,7 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// If the future is dropped, the value may or may not change.
     pub async fn proclaim(&self, value: impl Into<Value>) -> Result<(), ElectionError> {
-        self.led.proclaim(value.into()).await
+        self.state.proclaim(value.into()).await
     }
 
     /// Executes store operations only if the session is still the leader. The check and the
@@ -109,7 +109,7 @@ impl<R: Runtime> Leadership<R> {
         &self,
         operations: impl IntoIterator<Item = Operation>,
     ) -> Result<Transacted, ElectionError> {
-        self.led.transact(operations.into_iter().collect()).await
+        self.state.transact(operations.into_iter().collect()).await
     }
 
     /// Resigns and waits for the store's acknowledgement, up to its operation
@@ -125,14 +125,14 @@ impl<R: Runtime> Leadership<R> {
     ///
     /// Dropping the future resigns in the background.
     pub async fn resign(&self) -> Result<(), ReleaseError> {
-        self.led.held.release().await
+        self.state.grant.release().await
     }
 }
 
 impl<R: Runtime> fmt::Debug for Leadership<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Leadership")
-            .field("election", &self.led.election)
+            .field("election", &self.state.election)
             .field("term", &self.term())
             .field("leading", &self.is_leading())
             .finish_non_exhaustive()
@@ -140,21 +140,21 @@ impl<R: Runtime> fmt::Debug for Leadership<R> {
 }
 
 /// The state shared by the clones of a leadership.
-pub(super) struct Led {
+pub(super) struct LeadershipState {
     election: Label,
-    pub(super) held: Held,
+    pub(super) grant: Grant,
 }
 
-impl Led {
-    pub(super) const fn new(election: Label, held: Held) -> Self {
-        Self { election, held }
+impl LeadershipState {
+    pub(super) const fn new(election: Label, grant: Grant) -> Self {
+        Self { election, grant }
     }
 
     fn record(&self) -> Option<LeaderRecord> {
-        let place = self.held.places().first()?;
+        let entry = self.grant.entries().first()?;
         Some(LeaderRecord {
-            key: place.key.clone(),
-            term: self.held.token(),
+            key: entry.key.clone(),
+            term: self.grant.token(),
         })
     }
 
@@ -163,21 +163,21 @@ impl Led {
             self.check()?;
             let election = self.election.clone();
             let put = self
-                .held
+                .grant
                 .put(PermitRequest::ALL_OF_ONE, &value, "proclaiming");
             match put.await {
-                Ok(Changed::Done) => {
-                    let session = self.held.session();
+                Ok(UpdateOutcome::Done) => {
+                    let session = self.grant.session();
                     let proclaimed = ElectionEvent::Proclaimed {
                         election,
                         session: session.id(),
-                        term: self.held.token(),
+                        term: self.grant.token(),
                     };
-                    session.announce(CoordinationEvent::Election(proclaimed));
+                    session.emit(CoordinationEvent::Election(proclaimed));
                     Ok(())
                 }
-                Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {
-                    Err(self.not_leader(self.held.not_held()))
+                Ok(UpdateOutcome::NotHeld { .. } | UpdateOutcome::SessionEnded(_)) => {
+                    Err(self.not_leader(self.grant.mark_lost()))
                 }
                 Err(source) => Err(ElectionError::Refused { election, source }),
             }
@@ -190,10 +190,10 @@ impl Led {
     ) -> BoxFuture<'_, Result<Transacted, ElectionError>> {
         Box::pin(async move {
             self.check()?;
-            let guarded = Transaction::when(self.held.still_held()).then(operations);
-            match self.held.session().store().transact(guarded).await {
+            let guarded = Transaction::when(self.grant.still_held()).then(operations);
+            match self.grant.session().store().transact(guarded).await {
                 Ok(done) if done.succeeded => Ok(done),
-                Ok(_) => Err(self.not_leader(self.held.not_held())),
+                Ok(_) => Err(self.not_leader(self.grant.mark_lost())),
                 Err(source) => {
                     let election = self.election.clone();
                     Err(ElectionError::Refused { election, source })
@@ -203,7 +203,7 @@ impl Led {
     }
 
     fn check(&self) -> Result<(), ElectionError> {
-        let ended = self.held.ended();
+        let ended = self.grant.ended();
         ended.map_or(Ok(()), |end| Err(self.not_leader(end)))
     }
 

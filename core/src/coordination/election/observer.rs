@@ -14,13 +14,13 @@ use crate::store::{KeyRange, Read, Watch, WatchError};
 
 /// Observes the leader of an election. Does nothing unless [`next`](Self::next) is called.
 pub struct Observer<R: Runtime = AnyRuntime> {
-    follower: Follower,
+    state: ObserverState,
     session: Session<R>,
 }
 
 impl<R: Runtime> Observer<R> {
     pub(super) fn new(session: &Session<R>, election: Label, range: KeyRange) -> Self {
-        let follower = Follower {
+        let state = ObserverState {
             election,
             range,
             number: session.state().next_observer(),
@@ -29,7 +29,7 @@ impl<R: Runtime> Observer<R> {
             watch: None,
         };
         let session = session.clone();
-        Self { follower, session }
+        Self { state, session }
     }
 
     /// Waits for the next change. The first call returns the current leader; later calls
@@ -48,20 +48,20 @@ impl<R: Runtime> Observer<R> {
     ///
     /// This method is cancel safe: dropping the future loses no change.
     pub async fn next(&mut self) -> Result<LeaderChange, ElectionError> {
-        self.follower.next(self.session.state()).await
+        self.state.next(self.session.state()).await
     }
 }
 
 impl<R: Runtime> fmt::Debug for Observer<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Observer")
-            .field("election", &self.follower.election)
-            .field("revision", &self.follower.view.revision())
+            .field("election", &self.state.election)
+            .field("revision", &self.state.view.revision())
             .finish_non_exhaustive()
     }
 }
 
-struct Follower {
+struct ObserverState {
     election: Label,
     /// The key range of the candidates.
     range: KeyRange,
@@ -72,7 +72,7 @@ struct Follower {
     watch: Option<Watch>,
 }
 
-impl Follower {
+impl ObserverState {
     fn next<'a>(
         &'a mut self,
         session: &'a SessionState,
@@ -86,18 +86,18 @@ impl Follower {
                 term: change.leader.as_ref().map(|leader| leader.term),
                 revision: change.revision,
             };
-            session.announce(CoordinationEvent::Election(observed));
+            session.emit(CoordinationEvent::Election(observed));
             Ok(change)
         })
     }
 
     async fn advance(&mut self, session: &SessionState) -> Result<LeaderChange, ElectionError> {
-        let doing = "observing an election";
-        let mut patience = session.backoff();
+        let operation = "observing an election";
+        let mut backoff = session.backoff();
         loop {
             if self.stale {
                 let read = Read::new(self.range.clone());
-                let reading = patience.read(doing, read).await;
+                let reading = backoff.read(operation, read).await;
                 let reading = reading.map_err(|error| self.error(QueueError::Read(error)))?;
                 self.stale = false;
                 self.watch = None;
@@ -113,7 +113,7 @@ impl Follower {
                     self.watch = None;
                     // If the error is permanent, the next read returns it.
                     self.stale |= matches!(&error, WatchError::Unavailable(it) if !it.may_pass());
-                    patience.pause(doing, error).await;
+                    backoff.sleep(operation, error).await;
                 }
             }
         }
@@ -134,6 +134,6 @@ impl Follower {
     }
 
     fn error(&self, error: QueueError) -> ElectionError {
-        ElectionError::of(error, self.election.clone())
+        ElectionError::from_queue(error, self.election.clone())
     }
 }

@@ -4,11 +4,11 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::leader::LeaderRecord;
-use crate::coordination::keyspace::PlaceKeys;
+use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::permits::PermitRequest;
-use crate::coordination::queue::{Held, QueueError, encode, prepare_retry, reserve, with_timeout};
+use crate::coordination::queue::{Grant, QueueError, encode, prepare_retry, reserve, with_timeout};
 use crate::coordination::resource::Resource;
-use crate::coordination::session::{Claim, Hold, Removal, SessionState, Withdrawal};
+use crate::coordination::session::{Claim, Hold, SessionState, WithdrawOnDrop, Withdrawal};
 use crate::event::{CoordinationEvent, ElectionEvent};
 use crate::label::Label;
 use crate::runtime::Clock as _;
@@ -31,7 +31,7 @@ pub(super) struct Resume<'a> {
 impl Resume<'_> {
     /// Moves the leadership. Returns `None` if it no longer exists. If the future is
     /// dropped after the move, the leadership is removed in the background.
-    pub(super) async fn run(self, claim: Claim) -> Result<Option<Held>, QueueError> {
+    pub(super) async fn run(self, claim: Claim) -> Result<Option<Grant>, QueueError> {
         let session = self.session;
         let slot = reserve(session)?;
         let (term, key) = (self.record.term, self.record.key.clone());
@@ -43,7 +43,7 @@ impl Resume<'_> {
             token: None,
             resource: resource.clone(),
         };
-        let mut removal = Removal::new(slot, withdrawal);
+        let mut removal = WithdrawOnDrop::new(slot, withdrawal);
         let within = session.store().limit();
         let moved = with_timeout(session, within, self.take_over()).await??;
         let Some(since) = moved else {
@@ -60,21 +60,21 @@ impl Resume<'_> {
         let hold = Hold::new(attempt, resource, Some(claim), term, now);
         let hold = session.hold(hold, vec![resumed]);
         let hold = hold.map_err(QueueError::Session)?;
-        let place = PlaceKeys {
+        let entry = EntryKeys {
             queue: self.range,
             key,
             revocation: None,
         };
         let slot = removal.cancel();
-        let held = Held::new(since, session.clone(), hold, vec![place], slot);
-        Ok(Some(held))
+        let grant = Grant::new(since, session.clone(), hold, vec![entry], slot);
+        Ok(Some(grant))
     }
 
     /// Retries the move until its outcome is known. Returns its revision, or `None` if the
     /// leadership no longer exists.
     async fn take_over(&self) -> Result<Option<Revision>, QueueError> {
         let session = self.session;
-        let mut patience = session.backoff();
+        let mut backoff = session.backoff();
         let (term, key) = (self.record.term, &self.record.key);
         let value = encode(PermitRequest::ALL_OF_ONE, &self.value);
         // A pending removal from an earlier call would also delete the entry that this call
@@ -87,13 +87,13 @@ impl Resume<'_> {
             // A delayed duplicate of the request must not undo later changes.
             let unchanged = Compare::mod_revision(key, written);
             let same = Compare::create_revision(key, term.0);
-            let found = [Operation::read(session.fence_key()), Operation::read(key)];
+            let reads = [Operation::read(session.fence_key()), Operation::read(key)];
             let put = Transaction::when([session.fence(), same, unchanged])
                 .then([Operation::put_leased(key, &value, session.id())])
-                .otherwise(found);
+                .otherwise(reads);
             let error = match session.store().transact(put).await {
                 Ok(done) if done.succeeded => return Ok(Some(done.revision)),
-                Ok(done) => match self.found(&done) {
+                Ok(done) => match self.current_revision(&done) {
                     Some(None) => return Ok(None),
                     Some(Some(revision)) => {
                         written = revision;
@@ -105,17 +105,17 @@ impl Resume<'_> {
                 },
                 Err(error) => error,
             };
-            prepare_retry(session, &mut patience, "resuming a leadership", error).await?;
+            prepare_retry(session, &mut backoff, "resuming a leadership", error).await?;
         }
     }
 
     /// Returns the leadership's last modification revision, if it still exists. The outer
     /// `None` means that the session is gone.
-    fn found(&self, done: &Transacted) -> Option<Option<Revision>> {
-        let mut found = done.readings().cloned().map(Reading::into_first);
-        let (fence, place) = (found.next().flatten()?, found.next().flatten());
-        self.session.fence_found(fence.mod_revision);
-        let place = place.filter(|place| place.create_revision == self.record.term.0);
-        Some(place.map(|place| place.mod_revision))
+    fn current_revision(&self, done: &Transacted) -> Option<Option<Revision>> {
+        let mut reads = done.readings().cloned().map(Reading::into_first);
+        let (fence, entry) = (reads.next().flatten()?, reads.next().flatten());
+        self.session.observe_fence(fence.mod_revision);
+        let entry = entry.filter(|entry| entry.create_revision == self.record.term.0);
+        Some(entry.map(|entry| entry.mod_revision))
     }
 }

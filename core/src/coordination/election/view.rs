@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::leader::{Leader, LeaderChange};
-use crate::coordination::queue::Place;
+use crate::coordination::queue::QueueEntry;
 use crate::store::{Change, Changes, Key, Reading, Revision};
 use crate::types::FencingToken;
 
@@ -12,9 +12,9 @@ use crate::types::FencingToken;
 pub(super) struct View {
     revision: Revision,
     terms: BTreeMap<Key, FencingToken>,
-    candidates: BTreeMap<(FencingToken, Key), Place>,
+    candidates: BTreeMap<(FencingToken, Key), QueueEntry>,
     /// The term and value revision last reported, or `None` before the first report.
-    shown: Option<Option<(FencingToken, Revision)>>,
+    reported: Option<Option<(FencingToken, Revision)>>,
 }
 
 impl View {
@@ -32,7 +32,7 @@ impl View {
         self.terms.clear();
         self.candidates.clear();
         for entry in &reading.entries {
-            self.insert(Place::of(entry));
+            self.insert(QueueEntry::from_stored(entry));
         }
         self.revision = reading.revision;
         self.leader_change()
@@ -46,7 +46,7 @@ impl View {
         for change in &changes.changes {
             self.remove(change.key());
             match change {
-                Change::Put { entry, .. } => self.insert(Place::of(entry)),
+                Change::Put { entry, .. } => self.insert(QueueEntry::from_stored(entry)),
                 Change::Deleted { .. } => {}
             }
         }
@@ -54,10 +54,10 @@ impl View {
         self.leader_change()
     }
 
-    fn insert(&mut self, place: Place) {
-        self.terms.insert(place.key.clone(), place.token);
+    fn insert(&mut self, entry: QueueEntry) {
+        self.terms.insert(entry.key.clone(), entry.token);
         self.candidates
-            .insert((place.token, place.key.clone()), place);
+            .insert((entry.token, entry.key.clone()), entry);
     }
 
     fn remove(&mut self, key: &Key) {
@@ -69,13 +69,13 @@ impl View {
     /// Returns the current leader if it differs from the last one reported.
     fn leader_change(&mut self) -> Option<LeaderChange> {
         let first = self.candidates.values().next();
-        let seen = first.map(|place| (place.token, place.changed));
-        if self.shown == Some(seen) {
+        let seen = first.map(|entry| (entry.token, entry.changed));
+        if self.reported == Some(seen) {
             return None;
         }
-        self.shown = Some(seen);
+        self.reported = Some(seen);
         Some(LeaderChange {
-            leader: first.cloned().map(Leader::of),
+            leader: first.cloned().map(Leader::from_entry),
             revision: self.revision,
         })
     }

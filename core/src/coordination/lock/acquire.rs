@@ -5,9 +5,9 @@ use std::time::Duration;
 
 use super::error::LockError;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::queue::{Held, Position, Queue, QueueKeys, Request, Terms};
+use crate::coordination::queue::{Grant, Position, Queue, QueueKeys, Request, RequestOptions};
 use crate::coordination::resource::Resource;
-use crate::coordination::session::{Claimed, SessionState};
+use crate::coordination::session::{AlreadyClaimed, SessionState};
 use crate::label::Label;
 use crate::runtime::BoxFuture;
 use crate::store::{Compare, Operation, Order, Read, TransactError, Transaction, Value};
@@ -30,17 +30,17 @@ pub(super) fn acquire<'a>(
     names: Vec<Label>,
     kind: LockKind,
     wait: Wait,
-) -> BoxFuture<'a, Result<Held, LockError>> {
+) -> BoxFuture<'a, Result<Grant, LockError>> {
     Box::pin(async move {
         let permits = kind.share();
         let capacity = permits.capacity;
         let lock = Label::from(names.join(", "));
         let request = request(session, recipe, names, kind, &lock)?;
-        let held = match wait {
+        let grant = match wait {
             Wait::Within(within) => request.acquire(within).await,
             Wait::No => request.try_acquire().await,
         };
-        held.map_err(|error| LockError::of(error, lock, capacity))
+        grant.map_err(|error| LockError::from_queue(error, lock, capacity))
     })
 }
 
@@ -70,28 +70,28 @@ fn request(
         }
         LockKind::Mutex | LockKind::Read | LockKind::Write => {
             let claimed = session.claims().claim(recipe, &names, kind);
-            let claim = claimed.map_err(|claimed| refusal(claimed, kind))?;
+            let claim = claimed.map_err(|claimed| conflict_error(claimed, kind))?;
             (Some(claim), None)
         }
     };
     let queues = names.iter().map(|name| QueueKeys {
-        places: session.keyspace(recipe, name),
+        entries: session.keyspace(recipe, name),
         revocations: Some(revocations(session, recipe, name)),
     });
     let queues: Vec<_> = queues.collect();
-    let terms = Terms {
+    let options = RequestOptions {
         permits: kind.share(),
         payload: Vec::new(),
         capacity,
     };
     let resource = Resource::Locks(names, kind);
-    let request = Request::new(session, resource, claim, &queues, terms);
-    request.map_err(|error| LockError::of(error, lock.clone(), kind.share().capacity))
+    let request = Request::new(session, resource, claim, &queues, options);
+    request.map_err(|error| LockError::from_queue(error, lock.clone(), kind.share().capacity))
 }
 
-fn refusal(claimed: Claimed, wanted: LockKind) -> LockError {
-    let Claimed { name: lock, kind } = claimed;
-    match (kind, wanted) {
+fn conflict_error(claimed: AlreadyClaimed, requested: LockKind) -> LockError {
+    let AlreadyClaimed { name: lock, kind } = claimed;
+    match (kind, requested) {
         (LockKind::Read, LockKind::Write) => LockError::NoUpgrade { lock },
         (held, _) => LockError::WouldDeadlock { lock, held },
     }
@@ -118,24 +118,24 @@ pub(super) fn request_revocation<'a>(
             end,
         };
         session.check().map_err(ended)?;
-        let places = session.keyspace(recipe, lock);
+        let entries = session.keyspace(recipe, lock);
         let revocations = revocations(session, recipe, lock);
-        let read = Read::new(places.range()).order(Order::CreateRevision);
+        let read = Read::new(entries.range()).order(Order::CreateRevision);
         let reading = session.store().read(read).await;
         let reading = reading.map_err(|source| LockError::Unreadable {
             lock: lock.clone(),
             source,
         })?;
-        let queue = Queue::of(&reading);
+        let queue = Queue::from_reading(&reading);
         let holders = reading.entries.iter();
-        let mut asked = 0;
+        let mut notified = 0;
         for holder in holders.filter(|entry| queue.position(&entry.key) == Position::Granted) {
-            let key = places.moved(&holder.key, &revocations);
+            let key = entries.rebase(&holder.key, &revocations);
             let put = Operation::put_leased(key, Value::from(""), session.id());
             let same = Compare::create_revision(&holder.key, holder.create_revision);
             let put = Transaction::when([same]).then([put]);
             match session.store().transact(put).await {
-                Ok(done) => asked += usize::from(done.succeeded),
+                Ok(done) => notified += usize::from(done.succeeded),
                 Err(TransactError::LeaseNotFound { .. }) => {
                     session.end(SessionEnd::Gone);
                     return Err(ended(SessionEnd::Gone));
@@ -146,6 +146,6 @@ pub(super) fn request_revocation<'a>(
                 }
             }
         }
-        Ok(asked)
+        Ok(notified)
     })
 }

@@ -123,7 +123,7 @@ pub enum LockError {
 }
 
 impl LockError {
-    pub(super) fn of(error: QueueError, lock: Label, capacity: u64) -> Self {
+    pub(super) fn from_queue(error: QueueError, lock: Label, capacity: u64) -> Self {
         match error {
             QueueError::Taken { ahead } => Self::Locked { lock, ahead },
             QueueError::TimedOut { within } => Self::TimedOut { lock, within },

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::acquire::{Wait, acquire};
 use super::error::LockError;
-use crate::coordination::queue::{Held, ReleaseError};
+use crate::coordination::queue::{Grant, ReleaseError};
 use crate::coordination::session::Session;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Runtime};
@@ -22,7 +22,7 @@ use crate::types::{FencingToken, LockKind, LossCause};
 /// notice, so pass the [`token`](Self::token) to the protected resource.
 #[must_use = "a lock is held as long as its guard exists"]
 pub struct LockGuard<R: Runtime = AnyRuntime> {
-    held: Held,
+    grant: Grant,
     // Dropped last: it may be the last handle that keeps the session open.
     session: Session<R>,
 }
@@ -35,20 +35,20 @@ impl<R: Runtime> LockGuard<R> {
         kind: LockKind,
         wait: Wait,
     ) -> Result<Self, LockError> {
-        let held = acquire(session.state(), recipe, names, kind, wait).await?;
+        let grant = acquire(session.state(), recipe, names, kind, wait).await?;
         let session = session.clone();
-        Ok(Self { held, session })
+        Ok(Self { grant, session })
     }
 
-    pub(super) const fn held(&self) -> &Held {
-        &self.held
+    pub(super) const fn grant(&self) -> &Grant {
+        &self.grant
     }
 
     /// Returns the fencing token, which is higher than that of every earlier grant of the
     /// lock.
     #[must_use]
     pub fn token(&self) -> FencingToken {
-        self.held.token()
+        self.grant.token()
     }
 
     /// Returns the session that holds the lock.
@@ -61,7 +61,7 @@ impl<R: Runtime> LockGuard<R> {
     /// responses, and grants to other local sessions.
     #[must_use]
     pub fn is_held(&self) -> bool {
-        self.held.is_held()
+        self.grant.is_held()
     }
 
     /// Waits until the lock is lost because its session ended or its key was deleted from
@@ -71,7 +71,7 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// This method is cancel safe.
     pub async fn lost(&self) -> LossCause {
-        self.held.lost().await
+        self.grant.lost().await
     }
 
     /// Waits until revocation of the lock is requested. The request is advisory.
@@ -80,7 +80,7 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// This method is cancel safe.
     pub async fn revocation_requested(&self) {
-        self.held.revocation_requested().await;
+        self.grant.revocation_requested().await;
     }
 
     /// Releases the lock and waits for the store's acknowledgement, up to its operation
@@ -96,7 +96,7 @@ impl<R: Runtime> LockGuard<R> {
     ///
     /// Dropping the future releases the lock in the background.
     pub async fn release(&self) -> Result<(), ReleaseError> {
-        self.held.release().await
+        self.grant.release().await
     }
 }
 

@@ -150,7 +150,7 @@ impl<R: Runtime> WriteGuard<R> {
     ///
     /// Dropping the future releases the lock.
     pub async fn downgrade(self) -> Result<LockGuard<R>, ReleaseError> {
-        self.0.held().downgrade().await?;
+        self.0.grant().downgrade().await?;
         Ok(self.0)
     }
 }

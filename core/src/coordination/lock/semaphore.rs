@@ -60,7 +60,7 @@ impl<R: Runtime> Semaphore<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn acquire(&self, permits: u64, within: Duration) -> Result<LockGuard<R>, LockError> {
-        self.ask(permits, Wait::Within(within)).await
+        self.request(permits, Wait::Within(within)).await
     }
 
     /// Acquires permits if enough are available and there are no waiters. A failed attempt
@@ -75,7 +75,7 @@ impl<R: Runtime> Semaphore<R> {
     ///
     /// Dropping the future withdraws the request.
     pub async fn try_acquire(&self, permits: u64) -> Result<LockGuard<R>, LockError> {
-        self.ask(permits, Wait::No).await
+        self.request(permits, Wait::No).await
     }
 
     /// Requests that all current holders release their permits, notifying them through
@@ -94,7 +94,7 @@ impl<R: Runtime> Semaphore<R> {
         request_revocation(self.session.state(), RECIPE, &self.name).await
     }
 
-    async fn ask(&self, permits: u64, wait: Wait) -> Result<LockGuard<R>, LockError> {
+    async fn request(&self, permits: u64, wait: Wait) -> Result<LockGuard<R>, LockError> {
         let (names, capacity) = (vec![self.name.clone()], self.capacity);
         let kind = LockKind::Semaphore { permits, capacity };
         LockGuard::acquire(&self.session, RECIPE, names, kind, wait).await

@@ -39,7 +39,7 @@ fn decode(value: &Value) -> Option<(PermitRequest, Vec<u8>)> {
 
 /// A queue entry.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Place {
+pub(crate) struct QueueEntry {
     pub(crate) key: Key,
     pub(crate) token: FencingToken,
     /// The revision at which the value was last written.
@@ -49,10 +49,10 @@ pub(crate) struct Place {
     pub(crate) payload: Vec<u8>,
 }
 
-impl Place {
+impl QueueEntry {
     /// Decodes an entry. A malformed value counts as taking all permits, so that no request
     /// overtakes it.
-    pub(crate) fn of(entry: &Entry) -> Self {
+    pub(crate) fn from_stored(entry: &Entry) -> Self {
         let all = PermitRequest {
             units: u64::MAX,
             capacity: u64::MAX,
@@ -73,7 +73,7 @@ impl Place {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Blocker {
     /// This entry, which must be removed before the waiter can be granted.
-    Place(Key),
+    Entry(Key),
     /// Any entry in the queue.
     Any,
 }
@@ -82,7 +82,7 @@ impl Blocker {
     /// Returns the keys to watch.
     pub(crate) fn range(self, queue: KeyRange) -> KeyRange {
         match self {
-            Self::Place(key) => KeyRange::key(key),
+            Self::Entry(key) => KeyRange::key(key),
             Self::Any => queue,
         }
     }
@@ -102,32 +102,32 @@ pub(crate) enum Position {
 /// A queue at one revision, possibly truncated.
 #[derive(Debug, Clone, PartialEq, Eq, Default)]
 pub(crate) struct Queue {
-    places: Vec<Place>,
+    entries: Vec<QueueEntry>,
 }
 
 impl Queue {
     /// Builds a queue from a read in any order.
-    pub(crate) fn of(reading: &Reading) -> Self {
-        Self::of_entries(&reading.entries)
+    pub(crate) fn from_reading(reading: &Reading) -> Self {
+        Self::from_entries(&reading.entries)
     }
 
     /// Builds a queue from entries in any order.
-    pub(crate) fn of_entries(entries: &[Entry]) -> Self {
-        let mut places: Vec<_> = entries.iter().map(Place::of).collect();
-        places.sort_by(|a, b| (a.token, &a.key).cmp(&(b.token, &b.key)));
-        Self { places }
+    pub(crate) fn from_entries(stored: &[Entry]) -> Self {
+        let mut entries: Vec<_> = stored.iter().map(QueueEntry::from_stored).collect();
+        entries.sort_by(|a, b| (a.token, &a.key).cmp(&(b.token, &b.key)));
+        Self { entries }
     }
 
-    pub(crate) fn into_first(self) -> Option<Place> {
-        self.places.into_iter().next()
+    pub(crate) fn into_first(self) -> Option<QueueEntry> {
+        self.entries.into_iter().next()
     }
 
     /// Splits the queue into granted and waiting entries, by the same rule as
     /// [`position`](Self::position).
-    pub(crate) fn divide(self) -> (Vec<Place>, Vec<Place>) {
+    pub(crate) fn partition(self) -> (Vec<QueueEntry>, Vec<QueueEntry>) {
         let mut ahead = None;
-        self.places.into_iter().partition(|place| {
-            let PermitRequest { units, capacity } = place.permits;
+        self.entries.into_iter().partition(|entry| {
+            let PermitRequest { units, capacity } = entry.permits;
             let sum = ahead.unwrap_or(0_u64).checked_add(units);
             let is_granted = ahead.is_none() || sum.is_some_and(|sum| sum <= capacity);
             ahead = Some(sum.unwrap_or(u64::MAX));
@@ -137,17 +137,17 @@ impl Queue {
 
     /// Returns the total number of permits that all entries take.
     pub(crate) fn units(&self) -> u64 {
-        units(&self.places)
+        units(&self.entries)
     }
 
     /// Returns the status of an entry. Grants are strictly FIFO: an entry is granted once
     /// it and all earlier entries fit within the capacity. A small request does not
     /// overtake a large waiting one, so no request starves.
     pub(crate) fn position(&self, key: &Key) -> Position {
-        let Some(own) = self.places.iter().position(|place| place.key == *key) else {
+        let Some(own) = self.entries.iter().position(|entry| entry.key == *key) else {
             return Position::Missing;
         };
-        let (ahead, own) = (&self.places[..own], &self.places[own]);
+        let (ahead, own) = (&self.entries[..own], &self.entries[own]);
         let PermitRequest {
             units: own_units,
             capacity,
@@ -161,15 +161,15 @@ impl Queue {
         }
         if own.permits.is_all() {
             // All earlier entries must be removed, including the immediate predecessor.
-            return Position::Waiting(Blocker::Place(last.key.clone()));
+            return Position::Waiting(Blocker::Entry(last.key.clone()));
         }
-        let exclusive = ahead.iter().rfind(|place| place.permits.is_all());
-        Position::Waiting(exclusive.map_or(Blocker::Any, |place| Blocker::Place(place.key.clone())))
+        let exclusive = ahead.iter().rfind(|entry| entry.permits.is_all());
+        Position::Waiting(exclusive.map_or(Blocker::Any, |entry| Blocker::Entry(entry.key.clone())))
     }
 }
 
-fn units(places: &[Place]) -> u64 {
-    let units = places.iter().map(|place| place.permits.units);
+fn units(entries: &[QueueEntry]) -> u64 {
+    let units = entries.iter().map(|entry| entry.permits.units);
     units.fold(0, u64::saturating_add)
 }
 

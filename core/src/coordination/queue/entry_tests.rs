@@ -24,7 +24,7 @@ fn queue(kinds: &[LockKind]) -> Queue {
     let mut entries: Vec<_> = entries.map(|(number, kind)| entry(number, *kind)).collect();
     // A read does not return entries in queue order.
     entries.reverse();
-    Queue::of(&reading(99, entries))
+    Queue::from_reading(&reading(99, entries))
 }
 
 fn positions(kinds: &[LockKind]) -> Vec<Position> {
@@ -34,7 +34,7 @@ fn positions(kinds: &[LockKind]) -> Vec<Position> {
 }
 
 fn behind(number: usize) -> Position {
-    Position::Waiting(Blocker::Place(key(number)))
+    Position::Waiting(Blocker::Entry(key(number)))
 }
 
 const fn permits(permits: u64) -> LockKind {
@@ -85,19 +85,19 @@ fn what_cannot_be_read_takes_everything() {
     let mut foreign = entry(0, LockKind::Read);
     for value in ["", "\u{1}", "\u{2}abc"] {
         foreign.value = value.into();
-        let place = Place::of(&foreign);
-        assert!(place.permits.is_all(), "{value:?}");
-        assert_eq!(place.permits.units, u64::MAX);
+        let entry = QueueEntry::from_stored(&foreign);
+        assert!(entry.permits.is_all(), "{value:?}");
+        assert_eq!(entry.permits.units, u64::MAX);
     }
 }
 
 #[test]
 fn a_place_is_read_as_it_was_written() {
-    let place = Place::of(&entry(4, permits(2)));
-    assert_eq!(place.permits, permits(2).share());
-    assert_eq!(place.payload, b"payload");
-    assert_eq!(place.token, FencingToken(Revision(14)));
-    assert_eq!(place.session, Some(LeaseId(5)));
+    let entry = QueueEntry::from_stored(&entry(4, permits(2)));
+    assert_eq!(entry.permits, permits(2).share());
+    assert_eq!(entry.payload, b"payload");
+    assert_eq!(entry.token, FencingToken(Revision(14)));
+    assert_eq!(entry.session, Some(LeaseId(5)));
 }
 
 proptest! {
@@ -126,12 +126,12 @@ proptest! {
         // entry keep watching it.
         let gone = gone.index(kinds.len());
         let mut left = queue(&kinds);
-        left.places.remove(gone);
+        left.entries.remove(gone);
         for (number, before) in found.iter().enumerate().filter(|(number, _)| *number != gone) {
             let after = left.position(&key(number));
             match before {
                 Position::Granted => prop_assert_eq!(after, Position::Granted),
-                Position::Waiting(Blocker::Place(awaited)) if *awaited != key(gone) => {
+                Position::Waiting(Blocker::Entry(awaited)) if *awaited != key(gone) => {
                     let waits = matches!(after, Position::Waiting(_));
                     prop_assert!(waits, "{} no longer waits for {}", number, awaited);
                 }
@@ -144,7 +144,7 @@ proptest! {
     fn readings_of_any_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
         let mut foreign = entry(0, LockKind::Mutex);
         foreign.value = bytes.into();
-        drop(Place::of(&foreign));
+        drop(QueueEntry::from_stored(&foreign));
     }
 }
 

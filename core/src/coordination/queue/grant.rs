@@ -7,11 +7,11 @@ use std::task::Poll;
 
 use super::entry::encode;
 use super::error::ReleaseError;
-use crate::coordination::keyspace::PlaceKeys;
+use crate::coordination::keyspace::EntryKeys;
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::RetryUntilKnown;
-use crate::coordination::session::{Hold, HoldEnd, Removal, SessionState, Slot, Withdrawal};
+use crate::coordination::retry::IdempotentRetry;
+use crate::coordination::session::{Hold, HoldEnd, SessionState, Slot, WithdrawOnDrop, Withdrawal};
 use crate::runtime::{BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{
     Change, Compare, Entry, Key, KeyRange, Operand, Operation, Read, Relation, Revision,
@@ -21,10 +21,10 @@ use crate::sync::{Mutex, first};
 use crate::types::{FencingToken, LockKind, LossCause, SessionEnd};
 
 /// A granted request. Dropping it releases it in the background.
-pub(crate) struct Held {
+pub(crate) struct Grant {
     session: Arc<SessionState>,
     hold: Arc<Hold>,
-    places: Vec<PlaceKeys>,
+    entries: Vec<EntryKeys>,
     /// The revision since which the session owns the entries. Equals the token unless they
     /// were taken over.
     since: Revision,
@@ -33,21 +33,21 @@ pub(crate) struct Held {
     slot: Mutex<Option<Slot>>,
 }
 
-impl Held {
+impl Grant {
     /// Creates the guard for entries that the session has owned since the revision `since`.
     pub(crate) fn new(
         since: Revision,
         session: Arc<SessionState>,
         hold: Arc<Hold>,
-        places: Vec<PlaceKeys>,
+        entries: Vec<EntryKeys>,
         slot: Option<Slot>,
     ) -> Self {
-        let held_places = &session.coordinator().held_places;
-        held_places.add(&session, &hold, &places, since);
+        let held_entries = &session.coordinator().held_entries;
+        held_entries.add(&session, &hold, &entries, since);
         Self {
             session,
             hold,
-            places,
+            entries,
             since,
             written: AtomicU64::new(since.0),
             slot: Mutex::new(slot),
@@ -58,8 +58,8 @@ impl Held {
         &self.session
     }
 
-    pub(crate) fn places(&self) -> &[PlaceKeys] {
-        &self.places
+    pub(crate) fn entries(&self) -> &[EntryKeys] {
+        &self.entries
     }
 
     pub(crate) fn token(&self) -> FencingToken {
@@ -84,16 +84,16 @@ impl Held {
     /// Returns comparisons that succeed only while the request is held.
     pub(crate) fn still_held(&self) -> Vec<Compare> {
         let (session, token) = (self.session.id(), self.token());
-        let compares = self.places.iter().flat_map(|place| {
+        let compares = self.entries.iter().flat_map(|entry| {
             let lease = Operand::Lease(Some(session));
-            let own = Compare::new(KeyRange::key(&place.key), Relation::Equal, lease);
-            [Compare::create_revision(&place.key, token.0), own]
+            let own = Compare::new(KeyRange::key(&entry.key), Relation::Equal, lease);
+            [Compare::create_revision(&entry.key, token.0), own]
         });
         compares.collect()
     }
 
     /// Records that the store no longer has the entries. Returns how the hold ended.
-    pub(crate) fn not_held(&self) -> HoldEnd {
+    pub(crate) fn mark_lost(&self) -> HoldEnd {
         let removed = HoldEnd::Lost(LossCause::Removed);
         let ended = self.session.end_hold(&self.hold, removed);
         ended.err().unwrap_or(removed)
@@ -104,7 +104,7 @@ impl Held {
         Box::pin(async {
             let removed = async {
                 self.removed().await;
-                self.not_held()
+                self.mark_lost()
             };
             match first(self.hold.ended.wait(), removed).await {
                 HoldEnd::Lost(cause) => cause,
@@ -117,25 +117,25 @@ impl Held {
     async fn removed(&self) {
         let session = self.session.id();
         let lost = |found: Option<&Entry>| found.is_none_or(|found| found.lease != Some(session));
-        let places = self.places.iter();
-        any(places.map(|place| self.until(&place.key, lost)).collect()).await;
+        let entries = self.entries.iter();
+        any(entries.map(|entry| self.until(&entry.key, lost)).collect()).await;
     }
 
     fn revocations(&self) -> impl Iterator<Item = &Key> {
-        let places = self.places.iter();
-        places.filter_map(|place| place.revocation.as_ref())
+        let entries = self.entries.iter();
+        entries.filter_map(|entry| entry.revocation.as_ref())
     }
 
     /// Waits until revocation is requested.
     pub(crate) fn revocation_requested(&self) -> BoxFuture<'_, ()> {
         Box::pin(async {
             let put = |found: Option<&Entry>| found.is_some();
-            let asked = self.revocations().map(|key| self.until(key, put));
-            any(asked.collect()).await;
+            let requests = self.revocations().map(|key| self.until(key, put));
+            any(requests.collect()).await;
             // If the hold has ended meanwhile, there is nothing to release.
             if self.ended().is_none() {
                 let (session, resource) = (&self.session, self.hold.resource());
-                session.announce_all(resource.revocation_requested(session.id(), self.token()));
+                session.emit_all(resource.revocation_requested(session.id(), self.token()));
             }
         })
     }
@@ -147,7 +147,7 @@ impl Held {
             Change::Deleted { .. } => condition(None),
         };
         let session = &self.session;
-        let mut patience = session.backoff();
+        let mut backoff = session.backoff();
         let mut from = self.since.next();
         loop {
             let error = match session.store().watch_from(KeyRange::key(key), from).await {
@@ -161,13 +161,13 @@ impl Held {
                 },
             };
             let WatchError::Compacted { .. } = error else {
-                patience.pause("watching a key", error).await;
+                backoff.sleep("watching a key", error).await;
                 continue;
             };
             match session.store().read(Read::new(KeyRange::key(key))).await {
                 Ok(reading) if condition(reading.entries.first()) => return,
                 Ok(reading) => from = reading.revision.next(),
-                Err(error) => patience.pause("reading a key", error).await,
+                Err(error) => backoff.sleep("reading a key", error).await,
             }
         }
     }
@@ -187,30 +187,30 @@ impl Held {
         session.end_if_due();
         session.end_hold(&self.hold, HoldEnd::Released)?;
         let mut removal = self.removal().ok_or(ReleaseError::NotHeld)?;
-        let places = self
-            .places
+        let entries = self
+            .entries
             .iter()
-            .map(|place| Operation::delete(&place.key));
+            .map(|entry| Operation::delete(&entry.key));
         let delete = Transaction::when(self.still_held())
-            .then(places)
+            .then(entries)
             .then(self.revocations().map(Operation::delete));
         match self.change(delete, "releasing").await {
             // An earlier attempt may have deleted the missing entries.
             Ok(
-                Changed::Done
-                | Changed::NotHeld { in_doubt: true }
-                | Changed::SessionEnded(SessionEnd::Gone),
+                UpdateOutcome::Done
+                | UpdateOutcome::NotHeld { in_doubt: true }
+                | UpdateOutcome::SessionEnded(SessionEnd::Gone),
             ) => {
                 drop(removal.cancel());
                 let resource = self.hold.resource();
-                session.announce_all(resource.removed(session.id(), Some(self.token())));
+                session.emit_all(resource.removed(session.id(), Some(self.token())));
                 Ok(())
             }
-            Ok(Changed::NotHeld { in_doubt: false }) => Err(ReleaseError::Lost {
+            Ok(UpdateOutcome::NotHeld { in_doubt: false }) => Err(ReleaseError::Lost {
                 cause: LossCause::Removed,
             }),
             // The entries are deleted with the lease, which is no longer renewed.
-            Ok(Changed::SessionEnded(end)) => {
+            Ok(UpdateOutcome::SessionEnded(end)) => {
                 drop(removal.cancel());
                 Err(ReleaseError::SessionEnded { end })
             }
@@ -227,11 +227,11 @@ impl Held {
             }
             // Emit the event before the store update, which admits other readers.
             let (session, resource) = (&self.session, self.hold.resource());
-            session.announce_all(resource.downgraded(session.id(), self.token()));
+            session.emit_all(resource.downgraded(session.id(), self.token()));
             match self.put(LockKind::Read.share(), &[], "downgrading").await {
-                Ok(Changed::Done) => Ok(()),
-                Ok(Changed::NotHeld { .. } | Changed::SessionEnded(_)) => {
-                    Err(self.not_held().into())
+                Ok(UpdateOutcome::Done) => Ok(()),
+                Ok(UpdateOutcome::NotHeld { .. } | UpdateOutcome::SessionEnded(_)) => {
+                    Err(self.mark_lost().into())
                 }
                 Err(error) => Err(ReleaseError::Unconfirmed(error)),
             }
@@ -244,11 +244,11 @@ impl Held {
         &self,
         permits: PermitRequest,
         payload: &[u8],
-        doing: &'static str,
-    ) -> Result<Changed, TransactError> {
+        operation: &'static str,
+    ) -> Result<UpdateOutcome, TransactError> {
         let (value, session) = (encode(permits, payload), self.session.id());
-        let keys = || self.places.iter().map(|place| &place.key);
-        let begun = self.session.runtime().now();
+        let keys = || self.entries.iter().map(|entry| &entry.key);
+        let started_at = self.session.runtime().now();
         loop {
             let written = Revision(self.written.load(Ordering::Acquire));
             let mut compares = self.still_held();
@@ -256,13 +256,13 @@ impl Held {
             let put = Transaction::when(compares)
                 .then(keys().map(|key| Operation::put_leased(key, &value, session)))
                 .otherwise(keys().map(Operation::read));
-            let (done, in_doubt) = match self.transact(put, doing, begun).await? {
-                Ok(answer) => answer,
-                Err(end) => return Ok(Changed::SessionEnded(end)),
+            let (done, in_doubt) = match self.transact(put, operation, started_at).await? {
+                Ok(response) => response,
+                Err(end) => return Ok(UpdateOutcome::SessionEnded(end)),
             };
             if done.succeeded {
                 self.written.fetch_max(done.revision.0, Ordering::AcqRel);
-                return Ok(Changed::Done);
+                return Ok(UpdateOutcome::Done);
             }
             // Another caller, or an attempt whose response was lost, may have changed the
             // entries.
@@ -271,12 +271,12 @@ impl Held {
                 (found.create_revision, found.lease) == (self.token().0, Some(session))
                     && found.mod_revision > written
             }) else {
-                return Ok(Changed::NotHeld { in_doubt });
+                return Ok(UpdateOutcome::NotHeld { in_doubt });
             };
             self.written
                 .fetch_max(found.mod_revision.0, Ordering::AcqRel);
             if found.value == value {
-                return Ok(Changed::Done);
+                return Ok(UpdateOutcome::Done);
             }
         }
     }
@@ -287,29 +287,29 @@ impl Held {
     pub(crate) async fn change(
         &self,
         change: Transaction,
-        doing: &'static str,
-    ) -> Result<Changed, TransactError> {
-        let begun = self.session.runtime().now();
-        Ok(match self.transact(change, doing, begun).await? {
-            Ok((done, _)) if done.succeeded => Changed::Done,
-            Ok((_, in_doubt)) => Changed::NotHeld { in_doubt },
-            Err(end) => Changed::SessionEnded(end),
+        operation: &'static str,
+    ) -> Result<UpdateOutcome, TransactError> {
+        let started_at = self.session.runtime().now();
+        Ok(match self.transact(change, operation, started_at).await? {
+            Ok((done, _)) if done.succeeded => UpdateOutcome::Done,
+            Ok((_, in_doubt)) => UpdateOutcome::NotHeld { in_doubt },
+            Err(end) => UpdateOutcome::SessionEnded(end),
         })
     }
 
     /// Returns the store's response and whether an earlier attempt may have taken effect.
-    /// The store's timeout counts from `begun`.
+    /// The store's timeout counts from `started_at`.
     async fn transact(
         &self,
         change: Transaction,
-        doing: &'static str,
-        begun: Timestamp,
+        operation: &'static str,
+        started_at: Timestamp,
     ) -> Result<Result<(Transacted, bool), SessionEnd>, TransactError> {
         let session = &self.session;
         let limit = session.store().limit();
-        let (mut retry, mut patience) = (RetryUntilKnown::default(), session.backoff());
-        let changing = retry.transact(&mut patience, change, doing);
-        let rest = limit.saturating_sub(session.runtime().now().since(begun));
+        let (mut retry, mut backoff) = (IdempotentRetry::default(), session.backoff());
+        let changing = retry.transact(&mut backoff, change, operation);
+        let rest = limit.saturating_sub(session.runtime().now().since(started_at));
         let changing = timeout(session.runtime(), rest, changing);
         match session.unless_ended(changing).await {
             Err(end) => Ok(Err(end)),
@@ -323,22 +323,22 @@ impl Held {
     }
 
     /// Returns the removal of the entries, or `None` if it has already begun.
-    fn removal(&self) -> Option<Removal> {
+    fn removal(&self) -> Option<WithdrawOnDrop> {
         let slot = self.slot.lock().take()?;
         let withdrawal = Withdrawal {
             session: self.session.clone(),
-            keys: self.places.iter().map(|place| place.key.clone()).collect(),
+            keys: self.entries.iter().map(|entry| entry.key.clone()).collect(),
             token: Some(self.token()),
             resource: self.hold.resource(),
         };
-        Some(Removal::new(slot, withdrawal))
+        Some(WithdrawOnDrop::new(slot, withdrawal))
     }
 }
 
-impl Drop for Held {
+impl Drop for Grant {
     fn drop(&mut self) {
-        let held_places = &self.session.coordinator().held_places;
-        held_places.remove(&self.hold, &self.places);
+        let held_entries = &self.session.coordinator().held_entries;
+        held_entries.remove(&self.hold, &self.entries);
         self.session.end_if_due();
         let released = self.session.end_hold(&self.hold, HoldEnd::Released);
         if released.is_ok() {
@@ -360,7 +360,7 @@ async fn any<F: Future<Output = ()>>(all: Vec<F>) {
 }
 
 /// The outcome of updating queue entries.
-pub(crate) enum Changed {
+pub(crate) enum UpdateOutcome {
     Done,
     /// At least one entry is no longer held.
     NotHeld {

@@ -12,8 +12,10 @@ mod error;
 mod grant;
 mod request;
 
-pub(super) use entry::{Place, Position, Queue, encode};
+pub(super) use entry::{Position, Queue, QueueEntry, encode};
 pub(super) use error::QueueError;
 pub use error::ReleaseError;
-pub(super) use grant::{Changed, Held};
-pub(super) use request::{QueueKeys, Request, Terms, prepare_retry, reserve, with_timeout};
+pub(super) use grant::{Grant, UpdateOutcome};
+pub(super) use request::{
+    QueueKeys, Request, RequestOptions, prepare_retry, reserve, with_timeout,
+};

@@ -7,11 +7,11 @@ use tracing::Instrument as _;
 
 use super::entry::{Position, Queue, encode};
 use super::error::QueueError;
-use super::grant::Held;
-use crate::coordination::keyspace::{Keyspace, PlaceKeys};
+use super::grant::Grant;
+use crate::coordination::keyspace::{EntryKeys, Keyspace};
 use crate::coordination::permits::PermitRequest;
 use crate::coordination::resource::Resource;
-use crate::coordination::retry::{Patience, may_pass};
+use crate::coordination::retry::{Backoff, is_retryable};
 use crate::coordination::session::{Claim, Hold, SessionState, Slot, Withdrawal};
 use crate::label::Label;
 use crate::runtime::{Clock as _, Timestamp, timeout};
@@ -25,14 +25,14 @@ use crate::types::FencingToken;
 /// The keys of the queue of one name.
 #[derive(Debug, Clone)]
 pub(crate) struct QueueKeys {
-    pub(crate) places: Keyspace,
+    pub(crate) entries: Keyspace,
     /// The keyspace for revocation requests, if they are supported.
     pub(crate) revocations: Option<Keyspace>,
 }
 
 /// The parameters of a request.
 #[derive(Debug, Clone)]
-pub(crate) struct Terms {
+pub(crate) struct RequestOptions {
     /// The permits requested in each queue.
     pub(crate) permits: PermitRequest,
     /// The payload of the request's entries.
@@ -41,7 +41,7 @@ pub(crate) struct Terms {
     pub(crate) capacity: Option<Key>,
 }
 
-impl Terms {
+impl RequestOptions {
     /// Returns `true` if the lock is exclusive, so that an entry depends only on its
     /// predecessor.
     fn is_exclusive(&self) -> bool {
@@ -86,12 +86,12 @@ pub(crate) struct Request {
     resource: Arc<Resource>,
     claim: Option<Claim>,
     attempt: u64,
-    places: Vec<PlaceKeys>,
-    terms: Terms,
+    entries: Vec<EntryKeys>,
+    options: RequestOptions,
     slot: Option<Slot>,
     entered: Entered,
     capacity: Capacity,
-    began: Timestamp,
+    started_at: Timestamp,
 }
 
 impl Request {
@@ -101,29 +101,29 @@ impl Request {
         resource: Resource,
         claim: Option<Claim>,
         queues: &[QueueKeys],
-        terms: Terms,
+        options: RequestOptions,
     ) -> Result<Self, QueueError> {
         let slot = reserve(session)?;
         let (id, attempt) = (session.id(), session.next_attempt());
-        let places = queues.iter().map(|queue| PlaceKeys {
-            queue: queue.places.range(),
-            key: queue.places.place(id, attempt),
+        let entries = queues.iter().map(|queue| EntryKeys {
+            queue: queue.entries.range(),
+            key: queue.entries.entry_key(id, attempt),
             revocation: queue
                 .revocations
                 .as_ref()
-                .map(|revocations| revocations.place(id, attempt)),
+                .map(|revocations| revocations.entry_key(id, attempt)),
         });
         Ok(Self {
             session: session.clone(),
             resource: Arc::new(resource),
             claim,
             attempt,
-            places: places.collect(),
-            terms,
+            entries: entries.collect(),
+            options,
             slot: Some(slot),
             entered: Entered::No,
             capacity: Capacity::Same,
-            began: session.runtime().now(),
+            started_at: session.runtime().now(),
         })
     }
 
@@ -132,19 +132,19 @@ impl Request {
         session: &Arc<SessionState>,
         resource: Resource,
         claim: Option<Claim>,
-        places: Keyspace,
+        entries: Keyspace,
         payload: Vec<u8>,
     ) -> Result<Self, QueueError> {
         let queue = QueueKeys {
-            places,
+            entries,
             revocations: None,
         };
-        let terms = Terms {
+        let options = RequestOptions {
             permits: PermitRequest::ALL_OF_ONE,
             payload,
             capacity: None,
         };
-        Self::new(session, resource, claim, &[queue], terms)
+        Self::new(session, resource, claim, &[queue], options)
     }
 
     /// Waits until all entries are granted.
@@ -152,12 +152,12 @@ impl Request {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub(crate) async fn acquire(mut self, within: Duration) -> Result<Held, QueueError> {
+    pub(crate) async fn acquire(mut self, within: Duration) -> Result<Grant, QueueError> {
         let session = self.session.clone();
         let span = spans::acquire(&self.resource.name(), session.id());
         let waiting = with_timeout(&session, within, self.wait(&session));
         let outcome = waiting.instrument(span).await;
-        self.settle(outcome.flatten())
+        self.finish(outcome.flatten())
     }
 
     /// Acquires all entries if they can be granted immediately.
@@ -165,35 +165,35 @@ impl Request {
     /// # Cancel safety
     ///
     /// Dropping the future withdraws the request.
-    pub(crate) async fn try_acquire(mut self) -> Result<Held, QueueError> {
+    pub(crate) async fn try_acquire(mut self) -> Result<Grant, QueueError> {
         let session = self.session.clone();
         let within = session.store().limit();
         let outcome = with_timeout(&session, within, self.enter_if_free(&session)).await;
-        self.settle(outcome.flatten())
+        self.finish(outcome.flatten())
     }
 
     /// Converts a grant into a hold and emits the outcome event.
-    fn settle(
+    fn finish(
         mut self,
         outcome: Result<(FencingToken, u64), QueueError>,
-    ) -> Result<Held, QueueError> {
+    ) -> Result<Grant, QueueError> {
         let session = self.session.clone();
         let (id, now) = (session.id(), session.runtime().now());
-        let held = outcome.and_then(|(token, queue)| {
+        let hold = outcome.and_then(|(token, queue)| {
             let resource = self.resource.clone();
-            let granted = resource.granted(id, token, now.since(self.began), queue);
+            let granted = resource.granted(id, token, now.since(self.started_at), queue);
             let hold = Hold::new(self.attempt, resource, self.claim.take(), token, now);
             session.hold(hold, granted).map_err(QueueError::Session)
         });
-        match held {
+        match hold {
             Ok(hold) => {
                 self.entered = Entered::No;
-                let (since, places) = (hold.token().0, std::mem::take(&mut self.places));
-                Ok(Held::new(since, session, hold, places, self.slot.take()))
+                let (since, entries) = (hold.token().0, std::mem::take(&mut self.entries));
+                Ok(Grant::new(since, session, hold, entries, self.slot.take()))
             }
             Err(error) => {
                 let why = Label::from(format!("{error}"));
-                session.announce_all(self.resource.refused(id, &why));
+                session.emit_all(self.resource.refused(id, &why));
                 Err(error)
             }
         }
@@ -202,21 +202,21 @@ impl Request {
     /// Enters all queues and waits until all entries are granted. Returns the token and the
     /// length of the longest queue.
     async fn wait(&mut self, session: &SessionState) -> Result<(FencingToken, u64), QueueError> {
-        session.announce_all(self.resource.requested(session.id()));
-        let mut patience = session.backoff();
+        session.emit_all(self.resource.requested(session.id()));
+        let mut backoff = session.backoff();
         let (token, mut queues) = loop {
-            let attempt = self.enter(session, &mut patience, Vec::new()).await?;
+            let attempt = self.enter(session, &mut backoff, Vec::new()).await?;
             if let Attempt::Entered(token, queues) = attempt {
                 break (token, queues);
             }
         };
         let ahead = queues.iter().flatten().map(|queue| queue.count as u64 - 1);
         let ahead = ahead.max().unwrap_or(0);
-        session.announce_all(self.resource.queued(session.id(), token, ahead));
+        session.emit_all(self.resource.queued(session.id(), token, ahead));
         let mut longest = 0;
-        for place in &self.places {
+        for entry in &self.entries {
             let known = queues.as_mut().map(|queues| queues.remove(0));
-            let len = self.wait_for_grant(session, place, token, known).await?;
+            let len = self.wait_for_grant(session, entry, token, known).await?;
             longest = longest.max(len);
         }
         Ok((token, longest))
@@ -227,17 +227,17 @@ impl Request {
         &mut self,
         session: &SessionState,
     ) -> Result<(FencingToken, u64), QueueError> {
-        session.announce_all(self.resource.requested(session.id()));
-        let mut patience = session.backoff();
-        let empty = |place: &PlaceKeys| Compare::empty(place.queue.clone());
-        let mut conditions: Vec<_> = self.places.iter().map(empty).collect();
-        let permits = self.terms.permits;
+        session.emit_all(self.resource.requested(session.id()));
+        let mut backoff = session.backoff();
+        let empty = |entry: &EntryKeys| Compare::empty(entry.queue.clone());
+        let mut conditions: Vec<_> = self.entries.iter().map(empty).collect();
+        let permits = self.options.permits;
         loop {
-            let queues = match self.enter(session, &mut patience, conditions).await? {
+            let queues = match self.enter(session, &mut backoff, conditions).await? {
                 Attempt::Entered(token, queues) => {
-                    session.announce_all(self.resource.queued(session.id(), token, 0));
-                    for (place, queue) in self.places.iter().zip(queues.iter().flatten()) {
-                        end_earlier_holds(session, place, queue, token);
+                    session.emit_all(self.resource.queued(session.id(), token, 0));
+                    for (entry, queue) in self.entries.iter().zip(queues.iter().flatten()) {
+                        end_earlier_holds(session, entry, queue, token);
                     }
                     let longest = queues.iter().flatten().map(|queue| queue.count as u64);
                     return Ok((token, longest.max().unwrap_or(1)));
@@ -253,11 +253,11 @@ impl Request {
                 }
             }
             // It still fits if nothing was put since.
-            let unchanged = |(place, reading): (&PlaceKeys, &Reading)| {
+            let unchanged = |(entry, reading): (&EntryKeys, &Reading)| {
                 let next = Operand::ModRevision(reading.revision.next());
-                Compare::new(place.queue.clone(), Relation::Less, next)
+                Compare::new(entry.queue.clone(), Relation::Less, next)
             };
-            conditions = self.places.iter().zip(&queues).map(unchanged).collect();
+            conditions = self.entries.iter().zip(&queues).map(unchanged).collect();
         }
     }
 
@@ -265,54 +265,54 @@ impl Request {
     async fn wait_for_grant(
         &self,
         session: &SessionState,
-        place: &PlaceKeys,
+        entry: &EntryKeys,
         token: FencingToken,
         mut known: Option<Reading>,
     ) -> Result<u64, QueueError> {
-        let mut patience = session.backoff();
+        let mut backoff = session.backoff();
         loop {
             let reading = match known.take() {
                 Some(reading) => reading,
                 None => {
-                    let read = self.read_queue(place, Some(token));
-                    let reading = patience.read("reading a queue", read).await;
+                    let read = self.read_queue(entry, Some(token));
+                    let reading = backoff.read("reading a queue", read).await;
                     reading.map_err(QueueError::Read)?
                 }
             };
-            let blocker = match self.queue(&reading)?.position(&place.key) {
+            let blocker = match self.queue(&reading)?.position(&entry.key) {
                 Position::Granted => {
-                    end_earlier_holds(session, place, &reading, token);
+                    end_earlier_holds(session, entry, &reading, token);
                     return Ok(reading.count as u64);
                 }
                 Position::Missing => return Err(QueueError::Removed),
                 Position::Waiting(blocker) => blocker,
             };
-            let range = blocker.range(place.queue.clone());
-            let (doing, after) = ("watching a queue", reading.revision);
-            patience
-                .wait_for_change(doing, range, after, |_| true)
+            let range = blocker.range(entry.queue.clone());
+            let (operation, after) = ("watching a queue", reading.revision);
+            backoff
+                .wait_for_change(operation, range, after, |_| true)
                 .await;
         }
     }
 
     /// Returns a read of the part of a queue that determines an entry's status.
-    fn read_queue(&self, place: &PlaceKeys, until: Option<FencingToken>) -> Read {
-        let mut read = Read::new(place.queue.clone()).order(Order::CreateRevision);
+    fn read_queue(&self, entry: &EntryKeys, until: Option<FencingToken>) -> Read {
+        let mut read = Read::new(entry.queue.clone()).order(Order::CreateRevision);
         if let Some(until) = until {
             read = read.created_until(until.0);
         }
-        if self.terms.is_exclusive() {
+        if self.options.is_exclusive() {
             read = read.descending().limit(2);
         }
         read
     }
 
     fn queue(&self, reading: &Reading) -> Result<Queue, QueueError> {
-        if reading.more && !self.terms.is_exclusive() {
+        if reading.more && !self.options.is_exclusive() {
             let limit = reading.entries.len();
             return Err(QueueError::TooLong { limit });
         }
-        Ok(Queue::of(reading))
+        Ok(Queue::from_reading(reading))
     }
 
     /// Enters all queues in one transaction, if the conditions hold.
@@ -322,7 +322,7 @@ impl Request {
     async fn enter(
         &mut self,
         session: &SessionState,
-        patience: &mut Patience<'_>,
+        backoff: &mut Backoff<'_>,
         conditions: Vec<Compare>,
     ) -> Result<Attempt, QueueError> {
         loop {
@@ -330,7 +330,7 @@ impl Request {
             // An earlier attempt may have succeeded, regardless of this one's outcome.
             let before = std::mem::replace(&mut self.entered, Entered::Unknown);
             let error = match session.store().transact(enter).await {
-                Ok(done) => return self.read_answer(session, &done),
+                Ok(done) => return self.handle_response(session, &done),
                 Err(error) => error,
             };
             self.entered = match &error {
@@ -341,22 +341,22 @@ impl Request {
                 | TransactError::Unavailable(_) => before,
             };
             if matches!(&error, TransactError::Unknown(unknown) if unknown.is_settled()) {
-                return self.find_place(patience, error).await;
+                return self.find_entry(backoff, error).await;
             }
-            prepare_retry(session, patience, "entering a queue", error).await?;
+            prepare_retry(session, backoff, "entering a queue", error).await?;
         }
     }
 
     /// Reads whether the last attempt succeeded. No request is in flight, so either all of
     /// its entries exist or none do.
-    async fn find_place(
+    async fn find_entry(
         &mut self,
-        patience: &mut Patience<'_>,
+        backoff: &mut Backoff<'_>,
         error: TransactError,
     ) -> Result<Attempt, QueueError> {
-        let own = self.places.first();
-        let own = own.map_or_else(KeyRange::all, |place| KeyRange::key(&place.key));
-        let reading = patience.read("reading a queue entry", Read::new(own));
+        let own = self.entries.first();
+        let own = own.map_or_else(KeyRange::all, |entry| KeyRange::key(&entry.key));
+        let reading = backoff.read("reading a queue entry", Read::new(own));
         let Some(own) = reading.await.map_err(QueueError::Read)?.into_first() else {
             self.entered = Entered::No;
             return Err(QueueError::Transact(error));
@@ -370,37 +370,41 @@ impl Request {
     /// comparisons hold. Otherwise it reads the possible causes: the fence, the request's
     /// entry, the capacity and the queues.
     fn enter_transaction(&self, session: &SessionState, conditions: Vec<Compare>) -> Transaction {
-        let value = encode(self.terms.permits, &self.terms.payload);
-        let put = |place: &PlaceKeys| Operation::put_leased(&place.key, &value, session.id());
-        let read = |place: &PlaceKeys| Operation::Read(self.read_queue(place, None));
+        let value = encode(self.options.permits, &self.options.payload);
+        let put = |entry: &EntryKeys| Operation::put_leased(&entry.key, &value, session.id());
+        let read = |entry: &EntryKeys| Operation::Read(self.read_queue(entry, None));
         let mut compares = vec![session.fence()];
-        compares.extend(self.places.iter().map(|place| Compare::missing(&place.key)));
+        compares.extend(
+            self.entries
+                .iter()
+                .map(|entry| Compare::missing(&entry.key)),
+        );
         compares.extend(conditions);
         let mut first = Vec::new();
-        if let Some(key) = &self.terms.capacity {
-            let capacity = self.terms.permits.capacity.to_string();
+        if let Some(key) = &self.options.capacity {
+            let capacity = self.options.permits.capacity.to_string();
             match self.capacity {
                 Capacity::Same => compares.push(Compare::value(key, capacity)),
                 Capacity::ToBeSet => {
-                    let queues = self.places.iter().map(|place| place.queue.clone());
+                    let queues = self.entries.iter().map(|entry| entry.queue.clone());
                     compares.extend(queues.map(Compare::empty));
                     first.push(Operation::put(key, capacity));
                 }
             }
         }
-        let own = self.places.iter().map(|place| &place.key).take(1);
-        let found = own.chain(&self.terms.capacity).map(Operation::read);
+        let own = self.entries.iter().map(|entry| &entry.key).take(1);
+        let found = own.chain(&self.options.capacity).map(Operation::read);
         Transaction::when(compares)
             .then(first)
-            .then(self.places.iter().map(put))
-            .then(self.places.iter().map(read))
+            .then(self.entries.iter().map(put))
+            .then(self.entries.iter().map(read))
             .otherwise([Operation::read(session.fence_key())])
             .otherwise(found)
-            .otherwise(self.places.iter().map(read))
+            .otherwise(self.entries.iter().map(read))
     }
 
     /// Interprets the response to [`enter_transaction`](Self::enter_transaction).
-    fn read_answer(
+    fn handle_response(
         &mut self,
         session: &SessionState,
         done: &Transacted,
@@ -411,7 +415,7 @@ impl Request {
             self.entered = Entered::Yes(token);
             return Ok(Attempt::Entered(token, Some(readings)));
         }
-        let singles = 2 + usize::from(self.terms.capacity.is_some());
+        let singles = 2 + usize::from(self.options.capacity.is_some());
         let queues = readings.split_off(singles.min(readings.len()));
         let mut found = readings.into_iter().map(Reading::into_first);
         let (fence, own) = (found.next().flatten(), found.next().flatten());
@@ -423,9 +427,9 @@ impl Request {
         }
         self.entered = Entered::No;
         let Some(fence) = fence else {
-            return Err(QueueError::Session(session.gone()));
+            return Err(QueueError::Session(session.mark_gone()));
         };
-        session.fence_found(fence.mod_revision);
+        session.observe_fence(fence.mod_revision);
         self.check_capacity(found.next().flatten().as_ref(), &queues)?;
         Ok(Attempt::Rejected(queues))
     }
@@ -435,9 +439,9 @@ impl Request {
         found: Option<&Entry>,
         queues: &[Reading],
     ) -> Result<(), QueueError> {
-        let wanted = self.terms.permits.capacity;
+        let requested = self.options.permits.capacity;
         let found = found.map(|found| found.value.to_string());
-        if self.terms.capacity.is_none() || found == Some(wanted.to_string()) {
+        if self.options.capacity.is_none() || found == Some(requested.to_string()) {
             self.capacity = Capacity::Same;
             return Ok(());
         }
@@ -454,13 +458,13 @@ impl Request {
 /// notified of its grant.
 fn end_earlier_holds(
     session: &SessionState,
-    place: &PlaceKeys,
+    entry: &EntryKeys,
     queue: &Reading,
     token: FencingToken,
 ) {
     // Entries omitted from the read are behind this one.
-    let held = &session.coordinator().held_places;
-    held.compare(&place.queue, &queue.entries, token.0);
+    let held = &session.coordinator().held_entries;
+    held.detect_losses(&entry.queue, &queue.entries, token.0);
 }
 
 impl Drop for Request {
@@ -472,8 +476,8 @@ impl Drop for Request {
         };
         let session = self.session.clone();
         if let Some(slot) = self.slot.take() {
-            session.announce_all(self.resource.withdrawn(session.id(), token));
-            let keys = self.places.drain(..).map(|place| place.key).collect();
+            session.emit_all(self.resource.withdrawn(session.id(), token));
+            let keys = self.entries.drain(..).map(|entry| entry.key).collect();
             let resource = self.resource.clone();
             slot.withdraw(Withdrawal {
                 session,
@@ -490,18 +494,18 @@ impl Drop for Request {
 /// effect after the next one.
 pub(crate) async fn prepare_retry(
     session: &SessionState,
-    patience: &mut Patience<'_>,
-    doing: &'static str,
+    backoff: &mut Backoff<'_>,
+    operation: &'static str,
     error: TransactError,
 ) -> Result<(), QueueError> {
     if let TransactError::LeaseNotFound { .. } = error {
-        return Err(QueueError::Session(session.gone()));
+        return Err(QueueError::Session(session.mark_gone()));
     }
-    if !may_pass(&error) {
+    if !is_retryable(&error) {
         return Err(QueueError::Transact(error));
     }
     let is_unknown = matches!(error, TransactError::Unknown(_));
-    patience.pause(doing, error).await;
+    backoff.sleep(operation, error).await;
     if is_unknown {
         session.fence_late_requests().await;
     }

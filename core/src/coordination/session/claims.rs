@@ -22,12 +22,12 @@ impl Claims {
         recipe: &'static str,
         names: &[Label],
         kind: LockKind,
-    ) -> Result<Claim, Claimed> {
+    ) -> Result<Claim, AlreadyClaimed> {
         let mut claims = self.0.lock();
         let names: Vec<_> = names.iter().map(|name| (recipe, name.clone())).collect();
         if let Some(((_, name), kind)) = names.iter().find_map(|name| claims.get_key_value(name)) {
             let (name, kind) = (name.clone(), *kind);
-            return Err(Claimed { name, kind });
+            return Err(AlreadyClaimed { name, kind });
         }
         claims.extend(names.iter().map(|name| (name.clone(), kind)));
         let claims = self.clone();
@@ -37,7 +37,7 @@ impl Claims {
 
 /// A name that the session holds or waits for already.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) struct Claimed {
+pub(crate) struct AlreadyClaimed {
     pub(crate) name: Label,
     pub(crate) kind: LockKind,
 }
@@ -71,7 +71,7 @@ impl Drop for Claim {
 mod tests {
     use super::*;
 
-    fn mutexes(claims: &Arc<Claims>, names: &[&str]) -> Result<Claim, Claimed> {
+    fn mutexes(claims: &Arc<Claims>, names: &[&str]) -> Result<Claim, AlreadyClaimed> {
         let names: Vec<_> = names.iter().map(|name| Label::from(*name)).collect();
         claims.claim("mutex", &names, LockKind::Mutex)
     }
@@ -82,7 +82,7 @@ mod tests {
         let own = mutexes(&claims, &["a"]);
         let again = mutexes(&claims, &["a"]);
         let (name, kind) = ("a".into(), LockKind::Mutex);
-        assert_eq!(again.err(), Some(Claimed { name, kind }));
+        assert_eq!(again.err(), Some(AlreadyClaimed { name, kind }));
         assert!(claims.claim("rw", &["a".into()], LockKind::Read).is_ok());
         drop(own);
         assert!(mutexes(&claims, &["a"]).is_ok());

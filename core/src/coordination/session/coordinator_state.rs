@@ -6,7 +6,7 @@ use std::sync::atomic::AtomicU64;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
-use super::held_entries::HeldPlaces;
+use super::held_entries::HeldEntries;
 use super::state::SessionState;
 use super::withdrawal::Withdrawals;
 use crate::coordination::client::StoreClient;
@@ -18,7 +18,7 @@ pub(crate) struct CoordinatorState {
     pub(crate) client: Arc<StoreClient>,
     pub(crate) withdrawals: Arc<Withdrawals>,
     pub(crate) sessions: Sessions,
-    pub(crate) held_places: HeldPlaces,
+    pub(crate) held_entries: HeldEntries,
     /// The number of election observers created so far.
     pub(crate) observers: AtomicU64,
 }
@@ -43,7 +43,7 @@ impl Sessions {
 }
 
 /// The delay before restarting a failed watch.
-const PAUSE: Duration = Duration::from_millis(500);
+const WATCH_RETRY_DELAY: Duration = Duration::from_millis(500);
 
 /// Ends each of a coordinator's sessions whose key is deleted from the store, directly or
 /// by lease revocation. Store errors are not reported here, because the next renewal is a
@@ -53,15 +53,15 @@ pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible
     loop {
         if let Ok(mut watch) = coordinator.client.store.watch(range.clone()).await {
             while let Ok(changes) = watch.next().await {
-                let gone = changes.changes.iter().filter_map(|change| match change {
+                let revoked = changes.changes.iter().filter_map(|change| match change {
                     Change::Deleted { key, .. } => coordinator.sessions.get(key),
                     Change::Put { .. } => None,
                 });
-                for session in gone {
-                    session.gone();
+                for session in revoked {
+                    session.mark_gone();
                 }
             }
         }
-        coordinator.client.runtime().sleep(PAUSE).await;
+        coordinator.client.runtime().sleep(WATCH_RETRY_DELAY).await;
     }
 }

@@ -17,7 +17,7 @@ use crate::sync::{Either, Mutex, either, first};
 use crate::types::SessionEnd;
 
 /// The slot in which the process stores the opened session or the error.
-pub(crate) type Outcome = Arc<Mutex<Option<Result<Session, SessionError>>>>;
+pub(crate) type OpenResult = Arc<Mutex<Option<Result<Session, SessionError>>>>;
 
 /// A guard that ends the session when the process exits for any reason.
 struct EndOnDrop(Arc<SessionState>);
@@ -37,7 +37,7 @@ pub(crate) async fn run_session(
     coordinator: Arc<CoordinatorState>,
     options: SessionOptions,
     owner: Value,
-    outcome: Outcome,
+    outcome: OpenResult,
 ) -> ExitReason {
     let opening = open(&context, &coordinator, options, owner);
     let (session, keep_alive) = match either(context.exit_requested(), opening).await {
@@ -103,7 +103,7 @@ async fn open(
         (key.into(), owner),
         revision,
     );
-    session.announce(CoordinationEvent::Session(SessionEvent::Opened {
+    session.emit(CoordinationEvent::Session(SessionEvent::Opened {
         session: id,
         process: context.id(),
         coordinator: coordinator.client.name.clone(),
@@ -113,7 +113,7 @@ async fn open(
 }
 
 /// How a session ended for its process.
-struct Ended {
+struct Termination {
     end: SessionEnd,
     /// The exit reason, if the process received an exit signal.
     exit: Option<ExitReason>,
@@ -126,7 +126,7 @@ async fn renew(
     context: &Context,
     session: &Arc<SessionState>,
     keep_alive: KeepAlive<AnyRuntime>,
-) -> Ended {
+) -> Termination {
     let mut renewals = Box::pin(keep_alive.run());
     let mut close = pin!(session.close_request.wait());
     let mut ended = pin!(session.ended().wait());
@@ -175,7 +175,7 @@ async fn renew(
         };
         // Must be read before dropping the renewals, which track the lease's deadline.
         let deadline = session.expiry();
-        return Ended {
+        return Termination {
             end,
             exit,
             deadline,
@@ -188,10 +188,10 @@ async fn renew(
 async fn revoke(
     context: &Context,
     session: &SessionState,
-    ended: &Ended,
+    ended: &Termination,
 ) -> Result<(), LeaseError> {
-    let (runtime, began) = (session.runtime(), session.runtime().now());
-    let mut patience = session.backoff();
+    let (runtime, started_at) = (session.runtime(), session.runtime().now());
+    let mut backoff = session.backoff();
     let mut last = None;
     let revoking = async {
         loop {
@@ -199,7 +199,7 @@ async fn revoke(
                 Ok(_) | Err(LeaseError::NotFound { .. }) => return true,
                 Err(error) => {
                     last = Some(error.clone());
-                    patience.pause("closing a session", error).await;
+                    backoff.sleep("closing a session", error).await;
                 }
             }
         }
@@ -212,14 +212,14 @@ async fn revoke(
         runtime.sleep(session.delay()).await;
         false
     };
-    let rest = ended.deadline.since(began);
+    let rest = ended.deadline.since(started_at);
     if timeout(runtime, rest, first(revoking, exiting)).await == Ok(true) {
         let id = session.id();
-        session.announce(CoordinationEvent::Session(SessionEvent::Removed {
+        session.emit(CoordinationEvent::Session(SessionEvent::Removed {
             session: id,
         }));
         return Ok(());
     }
-    let limit = runtime.now().since(began);
+    let limit = runtime.now().since(started_at);
     Err(last.unwrap_or(Unknown::TimedOut { limit }.into()))
 }

@@ -10,7 +10,7 @@ use std::sync::{Arc, Weak};
 
 use super::hold::{Hold, HoldEnd};
 use super::state::SessionState;
-use crate::coordination::keyspace::PlaceKeys;
+use crate::coordination::keyspace::EntryKeys;
 use crate::store::{Entry, Key, KeyRange, LeaseId, Revision};
 use crate::sync::Mutex;
 use crate::types::LossCause;
@@ -38,25 +38,25 @@ impl Holder {
 
 /// The currently held queue entries, by key.
 #[derive(Default)]
-pub(crate) struct HeldPlaces(Mutex<BTreeMap<Key, Holder>>);
+pub(crate) struct HeldEntries(Mutex<BTreeMap<Key, Holder>>);
 
-impl HeldPlaces {
+impl HeldEntries {
     /// Adds the entries of a hold, ending any earlier hold of the same entries.
     pub(crate) fn add(
         &self,
         session: &Arc<SessionState>,
         hold: &Arc<Hold>,
-        places: &[PlaceKeys],
+        entries: &[EntryKeys],
         since: Revision,
     ) {
-        for place in places {
+        for entry in entries {
             let holder = Holder {
                 lease: session.id(),
                 since,
                 session: Arc::downgrade(session),
                 hold: hold.clone(),
             };
-            let before = self.0.lock().insert(place.key.clone(), holder);
+            let before = self.0.lock().insert(entry.key.clone(), holder);
             if let Some(before) = before {
                 before.lose();
             }
@@ -64,28 +64,28 @@ impl HeldPlaces {
     }
 
     /// Removes the entries of a hold, except those taken over by another hold.
-    pub(crate) fn remove(&self, hold: &Arc<Hold>, places: &[PlaceKeys]) {
+    pub(crate) fn remove(&self, hold: &Arc<Hold>, entries: &[EntryKeys]) {
         let mut held = self.0.lock();
-        for place in places {
-            if let Some(holder) = held.get(&place.key)
+        for entry in entries {
+            if let Some(holder) = held.get(&entry.key)
                 && Arc::ptr_eq(&holder.hold, hold)
             {
-                held.remove(&place.key);
+                held.remove(&entry.key);
             }
         }
     }
 
-    /// Ends the holds whose entries are missing from `shown`, which must contain all keys
+    /// Ends the holds whose entries are missing from `found`, which must contain all keys
     /// in `range` created up to `until`.
-    pub(crate) fn compare(&self, range: &KeyRange, shown: &[Entry], until: Revision) {
+    pub(crate) fn detect_losses(&self, range: &KeyRange, found: &[Entry], until: Revision) {
         let Some(bounds) = range.bounds() else { return };
         let lost: Vec<_> = {
-            let places = self.0.lock();
-            let mut held = places.range::<Key, _>(bounds).peekable();
+            let entries = self.0.lock();
+            let mut held = entries.range::<Key, _>(bounds).peekable();
             if held.peek().is_none() {
                 return;
             }
-            let shown: BTreeMap<_, _> = shown
+            let found: BTreeMap<_, _> = found
                 .iter()
                 .map(|entry| ((&entry.key, entry.create_revision), entry))
                 .collect();
@@ -95,7 +95,7 @@ impl HeldPlaces {
                 let is_held = |entry: &&Entry| {
                     entry.lease == Some(holder.lease) || entry.mod_revision < holder.since
                 };
-                created <= until && !shown.get(&(*key, created)).is_some_and(is_held)
+                created <= until && !found.get(&(*key, created)).is_some_and(is_held)
             });
             lost.map(|(_, holder)| holder.clone()).collect()
         };

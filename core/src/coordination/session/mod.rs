@@ -22,12 +22,12 @@ mod hold;
 mod state;
 mod withdrawal;
 
-pub(super) use claims::{Claim, Claimed};
+pub(super) use claims::{AlreadyClaimed, Claim};
 pub(super) use coordinator_state::{CoordinatorState, Sessions};
-pub(super) use driver::{Outcome, run_session};
+pub(super) use driver::{OpenResult, run_session};
 pub use error::{CloseError, SessionError};
 pub use handle::{Session, SessionOptions};
-pub(super) use held_entries::HeldPlaces;
+pub(super) use held_entries::HeldEntries;
 pub(super) use hold::{Hold, HoldEnd};
 pub(super) use state::SessionState;
-pub(super) use withdrawal::{Removal, Slot, Withdrawal, Withdrawals, run_withdrawals};
+pub(super) use withdrawal::{Slot, WithdrawOnDrop, Withdrawal, Withdrawals, run_withdrawals};

@@ -14,7 +14,7 @@ use super::hold::{Hold, HoldEnd};
 use super::withdrawal::Withdrawals;
 use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::retry::Patience;
+use crate::coordination::retry::Backoff;
 use crate::event::{CoordinationEvent, SessionEvent};
 use crate::label::Label;
 use crate::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
@@ -107,8 +107,8 @@ impl SessionState {
     }
 
     /// Returns a new backoff for the store requests of one call.
-    pub(crate) fn backoff(&self) -> Patience<'_> {
-        Patience::new(self.client())
+    pub(crate) fn backoff(&self) -> Backoff<'_> {
+        Backoff::new(self.client())
     }
 
     pub(crate) fn withdrawals(&self) -> &Arc<Withdrawals> {
@@ -195,7 +195,7 @@ impl SessionState {
 
     /// Records that the lease no longer exists in the store. Returns the reason why the
     /// session ended, which may be an earlier one.
-    pub(crate) fn gone(&self) -> SessionEnd {
+    pub(crate) fn mark_gone(&self) -> SessionEnd {
         self.end(SessionEnd::Gone);
         self.check().err().unwrap_or(SessionEnd::Gone)
     }
@@ -210,7 +210,7 @@ impl SessionState {
             }
             // No hold can be added from here on: `hold` checks under the same lock.
             let held = std::mem::take(&mut *holds);
-            self.announce_ending(&held, end);
+            self.emit_end(&held, end);
             self.ended.set(end);
             held
         };
@@ -220,14 +220,14 @@ impl SessionState {
         }
     }
 
-    fn announce_ending(&self, held: &BTreeMap<u64, Arc<Hold>>, end: SessionEnd) {
+    fn emit_end(&self, held: &BTreeMap<u64, Arc<Hold>>, end: SessionEnd) {
         let (session, now) = (self.id(), self.runtime().now());
         let cause = LossCause::Session(end);
         for hold in held.values() {
             let resource = hold.resource();
-            self.announce_all(resource.lost(session, hold.token(), hold.held(now), cause));
+            self.emit_all(resource.lost(session, hold.token(), hold.held(now), cause));
         }
-        self.announce(CoordinationEvent::Session(SessionEvent::Ended {
+        self.emit(CoordinationEvent::Session(SessionEvent::Ended {
             session,
             end,
         }));
@@ -244,7 +244,7 @@ impl SessionState {
         if let Some(end) = self.ended.get() {
             return Err(end);
         }
-        self.announce_all(granted);
+        self.emit_all(granted);
         let hold = Arc::new(hold);
         hold.begin(self.id());
         holds.insert(hold.key(), hold.clone());
@@ -264,7 +264,7 @@ impl SessionState {
         let (session, token) = (self.id(), hold.token());
         let held = hold.held(self.runtime().now());
         let resource = hold.resource();
-        self.announce_all(match end {
+        self.emit_all(match end {
             HoldEnd::Released => resource.released(session, token, held),
             HoldEnd::Lost(cause) => resource.lost(session, token, held, cause),
         });
@@ -325,35 +325,35 @@ impl SessionState {
     }
 
     /// Records the observed revision of the fence key, which later requests compare.
-    pub(crate) fn fence_found(&self, revision: Revision) {
+    pub(crate) fn observe_fence(&self, revision: Revision) {
         self.fence_revision.fetch_max(revision.0, Ordering::AcqRel);
     }
 
     /// Ensures that no earlier request of this session can still take effect. Never
     /// completes if the session has ended.
     pub(crate) async fn fence_late_requests(&self) {
-        let mut patience = self.backoff();
+        let mut backoff = self.backoff();
         let raise = Operation::put_leased(&self.fence, &self.owner, self.id());
         let raise = Transaction::when([Compare::exists(&self.fence)]).then([raise]);
         loop {
             match self.store().transact(raise.clone()).await {
-                Ok(done) if done.succeeded => return self.fence_found(done.revision),
+                Ok(done) if done.succeeded => return self.observe_fence(done.revision),
                 Ok(_) | Err(TransactError::LeaseNotFound { .. }) => {
                     self.end(SessionEnd::Gone);
                     return std::future::pending().await;
                 }
-                Err(error) => patience.pause("fencing late requests", error).await,
+                Err(error) => backoff.sleep("fencing late requests", error).await,
             }
         }
     }
 
-    pub(crate) fn announce_all(&self, events: Vec<CoordinationEvent>) {
+    pub(crate) fn emit_all(&self, events: Vec<CoordinationEvent>) {
         for event in events {
-            self.announce(event);
+            self.emit(event);
         }
     }
 
-    pub(crate) fn announce(&self, event: CoordinationEvent) {
+    pub(crate) fn emit(&self, event: CoordinationEvent) {
         self.runtime().attest(|| {
             Evidence::Coordination(CoordinationEvidence::Namespace(Namespace {
                 kind: self.store().kind(),
@@ -361,7 +361,7 @@ impl SessionState {
                 root: self.client().root.clone(),
             }))
         });
-        self.client().announce(event);
+        self.client().emit(event);
     }
 }
 

@@ -177,15 +177,15 @@ async fn remove(withdrawal: &Withdrawal) {
     };
     if let Ok(true) = session.unless_ended(removing).await {
         let (id, token) = (session.id(), withdrawal.token);
-        session.announce_all(withdrawal.resource.removed(id, token));
+        session.emit_all(withdrawal.resource.removed(id, token));
     }
 }
 
 /// Deletes the entries that still belong to the session. Returns `false` on a permanent
 /// error.
 async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
-    let doing = "removing a queue entry";
-    let mut patience = session.backoff();
+    let operation = "removing a queue entry";
+    let mut backoff = session.backoff();
     for key in &withdrawal.keys {
         // Another session may have taken over the entry.
         let own = Operand::Lease(Some(session.id()));
@@ -206,10 +206,10 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
                     | TransactError::LeaseNotFound { .. }
                     | TransactError::Full { .. }),
                 ) => {
-                    session.client().report(Severity::Error, doing, error);
+                    session.client().report(Severity::Error, operation, error);
                     return false;
                 }
-                Err(error) => patience.pause(doing, error).await,
+                Err(error) => backoff.sleep(operation, error).await,
             }
         }
     }
@@ -217,9 +217,9 @@ async fn delete(session: &SessionState, withdrawal: &Withdrawal) -> bool {
 }
 
 /// A guard that removes queue entries in the background when dropped.
-pub(crate) struct Removal(Option<(Slot, Withdrawal)>);
+pub(crate) struct WithdrawOnDrop(Option<(Slot, Withdrawal)>);
 
-impl Removal {
+impl WithdrawOnDrop {
     pub(crate) const fn new(slot: Slot, withdrawal: Withdrawal) -> Self {
         Self(Some((slot, withdrawal)))
     }
@@ -230,7 +230,7 @@ impl Removal {
     }
 }
 
-impl Drop for Removal {
+impl Drop for WithdrawOnDrop {
     fn drop(&mut self) {
         if let Some((slot, withdrawal)) = self.0.take() {
             slot.withdraw(withdrawal);

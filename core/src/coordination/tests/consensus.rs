@@ -99,9 +99,9 @@ fn late_proposal_does_not_change_the_decision() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
         let slow = over(&faulty);
-        let rival = instance(&fixture);
+        let competitor = instance(&fixture);
         fixture.spawn_after(SECOND, async move {
-            rival.propose("b", LONG).await.unwrap();
+            competitor.propose("b", LONG).await.unwrap();
         });
         let decision = slow.propose("a", WITHIN).await.unwrap();
         faulty.flush().await;

@@ -34,9 +34,9 @@ async fn random_request(
         0 => Duration::from_millis(random.below(40)),
         _ => LONG,
     };
-    let what = random.below(6);
+    let choice = random.below(6);
     let guard = timeout(runtime, wait_limit, async {
-        let guard = match what {
+        let guard = match choice {
             0 => Mutex::new(session, "m").try_lock().await?,
             1 => {
                 let several = MultiLock::new(session, ["m", "n"]);
@@ -120,8 +120,8 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Holde
     runtime.sleep(Duration::from_secs(60)).await;
     faults.heal();
     runtime.sleep(Duration::from_secs(30)).await;
-    let ledger = Holders::read(&fixture.events());
-    assert_eq!(ledger.held(), 0);
+    let holders = Holders::read(&fixture.events());
+    assert_eq!(holders.held(), 0);
     let left = fixture.keys().await.into_iter();
     let left: Vec<_> = left.filter(|key| !key.contains("-capacity/")).collect();
     assert_eq!(left, Vec::<String>::new(), "orphaned queue entries");
@@ -129,21 +129,21 @@ async fn contend(fixture: Fixture, faults: &FaultyStore, ttl: Duration) -> Holde
         fixture.node.exited(contender).await;
     }
     fixture.finish().await;
-    ledger
+    holders
 }
 
 fn run_contenders(seeds: std::ops::Range<u64>, ttl: Duration) -> (usize, usize) {
     let (mut granted, mut withdrawn) = (0, 0);
     for seed in seeds {
-        let ledger = run(seed, async |node: Node<TestRuntime>| {
+        let holders = run(seed, async |node: Node<TestRuntime>| {
             let mut faults = None;
             let flaky =
                 |store: &Store| Store::new(faults.insert(FaultyStore::flaky(&node, store)).clone());
             let fixture = Fixture::over(node.clone(), CoordinatorOptions::default(), flaky).await;
             contend(fixture, &faults.unwrap(), ttl).await
         });
-        granted += ledger.granted;
-        withdrawn += ledger.withdrawn;
+        granted += holders.granted;
+        withdrawn += holders.withdrawn;
     }
     (granted, withdrawn)
 }

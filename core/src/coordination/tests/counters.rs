@@ -53,18 +53,18 @@ fn warnings(fixture: &Fixture) -> usize {
 fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
     for_all_seeds(async |fixture| {
         let mut stores = Vec::new();
-        let answered = Arc::new(Mutex::new((0, 0)));
+        let results = Arc::new(Mutex::new((0, 0)));
         for client in 0..4 {
             let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
-            let (counter, answered) = (over(&faulty), answered.clone());
+            let (counter, results) = (over(&faulty), results.clone());
             stores.push(faulty);
             fixture.spawn(async move {
                 for _ in 0..8 {
                     let result = counter.add(1, Duration::from_millis(400)).await;
-                    let mut answered = answered.lock().unwrap();
+                    let mut results = results.lock().unwrap();
                     match result {
-                        Ok(_) => answered.0 += 1,
-                        Err(CounterError::Unknown { .. }) => answered.1 += 1,
+                        Ok(_) => results.0 += 1,
+                        Err(CounterError::Unknown { .. }) => results.1 += 1,
                         Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
                         Err(error) => panic!("{error}"),
                     }
@@ -78,7 +78,7 @@ fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
         }
         let total = counter(&fixture).load(LONG).await.unwrap();
         let (certain, unknown) = added(&fixture);
-        assert_eq!((certain, unknown), *answered.lock().unwrap());
+        assert_eq!((certain, unknown), *results.lock().unwrap());
         assert!(certain > 0);
         assert!(
             (certain..=certain + unknown).contains(&total),
@@ -90,20 +90,20 @@ fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
 
 #[test]
 fn addition_with_a_lost_response_is_applied_once() {
-    for rivals in [0, 2] {
+    for competitors in [0, 2] {
         for_all_seeds(async |fixture| {
             let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-            let (slow, rival) = (over(&faulty), counter(&fixture));
-            rival.add(10, LONG).await.unwrap();
+            let (slow, competitor) = (over(&faulty), counter(&fixture));
+            competitor.add(10, LONG).await.unwrap();
             fixture.spawn_after(SECOND, async move {
-                for _ in 0..rivals {
-                    rival.add(100, LONG).await.unwrap();
+                for _ in 0..competitors {
+                    competitor.add(100, LONG).await.unwrap();
                 }
             });
             assert_eq!(slow.add(1, WITHIN).await, Ok(11));
             let total = counter(&fixture).load(LONG).await;
-            assert_eq!(total, Ok(11 + 100 * rivals));
-            assert_eq!(added(&fixture), (11 + 100 * rivals, 0));
+            assert_eq!(total, Ok(11 + 100 * competitors));
+            assert_eq!(added(&fixture), (11 + 100 * competitors, 0));
             assert_eq!(warnings(&fixture), 1);
             fixture.finish().await;
         });
@@ -114,9 +114,9 @@ fn addition_with_a_lost_response_is_applied_once() {
 fn lost_addition_is_retried_after_a_concurrent_one() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let (slow, rival) = (over(&faulty), counter(&fixture));
+        let (slow, competitor) = (over(&faulty), counter(&fixture));
         fixture.spawn_after(SECOND, async move {
-            rival.add(100, LONG).await.unwrap();
+            competitor.add(100, LONG).await.unwrap();
         });
         assert_eq!(slow.add(1, WITHIN).await, Ok(101));
         assert_eq!(added(&fixture), (101, 0));
@@ -159,10 +159,10 @@ fn lost_requests_return_unknown_at_the_timeout() {
 fn compacted_history_makes_the_outcome_unknown() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let (slow, rival) = (over(&faulty), counter(&fixture));
+        let (slow, competitor) = (over(&faulty), counter(&fixture));
         let store = fixture.store.clone();
         fixture.spawn_after(SECOND, async move {
-            rival.add(100, LONG).await.unwrap();
+            competitor.add(100, LONG).await.unwrap();
             let last = store.put("another", "").await.unwrap();
             store.compact(last).await.unwrap();
         });

@@ -17,13 +17,13 @@ fn maximum_number_of_participants_enter_together() {
     crate::testing::run(0, async |node| {
         let fixture = Fixture::new(node).await;
         let session = fixture.session().await;
-        let most = DoubleBarrier::new(&session, "x", 1).expected_max();
-        let waiting: Vec<_> = (1..most)
-            .map(|_| spawn_enter_with(&fixture, &session, most))
+        let count = DoubleBarrier::new(&session, "x", 1).expected_max();
+        let waiting: Vec<_> = (1..count)
+            .map(|_| spawn_enter_with(&fixture, &session, count))
             .collect();
         fixture.settle().await;
         assert!(!waiting.iter().any(JoinHandle::is_done));
-        let last = DoubleBarrier::new(&session, "x", most).enter(LONG).await;
+        let last = DoubleBarrier::new(&session, "x", count).enter(LONG).await;
         assert!(last.is_ok(), "{last:?}");
         fixture.settle().await;
         assert!(waiting.iter().all(|one| one.take().unwrap().is_ok()));
@@ -42,10 +42,10 @@ fn unrelated_writes_do_not_release_waiters() {
             .collect::<String>();
         for _ in 0..3 {
             let same = fixture.store.get(generation.as_str()).await.unwrap();
-            let beside = format!("{generation}-other");
+            let sibling = format!("{generation}-other");
             let put = [
                 Operation::put(generation.as_str(), same.unwrap().value),
-                Operation::put(beside, "1"),
+                Operation::put(sibling, "1"),
             ];
             fixture.store.transact(Transaction::of(put)).await.unwrap();
             let passing = fixture.session().await;
@@ -134,13 +134,13 @@ fn arrival_at_the_deadline_admits_both_participants_or_neither() {
         let within = Duration::from_secs(1);
         let first = DoubleBarrier::new(&fixture.session().await, "x", 2);
         let second = DoubleBarrier::new(&fixture.session().await, "x", 2);
-        let first = JoinHandle::of(&fixture, async move { first.enter(within).await });
+        let first = JoinHandle::spawn(&fixture, async move { first.enter(within).await });
         fixture.settle().await;
         let rest = within - Duration::from_millis(1);
         fixture.sleep(rest - Duration::from_millis(1)).await;
         // Exactly at the deadline.
         let clock = fixture.node.runtime().clone();
-        let second = JoinHandle::of(&fixture, async move {
+        let second = JoinHandle::spawn(&fixture, async move {
             clock.sleep(Duration::from_millis(1)).await;
             second.enter(Duration::from_secs(1)).await
         });
@@ -191,14 +191,14 @@ fn short_timeouts_preserve_the_barrier_invariants() {
 // some writes are indeterminate.
 
 /// Long enough for all work to finish, including retries.
-const SETTLED: Duration = Duration::from_secs(5);
+const SETTLE_REMOTE: Duration = Duration::from_secs(5);
 
 #[test]
 fn concurrent_arrivals_admit_only_the_expected_count() {
     for lost in [0, 20] {
         for_all_seeds_remote(lost, async |fixture| {
             let all = spawn_entrants(&fixture, 7, 3).await;
-            fixture.sleep(SETTLED).await;
+            fixture.sleep(SETTLE_REMOTE).await;
             let outcomes: Vec<_> = all.iter().map(|one| one.take().unwrap()).collect();
             let (inside, rejected): (Vec<_>, Vec<_>) =
                 outcomes.into_iter().partition(Result::is_ok);
@@ -218,11 +218,11 @@ fn concurrent_arrivals_admit_only_the_expected_count() {
 fn concurrent_first_participants_share_a_generation() {
     for lost in [0, 20] {
         for_all_seeds_remote(lost, async |fixture| {
-            let all = all_inside(&fixture, 6, SETTLED).await;
+            let all = all_inside(&fixture, 6, SETTLE_REMOTE).await;
             let first = all[0].generation();
             assert!(all.iter().all(|one| one.generation() == first));
             let left = spawn_leave(&fixture, all);
-            fixture.sleep(SETTLED).await;
+            fixture.sleep(SETTLE_REMOTE).await;
             assert!(left.iter().all(|one| one.take() == Some(Ok(()))));
             assert_eq!(participant_keys(&fixture).await, 0);
             fixture.finish().await;
@@ -244,11 +244,11 @@ fn participant_dropped_at_any_time_is_not_counted() {
                 if let Ok(inside) = timeout(&clock, moment, alone.enter(LONG)).await {
                     drop(timeout(&clock, moment / 2, inside.unwrap().leave(LONG)).await);
                 }
-                fixture.sleep(SETTLED).await;
+                fixture.sleep(SETTLE_REMOTE).await;
                 assert_eq!(participant_keys(&fixture).await, 0, "after {moment:?}");
             }
             let waiting = spawn_enter(&fixture, 2).await;
-            fixture.sleep(SETTLED).await;
+            fixture.sleep(SETTLE_REMOTE).await;
             assert!(!waiting.is_done());
             fixture.finish().await;
         });
@@ -264,7 +264,7 @@ fn timeout_admits_both_participants_or_neither() {
                 let within = Duration::from_micros(micros);
                 let short = DoubleBarrier::new(&a, "x", 2);
                 let long = DoubleBarrier::new(&b, "x", 2);
-                let long = JoinHandle::of(&fixture, async move {
+                let long = JoinHandle::spawn(&fixture, async move {
                     long.enter(Duration::from_millis(30)).await
                 });
                 let short = short.enter(within).await;
@@ -276,7 +276,7 @@ fn timeout_admits_both_participants_or_neither() {
                 let is_consistent = short.is_ok() == long.is_ok();
                 assert!(is_consistent, "{within:?}: {short:?} {long:?}");
                 drop((short, long));
-                fixture.sleep(SETTLED).await;
+                fixture.sleep(SETTLE_REMOTE).await;
             }
             fixture.finish().await;
         });
@@ -286,13 +286,13 @@ fn timeout_admits_both_participants_or_neither() {
 #[test]
 fn latency_preserves_the_barrier_invariants() {
     for_all_seeds_remote(0, async |fixture| {
-        assert!(run_participants(fixture, 10, TTL * 4, SETTLED).await > 0);
+        assert!(run_participants(fixture, 10, TTL * 4, SETTLE_REMOTE).await > 0);
     });
 }
 
 #[test]
 fn lost_writes_preserve_the_barrier_invariants() {
     for_all_seeds_remote(15, async |fixture| {
-        assert!(run_participants(fixture, 25, TTL * 4, SETTLED).await > 0);
+        assert!(run_participants(fixture, 25, TTL * 4, SETTLE_REMOTE).await > 0);
     });
 }

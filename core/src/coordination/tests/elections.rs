@@ -12,8 +12,8 @@ fn leader_is_notified_when_another_session_resumes_its_term() {
         let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         let record = first.record().unwrap();
         let resumed = Election::new(&b, "x").resume(&record, "b").await.unwrap();
-        let told = timeout(fixture.node.runtime(), TTL, first.lost()).await;
-        assert_eq!(told, Ok(LossCause::Removed));
+        let cause = timeout(fixture.node.runtime(), TTL, first.lost()).await;
+        assert_eq!(cause, Ok(LossCause::Removed));
         assert!(!first.is_leading() && resumed.is_leading());
         fixture.finish().await;
     });
@@ -45,16 +45,16 @@ fn deposed_leader_cannot_transact() {
         let put = |value: &str| [Operation::put("led", value)];
         first.transact(put("1")).await.unwrap();
         // Delete the leader's key without notifying the leader.
-        let place = fixture.keys().await.remove(0);
-        let removed = fixture.store.delete(KeyRange::key(place)).await;
+        let key = fixture.keys().await.remove(0);
+        let removed = fixture.store.delete(KeyRange::key(key)).await;
         assert_eq!(removed, Ok(1));
         let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
         second.transact(put("2")).await.unwrap();
         let late = first.transact(put("3")).await;
         assert_matches!(late, Err(ElectionError::NotLeader { .. }));
         assert!(!first.is_leading());
-        let led = fixture.store.get("led").await.unwrap();
-        assert_eq!(led.unwrap().value, "2".into());
+        let written = fixture.store.get("led").await.unwrap();
+        assert_eq!(written.unwrap().value, "2".into());
         fixture.finish().await;
     });
 }

@@ -35,10 +35,10 @@ impl Fixture {
     pub(super) async fn over(
         node: Node<TestRuntime>,
         options: CoordinatorOptions,
-        through: impl FnOnce(&Store) -> Store,
+        wrap: impl FnOnce(&Store) -> Store,
     ) -> Self {
         let store = LocalStore::start(&node, "store", LocalOptions::default()).unwrap();
-        let coordinator = Coordinator::new(&node, "coordination", through(&store), options);
+        let coordinator = Coordinator::new(&node, "coordination", wrap(&store), options);
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(coordinator.child_spec());
         let supervisor = Supervisor::start(&node, "app", spec).await.unwrap();
         Self {
@@ -137,8 +137,8 @@ pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F)
 pub(super) fn for_all_seeds_remote<F: Future<Output = ()>>(lost: u64, body: impl Fn(Fixture) -> F) {
     for seed in 0..10 {
         crate::testing::run(seed, async |node| {
-            let far = |store: &Store| Store::new(FaultyStore::remote(&node, store, lost));
-            let fixture = Fixture::over(node.clone(), CoordinatorOptions::default(), far);
+            let remote = |store: &Store| Store::new(FaultyStore::remote(&node, store, lost));
+            let fixture = Fixture::over(node.clone(), CoordinatorOptions::default(), remote);
             body(fixture.await).await;
         });
     }

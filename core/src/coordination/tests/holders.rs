@@ -28,18 +28,18 @@ impl Holders {
     /// Panics if a capacity was exceeded, two leaders overlapped, or a token did not
     /// increase.
     pub(super) fn read(events: &[CoordinationEvent]) -> Self {
-        let mut ledger = Self::default();
+        let mut holders = Self::default();
         for event in events {
             match event {
-                CoordinationEvent::Lock(event) => ledger.lock(event),
-                CoordinationEvent::Election(event) => ledger.election(event),
+                CoordinationEvent::Lock(event) => holders.lock(event),
+                CoordinationEvent::Election(event) => holders.election(event),
                 CoordinationEvent::Session(_)
                 | CoordinationEvent::Barrier(_)
                 | CoordinationEvent::Counter(_)
                 | CoordinationEvent::Consensus(_) => {}
             }
         }
-        ledger
+        holders
     }
 
     fn lock(&mut self, event: &LockEvent) {

@@ -18,7 +18,7 @@ pub(super) const SETTLE: Duration = Duration::from_millis(1);
 pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
 
 impl<T: Send + 'static> JoinHandle<T> {
-    pub(super) fn of(fixture: &Fixture, work: impl Future<Output = T> + Send + 'static) -> Self {
+    pub(super) fn spawn(fixture: &Fixture, work: impl Future<Output = T> + Send + 'static) -> Self {
         let slot = Arc::new(Mutex::new(None));
         let left = slot.clone();
         fixture.spawn(async move {
@@ -45,7 +45,7 @@ pub(super) fn spawn_enter_with(
     expected: u64,
 ) -> JoinHandle<Entered> {
     let barrier = DoubleBarrier::new(session, "x", expected);
-    JoinHandle::of(fixture, async move { barrier.enter(LONG).await })
+    JoinHandle::spawn(fixture, async move { barrier.enter(LONG).await })
 }
 
 pub(super) async fn spawn_enter(fixture: &Fixture, expected: u64) -> JoinHandle<Entered> {
@@ -69,7 +69,7 @@ pub(super) fn spawn_leave(
     fixture: &Fixture,
     guards: Vec<DoubleBarrierGuard<TestRuntime>>,
 ) -> Vec<JoinHandle<Result<(), BarrierError>>> {
-    let leave = |guard: DoubleBarrierGuard<_>| JoinHandle::of(fixture, guard.leave(LONG));
+    let leave = |guard: DoubleBarrierGuard<_>| JoinHandle::spawn(fixture, guard.leave(LONG));
     guards.into_iter().map(leave).collect()
 }
 
@@ -110,7 +110,7 @@ fn check_events(fixture: &Fixture, expected: usize) {
 
 /// Participant counts of one generation: inside, leaving or cancelled, and left.
 #[derive(Default)]
-struct Known {
+struct Counts {
     inside: usize,
     leaving: usize,
     left: usize,
@@ -121,13 +121,13 @@ async fn participate(
     session: Session<TestRuntime>,
     clock: TestRuntime,
     number: u64,
-    wait_limit: u32,
-    all: Arc<Mutex<BTreeMap<Revision, Known>>>,
+    timeout_scale: u32,
+    all: Arc<Mutex<BTreeMap<Revision, Counts>>>,
 ) {
     let barrier = DoubleBarrier::new(&session, "x", 3);
     for round in 0..20 {
         let chance = (number + 3) * 7_919 + round * 104_729;
-        let limit = Duration::from_millis(chance % 5) * wait_limit;
+        let limit = Duration::from_millis(chance % 5) * timeout_scale;
         clock.sleep(Duration::from_millis(chance / 5 % 3)).await;
         let within = limit * (1 + round as u32 % 3);
         let entering = timeout(&clock, limit * 2, barrier.enter(within));
@@ -137,17 +137,17 @@ async fn participate(
         let generation = inside.generation();
         {
             let mut all = all.lock().unwrap();
-            let known = all.entry(generation).or_default();
-            known.inside += 1;
-            assert!(known.inside <= 3 && known.left == 0);
+            let counts = all.entry(generation).or_default();
+            counts.inside += 1;
+            assert!(counts.inside <= 3 && counts.left == 0);
         }
         clock.sleep(Duration::from_millis(chance / 15 % 2)).await;
         all.lock().unwrap().entry(generation).or_default().leaving += 1;
         if inside.leave(limit).await.is_ok() {
             let mut all = all.lock().unwrap();
-            let known = all.entry(generation).or_default();
-            known.left += 1;
-            assert_eq!(known.leaving, known.inside);
+            let counts = all.entry(generation).or_default();
+            counts.left += 1;
+            assert_eq!(counts.leaving, counts.inside);
         }
     }
 }
@@ -165,7 +165,7 @@ pub(super) async fn run_participants(
     for number in 0..5 {
         let (session, clock) = (fixture.session().await, fixture.node.runtime().clone());
         let work = participate(session, clock, number, timeout_scale, all.clone());
-        clients.push(JoinHandle::of(&fixture, work));
+        clients.push(JoinHandle::spawn(&fixture, work));
     }
     fixture.sleep(duration).await;
     assert!(clients.iter().all(JoinHandle::is_done));
@@ -174,5 +174,5 @@ pub(super) async fn run_participants(
     drop(all_inside(&fixture, 3, settled).await);
     fixture.finish().await;
     let all = all.lock().unwrap();
-    all.values().filter(|known| known.left > 0).count()
+    all.values().filter(|counts| counts.left > 0).count()
 }

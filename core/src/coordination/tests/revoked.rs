@@ -16,7 +16,7 @@ fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
         let writes = ReadWriteLock::new(&a, "x").write(LONG).await.unwrap();
         let two_of_three = Semaphore::new(&a, "x", 3).acquire(2, LONG).await.unwrap();
         let one_of_three = Semaphore::new(&b, "x", 3).acquire(1, LONG).await.unwrap();
-        let spawn_waiter = Mutex::new(&a, "y").lock(LONG).await.unwrap();
+        let other = Mutex::new(&a, "y").lock(LONG).await.unwrap();
         fixture.store.revoke(a.id()).await.unwrap();
         let taken = Mutex::new(&b, "x").lock(LONG).await.unwrap();
         assert!(taken.is_held() && !mutex.is_held());
@@ -25,7 +25,7 @@ fn revoked_lock_is_lost_before_a_local_successor_holds_it() {
         let others = Semaphore::new(&b, "x", 3).acquire(2, LONG).await.unwrap();
         assert!(others.is_held() && one_of_three.is_held() && !two_of_three.is_held());
         let taken = Mutex::new(&b, "y").try_lock().await.unwrap();
-        assert!(taken.is_held() && !spawn_waiter.is_held());
+        assert!(taken.is_held() && !other.is_held());
         fixture.finish().await;
     });
 }
@@ -60,10 +60,10 @@ fn revoked_barrier_is_lost_before_a_local_waiter_passes() {
         assert!(!held.is_held());
         // A participant that the others have left behind is not inside either.
         let mut all = all_inside(&fixture, 2, SETTLE).await;
-        let spawn_leave = all.pop().unwrap();
+        let leaving = all.pop().unwrap();
         let stays = all[0].session().id();
         fixture.store.revoke(stays).await.unwrap();
-        spawn_leave.leave(LONG).await.unwrap();
+        leaving.leave(LONG).await.unwrap();
         assert!(!all[0].is_inside());
         fixture.finish().await;
     });
@@ -94,10 +94,10 @@ fn deleting_the_key_takes_the_lock_from_its_holder() {
     for_all_seeds(async |fixture| {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-        let place = fixture.keys().await.remove(0);
+        let key = fixture.keys().await.remove(0);
         let store = fixture.store.clone();
         fixture.spawn(async move {
-            store.delete(KeyRange::key(place)).await.unwrap();
+            store.delete(KeyRange::key(key)).await.unwrap();
         });
         assert_eq!(held.lost().await, LossCause::Removed);
         assert!(!held.is_held());

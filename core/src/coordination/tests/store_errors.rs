@@ -22,27 +22,27 @@ use crate::testing::run;
 #[derive(Default)]
 struct Faults {
     /// Writes and lease revocations never get a response.
-    silent: AtomicBool,
+    unresponsive: AtomicBool,
     /// Reads fail with a non-retryable error.
     forbidden: AtomicBool,
     /// The store has no capacity for another key.
     full: AtomicBool,
     /// A put to a full store takes effect despite the error.
-    lying: AtomicBool,
+    writes_when_full: AtomicBool,
 }
 
-struct Broken {
+struct FailingEngine {
     inner: Arc<dyn Engine>,
     faults: Arc<Faults>,
 }
 
-impl fmt::Debug for Broken {
+impl fmt::Debug for FailingEngine {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Broken")
+        f.write_str("FailingEngine")
     }
 }
 
-impl Between for Broken {
+impl Between for FailingEngine {
     fn inner(&self) -> &dyn Engine {
         &*self.inner
     }
@@ -61,14 +61,14 @@ impl Between for Broken {
         transaction: Transaction,
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
-        if self.faults.silent.load(Ordering::Acquire) {
+        if self.faults.unresponsive.load(Ordering::Acquire) {
             return Box::pin(std::future::pending());
         }
         let puts = |step: &Operation| matches!(step, Operation::Put { .. });
         if self.faults.full.load(Ordering::Acquire) && transaction.success.iter().any(puts) {
-            let lies = self.faults.lying.load(Ordering::Acquire);
+            let writes = self.faults.writes_when_full.load(Ordering::Acquire);
             return Box::pin(async move {
-                if lies {
+                if writes {
                     self.inner.transact(transaction, limit).await?;
                 }
                 let reason = "no space".to_owned();
@@ -79,7 +79,7 @@ impl Between for Broken {
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
-        if self.faults.silent.load(Ordering::Acquire) {
+        if self.faults.unresponsive.load(Ordering::Acquire) {
             return Box::pin(std::future::pending());
         }
         self.inner.revoke(lease, limit)
@@ -92,11 +92,11 @@ fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Fixture, Arc<Faults>) -> 
         run(seed, async |node| {
             let faults = Arc::new(Faults::default());
             let own = faults.clone();
-            let through = |store: &Store| {
+            let wrap = |store: &Store| {
                 let inner = store.engine().clone();
-                Store::new(Arc::new(Broken { inner, faults: own }))
+                Store::new(Arc::new(FailingEngine { inner, faults: own }))
             };
-            let fixture = Fixture::over(node, CoordinatorOptions::default(), through).await;
+            let fixture = Fixture::over(node, CoordinatorOptions::default(), wrap).await;
             body(fixture, faults).await;
         });
     }
@@ -107,7 +107,7 @@ fn close_waits_for_an_unresponsive_store_until_the_lease_expires() {
     for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
         let started_at = fixture.node.runtime().now();
-        faults.silent.store(true, Ordering::Release);
+        faults.unresponsive.store(true, Ordering::Release);
         let closed = session.close().await;
         assert_matches!(closed, Err(CloseError::Unconfirmed(LeaseError::Unknown(_))));
         assert!(fixture.node.runtime().now().since(started_at) > TTL / 2);
@@ -120,7 +120,7 @@ fn release_is_unconfirmed_if_the_session_ends_first() {
     for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-        faults.silent.store(true, Ordering::Release);
+        faults.unresponsive.store(true, Ordering::Release);
         let ends = session.clone();
         fixture.spawn_after(Duration::from_millis(10), async move {
             ends.orphan();
@@ -172,7 +172,7 @@ fn full_store_rejects_a_request_unless_its_key_was_written() {
         let entered = DoubleBarrier::new(&session, "x", 1).enter(LONG).await;
         assert_matches!(entered, Err(BarrierError::Refused { .. }));
         fixture.assert_no_keys().await;
-        faults.lying.store(true, Ordering::Release);
+        faults.writes_when_full.store(true, Ordering::Release);
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
         held.release().await.unwrap();
         fixture.assert_no_keys().await;
@@ -186,12 +186,12 @@ fn indeterminate_request_does_not_block_other_withdrawals() {
     for_all_seeds(async |fixture, faults| {
         let session = fixture.session().await;
         let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
-        faults.silent.store(true, Ordering::Release);
+        faults.unresponsive.store(true, Ordering::Release);
         let locked = Mutex::new(&session, "y").lock(SECOND).await.map(drop);
         assert_matches!(locked, Err(LockError::TimedOut { .. }));
         // The withdrawal has started and is waiting for a response that never arrives.
         fixture.settle().await;
-        faults.silent.store(false, Ordering::Release);
+        faults.unresponsive.store(false, Ordering::Release);
         drop(held);
         fixture.settle().await;
         fixture.assert_no_keys().await;
