@@ -65,9 +65,9 @@ struct Outgoing<M> {
 
 impl Name {
     fn resolve(&self) -> Result<Holder, Rejection> {
-        let (parts, key) = (&self.cluster.0, &self.key);
-        let directory = parts.directory.as_ref();
-        let problem = match &parts.registry {
+        let (shared, key) = (&self.cluster.0, &self.key);
+        let directory = shared.directory.as_ref();
+        let problem = match &shared.registry {
             Some(registry) => match registry.whereis(&key.scope, &key.name) {
                 Ok(Some(process)) => return Ok(Holder::Process(process)),
                 Ok(None) => return Err(Rejection::NotFound(key.clone())),

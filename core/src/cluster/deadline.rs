@@ -9,9 +9,9 @@ use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
 
 /// A timer that is replaced only if an earlier deadline is needed.
 #[derive(Default)]
-pub(super) struct Alarm(Option<(Timestamp, BoxFuture<'static, ()>)>);
+pub(super) struct Timer(Option<(Timestamp, BoxFuture<'static, ()>)>);
 
-impl Alarm {
+impl Timer {
     /// Completes at `deadline`, or at an earlier deadline of a previous call.
     pub(super) fn poll(
         &mut self,
@@ -55,10 +55,10 @@ impl<'a> Deadline<'a> {
 
     /// Returns the output of `work`, or `None` if the deadline passes first.
     pub(super) async fn run<F: Future>(&self, work: F) -> Option<F::Output> {
-        let (mut work, mut alarm) = (pin!(work), Alarm::default());
+        let (mut work, mut timer) = (pin!(work), Timer::default());
         poll_fn(|task| match work.as_mut().poll(task) {
             Poll::Ready(output) => Poll::Ready(Some(output)),
-            Poll::Pending => alarm.poll(self.runtime, self.at, task).map(|()| None),
+            Poll::Pending => timer.poll(self.runtime, self.at, task).map(|()| None),
         })
         .await
     }

@@ -14,7 +14,7 @@ use super::error::{ChildError, ReceiverError, Rejection, RemoteError};
 use super::message::{self, Message};
 use super::messaging::{Counts, Endpoint, Hub, Lane, Request, Task, TaskType, run_driver};
 use super::monitor::Monitor;
-use super::supervisor::{self, ChildType, ClusterChild, Directory, Settings};
+use super::supervisor::{self, ChildType, ClusterChild, Directory, HostSettings};
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
@@ -69,7 +69,7 @@ pub(crate) struct LinkState {
     pub(crate) pending: usize,
 }
 
-pub(super) struct Parts {
+pub(super) struct Shared {
     pub(super) hub: Arc<Hub>,
     pub(super) registry: Option<Registry>,
     /// The cluster children, if the node has a store.
@@ -80,7 +80,7 @@ pub(super) struct Parts {
 ///
 /// Obtain it from [`System::cluster`](crate::System::cluster).
 #[derive(Clone)]
-pub struct Cluster(pub(super) Arc<Parts>);
+pub struct Cluster(pub(super) Arc<Shared>);
 
 impl Cluster {
     pub(crate) fn new(
@@ -90,7 +90,7 @@ impl Cluster {
         coordinator: Option<Coordinator>,
     ) -> Self {
         let directory = |coordinator| Directory::new(coordinator, spec.child_types.clone());
-        Self(Arc::new(Parts {
+        Self(Arc::new(Shared {
             hub: Hub::new(node.clone()),
             registry,
             directory: coordinator.map(directory),
@@ -115,20 +115,20 @@ impl Cluster {
             .intensity(5, Duration::from_secs(10))
             .child(links);
         if let Some(directory) = &self.0.directory {
-            let followed = directory.clone();
-            let follow = move |context| supervisor::follow(context, followed.clone());
-            tree = tree.child(ChildSpec::worker("directory", follow));
+            let directory = directory.clone();
+            let body = move |context| supervisor::run_directory(context, directory.clone());
+            tree = tree.child(ChildSpec::worker("directory", body));
         }
         if let Some(directory) = &self.0.directory
             && !spec.child_types.is_empty()
         {
-            let settings = Arc::new(Settings {
+            let settings = Arc::new(HostSettings {
                 hub: self.0.hub.clone(),
                 directory: directory.clone(),
                 session_ttl,
                 handover_limit: stop_limit / 2,
             });
-            let host = move |context| supervisor::host(context, settings.clone());
+            let host = move |context| supervisor::run_host(context, settings.clone());
             let host = ChildSpec::worker("children", host).trap_exit(true);
             tree = tree.child(host.shutdown(ShutdownPolicy::Timeout(stop_limit)));
         }

@@ -42,7 +42,7 @@ pub(super) fn truncated(text: &str) -> Label {
 }
 
 /// Runs a user's serde implementation, and converts its errors and panics to text.
-fn guarded<T>(code: impl FnOnce() -> Result<T, postcard::Error>) -> Result<T, Label> {
+fn catch_errors<T>(code: impl FnOnce() -> Result<T, postcard::Error>) -> Result<T, Label> {
     match catch_unwind(AssertUnwindSafe(code)) {
         Ok(result) => result.map_err(|error| error.to_string().into()),
         Err(panic) => Err(truncated(&format!("panic: {}", panic_text(&*panic)))),
@@ -51,7 +51,7 @@ fn guarded<T>(code: impl FnOnce() -> Result<T, postcard::Error>) -> Result<T, La
 
 /// Encodes a value that contains exactly `replies` reply channels.
 pub(super) fn encode<T: Serialize>(value: &T, replies: usize) -> Result<Vec<u8>, Rejection> {
-    let (bytes, found) = remote_reply::encoding(|| guarded(|| postcard::to_stdvec(value)));
+    let (bytes, found) = remote_reply::encoding(|| catch_errors(|| postcard::to_stdvec(value)));
     let bytes = bytes.map_err(Rejection::Unencodable)?;
     if found != replies {
         let problem = "a `Reply` reaches another node only as the one reply of a `call`";
@@ -68,7 +68,7 @@ pub(super) fn encode<T: Serialize>(value: &T, replies: usize) -> Result<Vec<u8>,
 
 /// Decodes a value that spans all of `bytes`.
 pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Result<T, Label> {
-    match guarded(|| postcard::take_from_bytes(bytes))? {
+    match catch_errors(|| postcard::take_from_bytes(bytes))? {
         (value, []) => Ok(value),
         (_, rest) => Err(format!("{} bytes follow the value", rest.len()).into()),
     }

@@ -13,7 +13,7 @@ use super::incoming::Incoming;
 use super::link::{self, Packet};
 use super::peer::{Effects, Peer};
 use super::task::{TaskType, Tasks};
-use crate::cluster::deadline::Alarm;
+use crate::cluster::deadline::Timer;
 use crate::cluster::error::{ReceiverError, RemoteError};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Signal};
@@ -35,7 +35,7 @@ const REPORT_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The reason why a link ends.
 #[derive(Debug, thiserror::Error)]
-enum End {
+enum CloseReason {
     #[error("no acknowledgement within {:?}", link::TIMEOUT)]
     TimedOut,
     #[error("the node has restarted or has closed the link")]
@@ -53,7 +53,7 @@ enum End {
 #[error("the messaging link to {node} was lost")]
 struct LinkLost {
     node: NodeId,
-    source: End,
+    source: CloseReason,
 }
 
 struct Driver {
@@ -67,7 +67,7 @@ struct Driver {
     streams: BTreeMap<NodeId, Vec<u8>>,
     effects: Effects,
     report_at: Timestamp,
-    alarm: Alarm,
+    timer: Timer,
     /// The exit reason and the end of the linger period, once the driver is stopping.
     stopping: Option<(ExitReason, Timestamp)>,
 }
@@ -88,7 +88,7 @@ pub(crate) async fn run_driver(
         streams: BTreeMap::new(),
         effects: Effects::default(),
         report_at: Timestamp::ZERO,
-        alarm: Alarm::default(),
+        timer: Timer::default(),
         stopping: None,
     };
     driver.hub.lock().is_open = true;
@@ -132,7 +132,7 @@ impl Driver {
             deadline = deadline.min(*until);
         }
         if self
-            .alarm
+            .timer
             .poll(self.hub.runtime(), deadline, task)
             .is_ready()
         {
@@ -165,10 +165,10 @@ impl Driver {
     fn with_peer<T>(
         &mut self,
         node: NodeId,
-        act: impl FnOnce(&mut Peer, &mut Effects) -> T,
+        f: impl FnOnce(&mut Peer, &mut Effects) -> T,
     ) -> Option<T> {
         let mut state = self.hub.lock();
-        Some(act(state.peers.get_mut(&node)?, &mut self.effects))
+        Some(f(state.peers.get_mut(&node)?, &mut self.effects))
     }
 
     fn receive(&mut self, now: Timestamp, message: &Message) {
@@ -176,7 +176,7 @@ impl Driver {
             return;
         };
         if self.with_peer(node, |peer, _| peer.link.is_superseded_by(&packet)) == Some(true) {
-            self.close(node, End::Superseded);
+            self.close(node, CloseReason::Superseded);
         }
         if self.stopping.is_some() && !self.streams.contains_key(&node) {
             return;
@@ -212,9 +212,11 @@ impl Driver {
         node: NodeId,
         mut incoming: Option<&mut Incoming>,
         stream: &[u8],
-    ) -> Result<usize, End> {
+    ) -> Result<usize, CloseReason> {
         let (mut rest, mut messages) = (stream, 0);
-        while let Some((frame, body)) = Frame::read(&mut rest).map_err(|_| End::Malformed)? {
+        while let Some((frame, body)) =
+            Frame::read(&mut rest).map_err(|_| CloseReason::Malformed)?
+        {
             messages += u64::from(matches!(frame, Frame::Message(..)));
             match frame {
                 Frame::Accepted(id, lane) => {
@@ -233,11 +235,11 @@ impl Driver {
                     let outcome = Err(RemoteError::Failed(cause));
                     self.with_peer(node, |peer, effects| peer.complete(id, outcome, effects));
                 }
-                Frame::Goodbye(last_seen) => return Err(End::Goodbye(last_seen)),
+                Frame::Goodbye(last_seen) => return Err(CloseReason::Goodbye(last_seen)),
                 Frame::Message(..) | Frame::Task(..) | Frame::Monitor(..) | Frame::Cancel(_) => {
                     if let Some(incoming) = &mut incoming {
                         let served = self.serve(incoming, &frame, body);
-                        served.map_err(|_| End::Malformed)?;
+                        served.map_err(|_| CloseReason::Malformed)?;
                     }
                 }
             }
@@ -308,7 +310,7 @@ impl Driver {
         state.driver.get_or_insert_with(|| task.clone());
         for (node, peer) in &mut state.peers {
             if now >= peer.link.expiry() {
-                ended.push((*node, End::TimedOut));
+                ended.push((*node, CloseReason::TimedOut));
                 continue;
             }
             peer.link.transmit(now, |it| packets.push((*node, it)));
@@ -320,7 +322,7 @@ impl Driver {
             match self.hub.runtime().send(node, PORT, packet) {
                 // The link retransmits a packet that the network had no room for.
                 Ok(()) | Err(SendError::QueueFull { .. }) => {}
-                Err(error) => ended.push((node, End::Network(error))),
+                Err(error) => ended.push((node, CloseReason::Network(error))),
             }
         }
         for (node, end) in ended {
@@ -330,15 +332,15 @@ impl Driver {
     }
 
     /// Ends a link, with all requests in both directions.
-    fn close(&mut self, node: NodeId, end: End) {
+    fn close(&mut self, node: NodeId, end: CloseReason) {
         self.incoming.remove(&node);
         self.streams.remove(&node);
         let Some(mut peer) = self.hub.lock().peers.remove(&node) else {
             return;
         };
-        if let End::Goodbye(last_seen) = end {
+        if let CloseReason::Goodbye(last_seen) = end {
             let runtime = self.hub.runtime();
-            peer.link.acknowledge(Timestamp::ZERO);
+            peer.link.schedule_ack(Timestamp::ZERO);
             peer.link.transmit(runtime.now(), |packet| {
                 // Without the acknowledgement, the peer stops after its linger period.
                 runtime.send(node, PORT, packet).unwrap_or(());

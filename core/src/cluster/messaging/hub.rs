@@ -19,7 +19,7 @@ use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
 use crate::sync::Mutex;
 use crate::types::Member;
 
-/// The number of queued bytes at which a monitor, which cannot wait, is refused.
+/// The number of queued bytes at which a monitor, which cannot wait, is rejected.
 const MONITOR_QUEUED_MAX: usize = 16 << 20;
 
 /// A request, before it has an ID.
@@ -139,15 +139,15 @@ impl Hub {
         let queued = deadline.run(queued).await;
         let queued = queued.unwrap_or_else(|| Err(waiter.cause.clone()));
         drop(waiter);
-        let Some(ticket) = queued.map_err(RemoteError::NotDelivered)? else {
+        let Some(pending) = queued.map_err(RemoteError::NotDelivered)? else {
             return Ok(Vec::new());
         };
         let timed_out = RemoteError::Unknown(Interruption::TimedOut(deadline.limit));
-        deadline.run(ticket).await.unwrap_or(Err(timed_out))
+        deadline.run(pending).await.unwrap_or(Err(timed_out))
     }
 
     /// Queues a monitor without waiting, so that it precedes the caller's later messages.
-    pub(crate) fn monitor(self: &Arc<Self>, process: ProcessId) -> Option<Ticket> {
+    pub(crate) fn monitor(self: &Arc<Self>, process: ProcessId) -> Option<PendingRequest> {
         let mut state = self.lock();
         if !state.is_open {
             return None;
@@ -159,23 +159,23 @@ impl Hub {
         self.queue(state, process.node, Request::Monitor(process), &[])
     }
 
-    /// Queues a request. Returns its ticket, unless it is a cast.
+    /// Queues a request. Returns the future of its response, unless it is a cast.
     fn queue(
         self: &Arc<Self>,
         mut state: MutexGuard<'_, State>,
         to: NodeId,
         request: Request<'_>,
         body: &[u8],
-    ) -> Option<Ticket> {
+    ) -> Option<PendingRequest> {
         let id = state.next_number();
         state.counts.sent += u64::from(matches!(request, Request::Message(_)));
         let peer = state.peer(self.runtime(), to);
         peer.write(&request.frame(id), body);
         let is_cast = matches!(request, Request::Message(it) if it.mode == Mode::Cast);
-        let ticket = (!is_cast).then(|| {
+        let pending = (!is_cast).then(|| {
             let (requester, outcome) = reply();
             peer.pending.insert(id, requester);
-            Ticket {
+            PendingRequest {
                 hub: self.clone(),
                 to,
                 id,
@@ -185,7 +185,7 @@ impl Hub {
             }
         });
         wake_driver(state);
-        ticket
+        pending
     }
 }
 
@@ -211,7 +211,7 @@ impl Waiter<'_> {
         request: Request<'_>,
         body: &[u8],
         waker: &Waker,
-    ) -> Poll<Result<Option<Ticket>, Rejection>> {
+    ) -> Poll<Result<Option<PendingRequest>, Rejection>> {
         let mut state = self.hub.lock();
         if !state.is_open {
             return Poll::Ready(Err(Rejection::Stopped));
@@ -225,7 +225,7 @@ impl Waiter<'_> {
         }
         let number = state.next_number();
         let peer = state.peer(self.hub.runtime(), self.to);
-        let Some(lane) = peer.obstacle(request.lane()) else {
+        let Some(lane) = peer.blocked_on(request.lane()) else {
             return Poll::Ready(Ok(self.hub.queue(state, self.to, request, body)));
         };
         peer.waiters.insert((lane, number), waker.clone());
@@ -249,7 +249,7 @@ impl Drop for Waiter<'_> {
 }
 
 /// A request that awaits its response. Dropping it cancels the request on the other node.
-pub(crate) struct Ticket {
+pub(crate) struct PendingRequest {
     hub: Arc<Hub>,
     to: NodeId,
     id: u64,
@@ -258,7 +258,7 @@ pub(crate) struct Ticket {
     is_task: bool,
 }
 
-impl Future for Ticket {
+impl Future for PendingRequest {
     type Output = Outcome;
 
     fn poll(mut self: Pin<&mut Self>, task: &mut Context<'_>) -> Poll<Outcome> {
@@ -274,7 +274,7 @@ impl Future for Ticket {
     }
 }
 
-impl Drop for Ticket {
+impl Drop for PendingRequest {
     fn drop(&mut self) {
         let id = self.id;
         if self.is_task {

@@ -181,7 +181,7 @@ impl Incoming {
                 len: body.len(),
                 len_max: message::LEN_MAX,
             }),
-            Err(ReceiverError::Exited(reason)) => ReceiverError::Exited(shortened(reason)),
+            Err(ReceiverError::Exited(reason)) => ReceiverError::Exited(truncate_reason(reason)),
             Err(cause) => cause,
         };
         Frame::Failed(id, cause).write(&[], &mut self.output);
@@ -257,7 +257,7 @@ pub(super) fn invalid_result(cause: Rejection) -> ReceiverError {
 }
 
 /// Truncates the text of a reason that would not fit into a frame.
-fn shortened(reason: ExitReason) -> ExitReason {
+fn truncate_reason(reason: ExitReason) -> ExitReason {
     let text = reason.to_string();
     match reason {
         _ if text.len() <= 32 << 10 => reason,

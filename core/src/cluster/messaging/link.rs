@@ -76,8 +76,8 @@ pub(crate) struct Link {
     queue: Vec<u8>,
     taken: usize,
     /// The unacknowledged segments, the first of which has the number `acked`.
-    flight: VecDeque<Segment>,
-    flight_len: usize,
+    in_flight: VecDeque<Segment>,
+    in_flight_len: usize,
     acked: u64,
     heartbeat_at: Timestamp,
     retry_at: Timestamp,
@@ -85,10 +85,10 @@ pub(crate) struct Link {
     round_trip: Duration,
     expected: u64,
     /// Segments that arrived before their predecessors.
-    early: BTreeMap<u64, Vec<u8>>,
+    out_of_order: BTreeMap<u64, Vec<u8>>,
     ack_at: Timestamp,
     /// The share of the peer's window, in bytes, that awaits an acknowledgement.
-    ack_debt: usize,
+    unacked_len: usize,
 }
 
 impl Link {
@@ -100,17 +100,17 @@ impl Link {
             created: now,
             queue: Vec::new(),
             taken: 0,
-            flight: VecDeque::new(),
-            flight_len: 0,
+            in_flight: VecDeque::new(),
+            in_flight_len: 0,
             acked: 0,
             heartbeat_at: now,
             retry_at: now,
             retries: 0,
             round_trip: Duration::ZERO,
             expected: 0,
-            early: BTreeMap::new(),
+            out_of_order: BTreeMap::new(),
             ack_at: Timestamp::MAX,
-            ack_debt: 0,
+            unacked_len: 0,
         }
     }
 
@@ -131,7 +131,7 @@ impl Link {
 
     /// Returns the number of bytes that are unsent or unacknowledged.
     pub(crate) const fn queued(&self) -> usize {
-        self.queue.len() - self.taken + self.flight_len
+        self.queue.len() - self.taken + self.in_flight_len
     }
 
     /// Returns `true` if the packet shows that the peer has abandoned this link.
@@ -147,44 +147,44 @@ impl Link {
         }
         self.peer = Some(header.from);
         if header.to != Some(self.own) {
-            return self.acknowledge(now);
+            return self.schedule_ack(now);
         }
         if !self.is_established || !header.is_established {
             self.is_established = true;
-            self.acknowledge(now);
+            self.schedule_ack(now);
         }
-        self.acknowledged(now, header.ack);
+        self.handle_ack(now, header.ack);
         let Some(number) = header.segment else { return };
         if number != self.expected {
             // The factor leaves room for heartbeats.
             if number > self.expected && number - self.expected < 2 * SEGMENTS_MAX as u64 {
-                self.early.insert(number, data.to_vec());
+                self.out_of_order.insert(number, data.to_vec());
             }
-            return self.acknowledge(now);
+            return self.schedule_ack(now);
         }
         stream.extend_from_slice(data);
         self.expected += 1;
-        self.ack_debt += data.len().max(WINDOW / SEGMENTS_MAX);
-        while let Some(data) = self.early.remove(&self.expected) {
+        self.unacked_len += data.len().max(WINDOW / SEGMENTS_MAX);
+        while let Some(data) = self.out_of_order.remove(&self.expected) {
             stream.extend_from_slice(&data);
             self.expected += 1;
-            self.ack_debt = WINDOW;
+            self.unacked_len = WINDOW;
         }
-        let is_urgent = self.ack_debt >= WINDOW / 4;
-        self.acknowledge(if is_urgent { now } else { now + ACK_DELAY });
+        let is_urgent = self.unacked_len >= WINDOW / 4;
+        self.schedule_ack(if is_urgent { now } else { now + ACK_DELAY });
     }
 
     /// Schedules an acknowledgement for `at` at the latest.
-    pub(crate) fn acknowledge(&mut self, at: Timestamp) {
+    pub(crate) fn schedule_ack(&mut self, at: Timestamp) {
         self.ack_at = self.ack_at.min(at);
     }
 
-    fn acknowledged(&mut self, now: Timestamp, ack: u64) {
+    fn handle_ack(&mut self, now: Timestamp, ack: u64) {
         while self.acked < ack
-            && let Some(segment) = self.flight.pop_front()
+            && let Some(segment) = self.in_flight.pop_front()
         {
             self.acked += 1;
-            self.flight_len -= segment.data.len();
+            self.in_flight_len -= segment.data.len();
             if !segment.is_resent {
                 self.round_trip = (self.round_trip * 3 + now.since(segment.sent)) / 4;
             }
@@ -200,7 +200,7 @@ impl Link {
 
     /// Returns the time at which the link fails unless the peer responds.
     pub(crate) fn expiry(&self) -> Timestamp {
-        match self.flight.front() {
+        match self.in_flight.front() {
             _ if !self.is_established => self.created + TIMEOUT,
             Some(oldest) => oldest.sent + TIMEOUT,
             None => Timestamp::MAX,
@@ -209,7 +209,7 @@ impl Link {
 
     /// Returns the time of the next call to [`transmit`](Self::transmit).
     pub(crate) fn deadline(&self) -> Timestamp {
-        let next = match (self.is_established, self.flight.is_empty()) {
+        let next = match (self.is_established, self.in_flight.is_empty()) {
             (false, _) => self.retry_at,
             (true, false) => self.retry_at.min(self.heartbeat_at),
             (true, true) => self.heartbeat_at,
@@ -220,25 +220,25 @@ impl Link {
     /// Passes the packets that are due to `send`.
     pub(crate) fn transmit(&mut self, now: Timestamp, mut send: impl FnMut(Vec<u8>)) {
         let mut has_sent = false;
-        if now >= self.retry_at && !(self.is_established && self.flight.is_empty()) {
-            for (number, segment) in (self.acked..).zip(&self.flight) {
+        if now >= self.retry_at && !(self.is_established && self.in_flight.is_empty()) {
+            for (number, segment) in (self.acked..).zip(&self.in_flight) {
                 send(self.packet(Some(number), &segment.data));
                 has_sent = true;
             }
-            self.flight.iter_mut().for_each(|it| it.is_resent = true);
-            self.acknowledge(now);
+            self.in_flight.iter_mut().for_each(|it| it.is_resent = true);
+            self.schedule_ack(now);
             self.retries += u32::from(self.is_established);
             self.retry_at = now + self.retry_delay();
         }
         while let Some(data) = self.next_segment(now) {
-            send(self.packet(Some(self.acked + self.flight.len() as u64), &data));
+            send(self.packet(Some(self.acked + self.in_flight.len() as u64), &data));
             has_sent = true;
-            if self.flight.is_empty() {
+            if self.in_flight.is_empty() {
                 self.retry_at = now + self.retry_delay();
             }
             self.heartbeat_at = now + HEARTBEAT;
-            self.flight_len += data.len();
-            self.flight.push_back(Segment {
+            self.in_flight_len += data.len();
+            self.in_flight.push_back(Segment {
                 data,
                 sent: now,
                 is_resent: false,
@@ -249,7 +249,7 @@ impl Link {
             has_sent = true;
         }
         if has_sent {
-            (self.ack_at, self.ack_debt) = (Timestamp::MAX, 0);
+            (self.ack_at, self.unacked_len) = (Timestamp::MAX, 0);
         }
         if self.taken > self.queue.len() / 2 {
             self.queue.drain(..std::mem::take(&mut self.taken));
@@ -260,7 +260,7 @@ impl Link {
     fn next_segment(&mut self, now: Timestamp) -> Option<Vec<u8>> {
         let unsent = &self.queue[self.taken..];
         let len = unsent.len().min(SEGMENT_LEN_MAX);
-        let fits = self.flight_len + len <= WINDOW && self.flight.len() < SEGMENTS_MAX;
+        let fits = self.in_flight_len + len <= WINDOW && self.in_flight.len() < SEGMENTS_MAX;
         if !self.is_established {
             None
         } else if len > 0 && fits {
@@ -308,7 +308,7 @@ mod tests {
             let now = Timestamp::ZERO + Duration::from_millis(10 * step);
             for (from, link) in links.iter_mut().enumerate() {
                 link.transmit(now, |packet| network.push((1 - from, packet)));
-                assert!(link.flight_len <= WINDOW && link.deadline() > now);
+                assert!(link.in_flight_len <= WINDOW && link.deadline() > now);
             }
             random.shuffle(&mut network);
             network.retain(|(to, packet)| {

@@ -92,7 +92,7 @@ impl Peer {
     }
 
     /// Returns the lane to wait under, or `None` if a request can be sent.
-    pub(crate) fn obstacle(&self, lane: Lane) -> Option<Lane> {
+    pub(crate) fn blocked_on(&self, lane: Lane) -> Option<Lane> {
         match self.lanes.get(&lane) {
             Some(it) if it.messages.len() >= Lane::MESSAGES_MAX || it.len >= Lane::BYTES_MAX => {
                 Some(lane)

@@ -44,7 +44,7 @@ impl<M, S> fmt::Debug for Child<M, S> {
 }
 
 /// The arguments of one start.
-pub(super) struct Launch {
+pub(super) struct StartArgs {
     pub(super) name: Label,
     pub(super) token: FencingToken,
     pub(super) state: Value,
@@ -53,7 +53,7 @@ pub(super) struct Launch {
 
 /// A running body. It returns its encoded state, or the reason why that cannot be stored.
 pub(super) type Body = BoxFuture<'static, Result<Result<Value, Label>, ExitReason>>;
-type Start = dyn Fn(Context, Launch) -> (Box<dyn Inlet>, Body) + Send + Sync;
+type Start = dyn Fn(Context, StartArgs) -> (Box<dyn Inlet>, Body) + Send + Sync;
 type Placement = dyn Fn(&str, &[NodeId]) -> NodeId + Send + Sync;
 
 /// The body and settings shared by a family of cluster children.
@@ -93,14 +93,14 @@ impl ChildType {
         E: Into<ExitReason>,
     {
         let body = Arc::new(body);
-        let start = move |context: Context, launch: Launch| -> (Box<dyn Inlet>, Body) {
-            let (address, mailbox) = context.mailbox::<M>(launch.mailbox.0, launch.mailbox.1);
+        let start = move |context: Context, args: StartArgs| -> (Box<dyn Inlet>, Body) {
+            let (address, mailbox) = context.mailbox::<M>(args.mailbox.0, args.mailbox.1);
             let body = body.clone();
             let run = async move {
-                let state = message::decode(&launch.state);
+                let state = message::decode(&args.state);
                 let child = Child {
-                    name: launch.name,
-                    token: launch.token,
+                    name: args.name,
+                    token: args.token,
                     state: state.map_err(|it| format!("cannot decode the stored state: {it}"))?,
                     mailbox,
                 };

@@ -57,7 +57,7 @@ pub enum ChildLocation {
 
 /// A record and its revisions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Stored {
+pub(super) struct StoredRecord {
     pub(super) record: Record,
     pub(super) created: Revision,
     pub(super) modified: Revision,
@@ -65,7 +65,7 @@ pub(super) struct Stored {
 
 /// The changes that this node's host has yet to consider.
 #[derive(Default)]
-pub(super) struct Changed {
+pub(super) struct PendingChanges {
     pub(super) children: BTreeSet<Key>,
     /// Whether the hosts changed, which affects every child.
     pub(super) hosts: bool,
@@ -75,13 +75,13 @@ pub(super) struct Changed {
 /// The supervisor's keys at one revision of the store.
 #[derive(Default)]
 pub(crate) struct View {
-    pub(super) children: BTreeMap<Key, Stored>,
+    pub(super) children: BTreeMap<Key, StoredRecord>,
     /// A host with an unreadable record still owns its children.
     pub(super) hosts: BTreeMap<LeaseId, Option<HostRecord>>,
     /// The last revision that was applied, unless the view is not loaded.
     pub(super) revision: Option<Revision>,
     /// `None` while this node is not a host.
-    pub(super) changed: Option<Changed>,
+    pub(super) changed: Option<PendingChanges>,
 }
 
 impl View {
@@ -105,7 +105,7 @@ impl View {
     }
 
     /// Applies a put, or a deletion if there is no entry. Returns the child that was put.
-    fn apply(&mut self, key: &[u8], entry: Option<&Entry>) -> Option<(Key, Stored)> {
+    fn apply(&mut self, key: &[u8], entry: Option<&Entry>) -> Option<(Key, StoredRecord)> {
         if let Some(lease) = record::parse_host_key(key) {
             match entry {
                 Some(entry) => self.hosts.insert(lease, record::decode(&entry.value)),
@@ -122,7 +122,7 @@ impl View {
             self.children.remove(&key);
             return None;
         };
-        let stored = Stored {
+        let stored = StoredRecord {
             record: Record::read(&entry.value),
             created: entry.create_revision,
             modified: entry.mod_revision,
@@ -207,7 +207,7 @@ impl Directory {
     }
 
     /// Changes the view atomically, and reports the children that cannot run.
-    fn update(&self, change: impl FnOnce(&mut View) -> Vec<(Key, Stored)>) {
+    fn update(&self, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
         let mut view = self.view.lock();
         let put = change(&mut view);
         let host = view.changed.as_mut().and_then(|it| it.waker.take());
@@ -283,7 +283,7 @@ impl Directory {
 }
 
 /// The body of the process that keeps the view up to date.
-pub(crate) async fn follow(context: Context, directory: Arc<Directory>) {
+pub(crate) async fn run_directory(context: Context, directory: Arc<Directory>) {
     let (mut next, mut reported) = (None, None);
     loop {
         let Err(error) = directory.watch(&mut next).await;

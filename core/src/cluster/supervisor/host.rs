@@ -10,12 +10,12 @@ use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::child::ChildType;
-use super::directory::{Changed, Directory, RETRY_DELAY, Stored};
+use super::directory::{Directory, PendingChanges, RETRY_DELAY, StoredRecord};
 use super::instances::Instances;
-use super::plan::{self, Situation, Step};
+use super::plan::{self, Conditions, Step};
 use super::record::{self, HostRecord, Phase, Record};
 use super::writes::Writes;
-use crate::cluster::deadline::Alarm;
+use crate::cluster::deadline::Timer;
 use crate::cluster::messaging::Hub;
 use crate::coordination::{Session, SessionOptions};
 use crate::failure::Severity;
@@ -36,7 +36,7 @@ const WAVE_INTERVAL: Duration = Duration::from_millis(20);
 const WAVE_LEN_MIN: usize = 127;
 const WAVES_MAX: usize = 50;
 
-pub(crate) struct Settings {
+pub(crate) struct HostSettings {
     pub(crate) hub: Arc<Hub>,
     pub(crate) directory: Arc<Directory>,
     pub(crate) session_ttl: Duration,
@@ -59,7 +59,7 @@ enum HostError {
 }
 
 /// The body of the process, which must trap exits.
-pub(crate) async fn host(context: Context, settings: Arc<Settings>) -> ExitReason {
+pub(crate) async fn run_host(context: Context, settings: Arc<HostSettings>) -> ExitReason {
     let directory = &settings.directory;
     for child_type in directory.child_types.keys() {
         settings.hub.attest(|_| ClusterEvidence::Hosts {
@@ -82,21 +82,21 @@ pub(crate) async fn host(context: Context, settings: Arc<Settings>) -> ExitReaso
 }
 
 /// Returns the operation that offers this node for children of the given types.
-fn offer(settings: &Settings, lease: LeaseId, child_types: Vec<Label>) -> Operation {
+fn publish_host(settings: &HostSettings, lease: LeaseId, child_types: Vec<Label>) -> Operation {
     let node = settings.hub.runtime().node();
     let value = record::encode(&HostRecord { node, child_types });
     Operation::put_leased(record::host_key(lease), value, lease)
 }
 
 /// Opens a session and publishes this node as a host, retrying until both succeed.
-async fn join(settings: &Settings) -> Session {
+async fn join(settings: &HostSettings) -> Session {
     let (directory, mut is_reported) = (&settings.directory, false);
     loop {
         let attempt = async {
             let options = SessionOptions::ttl(settings.session_ttl);
             let session = directory.coordinator.session(options).await?;
             let child_types = directory.child_types.keys().cloned().collect();
-            let put = Transaction::of([offer(settings, session.id(), child_types)]);
+            let put = Transaction::of([publish_host(settings, session.id(), child_types)]);
             directory.store().transact(put).await?;
             Ok(session)
         };
@@ -128,7 +128,7 @@ struct Leaving {
 /// The state of the host under one lease.
 struct Host<'a> {
     context: &'a Context,
-    settings: &'a Settings,
+    settings: &'a HostSettings,
     session: Session,
     /// The singletons that this node, having just started, may restart after a give-up.
     revivable: &'a mut BTreeSet<Key>,
@@ -141,7 +141,7 @@ struct Host<'a> {
     /// The children to consider now, and those to consider later.
     due: BTreeSet<Key>,
     timers: BTreeSet<(Timestamp, Key)>,
-    alarm: Alarm,
+    timer: Timer,
     /// The time at which this host claims each child that is placed elsewhere.
     deferred: BTreeMap<Key, Timestamp>,
     /// The suspects that this host owns or is claiming. See [`plan::isolation`].
@@ -155,13 +155,13 @@ impl<'a> Host<'a> {
     /// Runs children until the lease is lost, or until an exit request, which it returns.
     async fn run(
         context: &'a Context,
-        settings: &'a Settings,
+        settings: &'a HostSettings,
         session: Session,
         revivable: &'a mut BTreeSet<Key>,
     ) -> Option<ExitReason> {
-        settings.directory.view.lock().changed = Some(Changed {
+        settings.directory.view.lock().changed = Some(PendingChanges {
             hosts: true,
-            ..Changed::default()
+            ..PendingChanges::default()
         });
         let mut host = Self {
             context,
@@ -174,7 +174,7 @@ impl<'a> Host<'a> {
             nodes: BTreeMap::new(),
             due: BTreeSet::new(),
             timers: BTreeSet::new(),
-            alarm: Alarm::default(),
+            timer: Timer::default(),
             deferred: BTreeMap::new(),
             suspects: BTreeMap::new(),
             blocked: BTreeSet::new(),
@@ -221,7 +221,7 @@ impl<'a> Host<'a> {
             if self.can_plan()
                 && let Some(key) = self.due.pop_first()
             {
-                self.consider(now, &key);
+                self.reconcile(now, &key);
             }
         }
         if self.suspects.len() < suspects {
@@ -249,7 +249,7 @@ impl<'a> Host<'a> {
             deadline = deadline.min(leaving.end_at).min(leaving.wave_at);
         }
         if self
-            .alarm
+            .timer
             .poll(context.runtime(), deadline, task)
             .is_ready()
             || self.can_plan() && !self.due.is_empty()
@@ -284,7 +284,7 @@ impl<'a> Host<'a> {
                     end_at: now + limit + limit / 2,
                 });
                 // Without this, other hosts wait for `PLACEMENT_LIMIT`.
-                let withdrawal = offer(self.settings, self.session.id(), Vec::new());
+                let withdrawal = publish_host(self.settings, self.session.id(), Vec::new());
                 self.writes.send(withdrawal);
             }
             Signal::Exit { .. } | Signal::Down { .. } => {}
@@ -310,9 +310,9 @@ impl<'a> Host<'a> {
     fn take_changes(&mut self, task: &Waker) -> bool {
         let directory = &self.settings.directory;
         let mut view = directory.view.lock();
-        let next = Changed {
+        let next = PendingChanges {
             waker: Some(task.clone()),
-            ..Changed::default()
+            ..PendingChanges::default()
         };
         let changed = view.changed.replace(next).unwrap_or_default();
         self.due.extend(changed.children);
@@ -335,7 +335,7 @@ impl<'a> Host<'a> {
     }
 
     /// Brings one child closer to its record.
-    fn consider(&mut self, now: Timestamp, key: &Key) {
+    fn reconcile(&mut self, now: Timestamp, key: &Key) {
         let (directory, own) = (&*self.settings.directory, self.session.id());
         let Some(child_type) = directory.child_types.get(&key.scope) else {
             return;
@@ -361,16 +361,16 @@ impl<'a> Host<'a> {
         }
         let Some(stored) = &stored else { return };
         let instance = self.instances.by_key.get(key);
-        let situation = Situation {
+        let conditions = Conditions {
             own,
             is_owner_alive,
             is_leaving: self.leaving.is_some(),
             intensity,
             is_started: instance.is_some(),
             is_stable: instance.is_some_and(|it| now >= it.stable_at),
-            ending: instance.and_then(|it| it.ending.as_ref()),
+            termination: instance.and_then(|it| it.termination.as_ref()),
         };
-        match plan::step(&stored.record, &situation) {
+        match plan::step(&stored.record, &conditions) {
             Step::Wait => {}
             Step::Start => {
                 let parent = (self.context, &self.session);
@@ -399,12 +399,12 @@ impl<'a> Host<'a> {
 
     /// Kills an instance that is overdue or that the record no longer refers to, and
     /// forgets it once it has exited. Returns `false` while it waits for that exit.
-    fn retire(&mut self, now: Timestamp, key: &Key, owned: Option<&Stored>) -> bool {
+    fn retire(&mut self, now: Timestamp, key: &Key, owned: Option<&StoredRecord>) -> bool {
         let Some(instance) = self.instances.by_key.get(key) else {
             return true;
         };
         let is_current = owned.is_some_and(|it| (it.created, it.record.starts) == instance.start);
-        if instance.ending.is_some() {
+        if instance.termination.is_some() {
             if !is_current {
                 self.instances.by_key.remove(key);
             }
@@ -421,13 +421,13 @@ impl<'a> Host<'a> {
         &mut self,
         child_type: &ChildType,
         key: &Key,
-        stored: Option<&Stored>,
+        stored: Option<&StoredRecord>,
     ) -> Option<Record> {
         let state = child_type.singleton.as_ref()?.as_ref().ok()?;
         if key.name != key.scope || self.leaving.is_some() {
             return None;
         }
-        let Some(Stored { record, .. }) = stored else {
+        let Some(StoredRecord { record, .. }) = stored else {
             return Some(Record::new(state.clone()));
         };
         let has_failed = matches!(record.phase, Phase::GivenUp(_)) && !record.lost_node;

@@ -5,9 +5,9 @@ use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::Poll;
 
-use super::child::{ChildType, Launch};
-use super::directory::Stored;
-use super::plan::Ending;
+use super::child::{ChildType, StartArgs};
+use super::directory::StoredRecord;
+use super::plan::Termination;
 use crate::cluster::message::truncated;
 use crate::cluster::messaging::{Endpoint, Hub, Lane};
 use crate::coordination::Session;
@@ -33,9 +33,9 @@ pub(super) struct Instance {
     pub(super) start: (Revision, u64),
     /// The end of the restart period, unless the instance has exited before that.
     pub(super) stable_at: Timestamp,
-    /// The time at which it is killed, once it has been asked to stop.
+    /// The time at which it is killed, once it has been requested to stop.
     pub(super) kill_at: Option<Timestamp>,
-    pub(super) ending: Option<Ending>,
+    pub(super) termination: Option<Termination>,
     endpoint: Option<Arc<Endpoint>>,
     returned: ReplyReceiver<Result<Value, Label>>,
     is_passive: bool,
@@ -65,10 +65,10 @@ impl Instances {
         &mut self,
         (context, session): (&Context, &Session),
         child_type: &ChildType,
-        (key, stored): (&Key, &Stored),
+        (key, stored): (&Key, &StoredRecord),
         now: Timestamp,
     ) {
-        let launch = Launch {
+        let args = StartArgs {
             name: key.name.clone(),
             token: FencingToken(stored.modified),
             state: stored.record.state.clone(),
@@ -78,7 +78,7 @@ impl Instances {
         let spec = ProcessSpec::new(format!("{}/{}", key.scope, key.name));
         let spawned = context.spawn_child(spec, |context| {
             let (key, process, session) = (key.clone(), context.id(), session.clone());
-            let (inlet, mut body) = (child_type.start)(context, launch);
+            let (inlet, mut body) = (child_type.start)(context, args);
             endpoint = Some(Arc::new(Endpoint {
                 key,
                 process,
@@ -99,7 +99,7 @@ impl Instances {
             start: (stored.created, stored.record.starts),
             stable_at: now + child_type.limit.period,
             kill_at: None,
-            ending: None,
+            termination: None,
             endpoint,
             returned,
             is_passive: child_type.is_passive,
@@ -111,12 +111,12 @@ impl Instances {
         }
         if let Err(error) = spawned {
             instance.stable_at = Timestamp::MAX;
-            instance.ending = Some(self.failed(key, ExitReason::error(&error)));
+            instance.termination = Some(self.failed(key, ExitReason::error(&error)));
         }
         self.by_key.insert(key.clone(), instance);
     }
 
-    /// Asks an instance to return its state by `kill_at`, unless it was already asked.
+    /// Requests that an instance returns its state by `kill_at`. Later calls have no effect.
     pub(super) fn stop(&mut self, key: &Key, kill_at: Timestamp) {
         if let Some(instance) = self.by_key.get_mut(key)
             && let (Some(endpoint), None) = (&instance.endpoint, instance.kill_at)
@@ -161,38 +161,38 @@ impl Instances {
         let lost = |problem| {
             let error = InstanceError::Handover(key.clone(), problem);
             self.hub.node.failure(error).report(Severity::Error);
-            Ending::Stopped(None)
+            Termination::Stopped(None)
         };
-        let ending = match (instance.kill_at, instance.returned.close()) {
-            (Some(_), Some(Ok(state))) => Ending::Stopped(Some(state)),
+        let termination = match (instance.kill_at, instance.returned.close()) {
+            (Some(_), Some(Ok(state))) => Termination::Stopped(Some(state)),
             (Some(_), Some(Err(problem))) => lost(problem),
             (Some(_), None) if instance.is_passive && !reason.is_abnormal() => {
-                Ending::Stopped(None)
+                Termination::Stopped(None)
             }
             (Some(at), None) if now >= at && reason == ExitReason::Killed => {
                 lost("it did not return within half of `stop_limit`".into())
             }
             (Some(_), None) => {
                 lost(reason.to_string().into());
-                Ending::Failed(truncated(&reason.to_string()))
+                Termination::Failed(truncated(&reason.to_string()))
             }
-            (None, Some(_)) if !instance.is_singleton => Ending::Finished,
+            (None, Some(_)) if !instance.is_singleton => Termination::Finished,
             (None, Some(_)) => self.failed(&key, "a singleton must not return".into()),
             (None, None) => self.failed(&key, reason),
         };
         if now < instance.stable_at {
             instance.stable_at = Timestamp::MAX;
         }
-        (instance.endpoint, instance.ending) = (None, Some(ending));
+        (instance.endpoint, instance.termination) = (None, Some(termination));
         self.by_key.insert(key.clone(), instance);
         Some(key)
     }
 
-    fn failed(&self, key: &Key, reason: ExitReason) -> Ending {
+    fn failed(&self, key: &Key, reason: ExitReason) -> Termination {
         let text = truncated(&reason.to_string());
         let error = InstanceError::Failed(key.clone(), reason);
         self.hub.node.failure(error).report(Severity::Warning);
-        Ending::Failed(text)
+        Termination::Failed(text)
     }
 }
 

@@ -26,6 +26,6 @@ mod writes;
 
 pub use child::{Child, ChildType};
 pub use directory::{ChildLocation, ClusterChild};
-pub(super) use directory::{Directory, follow};
-pub(super) use host::{Settings, host};
+pub(super) use directory::{Directory, run_directory};
+pub(super) use host::{HostSettings, run_host};
 pub(super) use requests::{start_child, stop_child};

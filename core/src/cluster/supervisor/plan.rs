@@ -12,7 +12,7 @@ const SUSPECTS_MAX: usize = 128;
 
 /// The way in which an instance ended.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Ending {
+pub(super) enum Termination {
     /// It returned on its own.
     Finished,
     /// It was stopped. Contains its state if it returned one.
@@ -20,8 +20,8 @@ pub(super) enum Ending {
     Failed(Label),
 }
 
-/// The facts about a child, other than its record.
-pub(super) struct Situation<'a> {
+/// The inputs of the decision, other than the child's record.
+pub(super) struct Conditions<'a> {
     pub(super) own: LeaseId,
     /// Whether the lease in the record still exists.
     pub(super) is_owner_alive: bool,
@@ -32,7 +32,7 @@ pub(super) struct Situation<'a> {
     pub(super) is_started: bool,
     /// Whether that instance has run for its whole restart period.
     pub(super) is_stable: bool,
-    pub(super) ending: Option<&'a Ending>,
+    pub(super) termination: Option<&'a Termination>,
 }
 
 /// The next action for a child.
@@ -47,49 +47,49 @@ pub(super) enum Step {
     Delete,
 }
 
-pub(super) fn step(record: &Record, situation: &Situation<'_>) -> Step {
-    let is_own = record.owner == Some(situation.own);
-    let is_running = situation.is_started && situation.ending.is_none();
+pub(super) fn step(record: &Record, conditions: &Conditions<'_>) -> Step {
+    let is_own = record.owner == Some(conditions.own);
+    let is_running = conditions.is_started && conditions.termination.is_none();
     match record.phase {
         Phase::GivenUp(_) | Phase::Unreadable => Step::Wait,
-        _ if !is_own && (situation.is_owner_alive || situation.is_leaving) => Step::Wait,
+        _ if !is_own && (conditions.is_owner_alive || conditions.is_leaving) => Step::Wait,
         Phase::Stopping if is_running => Step::Stop,
         Phase::Stopping => Step::Delete,
-        Phase::Active if is_own => supervise(record.clone(), situation),
+        Phase::Active if is_own => supervise(record.clone(), conditions),
         Phase::Active => {
             let mut record = record.clone();
             if record.owner.is_some() {
                 record.lost_node = true;
-                count_restart(&mut record, situation, &"its node was lost".into());
+                count_restart(&mut record, conditions, &"its node was lost".into());
             }
-            Step::Claim(assigned(record, situation))
+            Step::Claim(assigned(record, conditions))
         }
     }
 }
 
 /// Decides about an active child that this host owns.
-fn supervise(mut record: Record, situation: &Situation<'_>) -> Step {
+fn supervise(mut record: Record, conditions: &Conditions<'_>) -> Step {
     let had_restarts = record.restarts > 0;
-    if situation.is_stable {
+    if conditions.is_stable {
         (record.restarts, record.lost_node) = (0, false);
     }
-    match situation.ending {
-        None if !situation.is_started && !situation.is_leaving => return Step::Start,
-        None if situation.is_stable && had_restarts => return Step::Put(record),
-        None if situation.is_started => return Step::Wait,
-        Some(Ending::Finished) => return Step::Delete,
-        None | Some(Ending::Stopped(None)) => {}
-        Some(Ending::Stopped(Some(state))) => record.state = state.clone(),
-        Some(Ending::Failed(reason)) => {
+    match conditions.termination {
+        None if !conditions.is_started && !conditions.is_leaving => return Step::Start,
+        None if conditions.is_stable && had_restarts => return Step::Put(record),
+        None if conditions.is_started => return Step::Wait,
+        Some(Termination::Finished) => return Step::Delete,
+        None | Some(Termination::Stopped(None)) => {}
+        Some(Termination::Stopped(Some(state))) => record.state = state.clone(),
+        Some(Termination::Failed(reason)) => {
             record.lost_node = false;
-            count_restart(&mut record, situation, reason);
+            count_restart(&mut record, conditions, reason);
         }
     }
-    Step::Put(assigned(record, situation))
+    Step::Put(assigned(record, conditions))
 }
 
-fn count_restart(record: &mut Record, situation: &Situation<'_>, reason: &Label) {
-    if record.restarts >= situation.intensity {
+fn count_restart(record: &mut Record, conditions: &Conditions<'_>, reason: &Label) {
+    if record.restarts >= conditions.intensity {
         record.phase = Phase::GivenUp(reason.clone());
     } else {
         record.restarts += 1;
@@ -97,9 +97,9 @@ fn count_restart(record: &mut Record, situation: &Situation<'_>, reason: &Label)
 }
 
 /// Assigns the child to this host for a new start, or else releases it.
-fn assigned(mut record: Record, situation: &Situation<'_>) -> Record {
-    let may_start = record.phase == Phase::Active && !situation.is_leaving;
-    record.owner = may_start.then_some(situation.own);
+fn assigned(mut record: Record, conditions: &Conditions<'_>) -> Record {
+    let may_start = record.phase == Phase::Active && !conditions.is_leaving;
+    record.owner = may_start.then_some(conditions.own);
     record.starts += u64::from(may_start);
     record
 }
@@ -131,14 +131,14 @@ pub(super) fn place(key: &Key, nodes: &[NodeId]) -> Option<NodeId> {
 mod tests {
     use super::*;
 
-    const IDLE: Situation<'_> = Situation {
+    const IDLE: Conditions<'_> = Conditions {
         own: LeaseId(1),
         is_owner_alive: false,
         is_leaving: false,
         intensity: 3,
         is_started: false,
         is_stable: false,
-        ending: None,
+        termination: None,
     };
 
     #[test]
@@ -147,7 +147,7 @@ mod tests {
         let mut groups = Vec::new();
         for lease in 1..=5 {
             let own = LeaseId(lease);
-            let Step::Claim(next) = step(&record, &Situation { own, ..IDLE }) else {
+            let Step::Claim(next) = step(&record, &Conditions { own, ..IDLE }) else {
                 panic!("the child is not claimed");
             };
             record = next;
@@ -165,19 +165,19 @@ mod tests {
             restarts: 3,
             ..Record::new(Vec::new().into())
         };
-        let failed = Ending::Failed("bug".into());
-        for (is_stable, ending, restarts, is_active) in [
+        let failed = Termination::Failed("bug".into());
+        for (is_stable, termination, restarts, is_active) in [
             (true, None, 0, true),
             (true, Some(&failed), 1, true),
             (false, Some(&failed), 3, false),
         ] {
-            let situation = Situation {
+            let conditions = Conditions {
                 is_started: true,
                 is_stable,
-                ending,
+                termination,
                 ..IDLE
             };
-            let Step::Put(next) = step(&record, &situation) else {
+            let Step::Put(next) = step(&record, &conditions) else {
                 panic!("the record is unchanged");
             };
             let actual = (next.restarts, next.phase == Phase::Active);
