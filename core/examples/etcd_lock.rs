@@ -19,10 +19,10 @@ async fn main() -> Result<(), SystemError> {
 pub(crate) async fn report(endpoint: String) -> Result<(), SystemError> {
     let system = System::builder().etcd([endpoint]).start().await?;
     println!("waiting for the lock");
-    let held = system.lock("report", Duration::from_secs(60)).await?;
-    println!("acquired the lock with {}", held.token());
+    let guard = system.lock("report", Duration::from_secs(60)).await?;
+    println!("acquired the lock with {}", guard.token());
     system.sleep(Duration::from_secs(2)).await;
-    held.release().await?;
+    guard.release().await?;
     system.stop().await;
     Ok(())
 }

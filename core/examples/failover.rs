@@ -101,7 +101,7 @@ async fn demonstrate() -> Result<(), Failure> {
     println!("killing {victim}; its counters restart from their stored state");
     process.kill()?;
     process.wait()?;
-    // A call that was already on its way fails with an unknown outcome.
+    // A call that was already in flight fails with an unknown outcome.
     while increment_all(cluster).await.len() < NAMES.len() {}
     println!("all counters run on the remaining nodes");
     system.stop().await;

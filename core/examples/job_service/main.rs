@@ -51,15 +51,18 @@ async fn schedule(context: Context) -> Result<(), Failure> {
     let system = context.system()?;
     let session = system.session().await?;
     let node = system.config().id;
-    let lead = Election::new(&session, "scheduler")
+    let leadership = Election::new(&session, "scheduler")
         .campaign(node.to_string(), Duration::MAX)
         .await?;
     println!("{node} hands out the jobs");
     for number in 0.. {
         for worker in system.registry()?.names("workers")? {
             // The transaction is fenced: it fails once a later leader has a higher term.
-            let job = Operation::put(format!("jobs/{worker}/{}-{number}", lead.term().0.0), "");
-            lead.transact([job]).await?;
+            let job = Operation::put(
+                format!("jobs/{worker}/{}-{number}", leadership.term().0.0),
+                "",
+            );
+            leadership.transact([job]).await?;
         }
         context.sleep(Duration::from_secs(1)).await;
     }
@@ -77,9 +80,9 @@ async fn work(context: Context, journal: PathBuf) -> Result<(), Failure> {
     loop {
         for job in store.read(Read::new(jobs.clone())).await?.entries {
             let line = String::from_utf8_lossy(job.key.as_bytes()).into_owned();
-            let held = system.lock("journal", MINUTE).await?;
+            let guard = system.lock("journal", MINUTE).await?;
             append(&journal, &line)?;
-            held.release().await?;
+            guard.release().await?;
             store.delete(KeyRange::key(job.key)).await?;
             println!("done: {line}");
         }
@@ -100,10 +103,10 @@ type Lines = Arc<Mutex<mpsc::Receiver<String>>>;
     reason = "reading a terminal blocks a thread"
 )]
 fn read_terminal() -> Lines {
-    let (typed, lines) = mpsc::channel(1);
+    let (sender, lines) = mpsc::channel(1);
     std::thread::spawn(move || {
         for line in std::io::stdin().lines().map_while(Result::ok) {
-            if typed.blocking_send(line).is_err() {
+            if sender.blocking_send(line).is_err() {
                 return;
             }
         }
@@ -173,13 +176,13 @@ async fn main() -> Result<(), Failure> {
     if let Some(port) = status_port {
         system = system.http((port + id).to_string());
     }
-    let founded = match command {
+    let bootstrapped = match command {
         [] => None,
         ["bootstrap"] => Some(system.clone().bootstrap().await?),
         ["restore", backup] => Some(system.clone().restore(backup).await?),
         _ => return Err(format!("unknown command: {}", command.join(" ")).into()),
     };
-    if let Some(cluster) = founded {
+    if let Some(cluster) = bootstrapped {
         println!("node {number} bootstrapped cluster {cluster}");
         return Ok(());
     }

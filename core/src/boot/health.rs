@@ -20,10 +20,10 @@ pub enum Health {
     Degraded(Label),
 }
 
-type CheckAnswer = BoxFuture<'static, Result<Health, ExitReason>>;
+type CheckFuture = BoxFuture<'static, Result<Health, ExitReason>>;
 
 /// Creates the body of a check for each run.
-pub(super) type CheckBody = Arc<dyn Fn(Context, ProcessId) -> CheckAnswer + Send + Sync>;
+pub(super) type CheckBody = Arc<dyn Fn(Context, ProcessId) -> CheckFuture + Send + Sync>;
 
 /// The numbers of consecutive results that change the status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -69,7 +69,7 @@ impl<R: Runtime> HealthCheck<R> {
                 failures_to_unhealthy: 3,
                 successes_to_healthy: 1,
             },
-            body: Arc::new(move |context: Context, process| -> CheckAnswer {
+            body: Arc::new(move |context: Context, process| -> CheckFuture {
                 let body = body.clone();
                 Box::pin(async move { body(context.cast(), process).await.map_err(Into::into) })
             }),
@@ -150,7 +150,7 @@ pub(super) enum Observation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Tracker {
     thresholds: Thresholds,
-    verdict: HealthStatus,
+    status: HealthStatus,
     detail: Label,
     failures: u32,
     successes: u32,
@@ -161,15 +161,15 @@ impl Tracker {
     pub(super) fn new(thresholds: Thresholds) -> Self {
         Self {
             thresholds,
-            verdict: HealthStatus::Healthy,
+            status: HealthStatus::Healthy,
             detail: "running".into(),
             failures: 0,
             successes: 0,
         }
     }
 
-    pub(super) const fn verdict(&self) -> HealthStatus {
-        self.verdict
+    pub(super) const fn status(&self) -> HealthStatus {
+        self.status
     }
 
     pub(super) const fn detail(&self) -> &Label {
@@ -177,24 +177,24 @@ impl Tracker {
     }
 
     pub(super) fn observe(&mut self, observation: Observation) {
-        let (verdict, detail) = match observation {
-            Observation::Failed(why) => {
+        let (status, detail) = match observation {
+            Observation::Failed(reason) => {
                 self.successes = 0;
                 self.failures = self.failures.saturating_add(1);
                 if self.failures >= self.thresholds.failures_to_unhealthy {
-                    self.verdict = HealthStatus::Unhealthy;
-                    self.detail = why;
+                    self.status = HealthStatus::Unhealthy;
+                    self.detail = reason;
                 }
                 return;
             }
             Observation::Good => (HealthStatus::Healthy, "good".into()),
-            Observation::Degraded(how) => (HealthStatus::Degraded, how),
+            Observation::Degraded(detail) => (HealthStatus::Degraded, detail),
         };
         self.failures = 0;
         self.successes = self.successes.saturating_add(1);
         let recovered = self.successes >= self.thresholds.successes_to_healthy;
-        if self.verdict != HealthStatus::Unhealthy || recovered {
-            self.verdict = verdict;
+        if self.status != HealthStatus::Unhealthy || recovered {
+            self.status = status;
             self.detail = detail;
         }
     }
@@ -204,43 +204,43 @@ impl Tracker {
 mod tests {
     use super::*;
 
-    fn verdicts(failures: u32, successes: u32, observations: &str) -> String {
+    fn statuses(failures: u32, successes: u32, observations: &str) -> String {
         let mut tracker = Tracker::new(Thresholds {
             failures_to_unhealthy: failures,
             successes_to_healthy: successes,
         });
-        let mut verdicts = String::new();
+        let mut statuses = String::new();
         for observation in observations.chars() {
             tracker.observe(match observation {
                 'g' => Observation::Good,
                 'd' => Observation::Degraded("slow".into()),
                 _ => Observation::Failed("no".into()),
             });
-            verdicts.push(match tracker.verdict() {
+            statuses.push(match tracker.status() {
                 HealthStatus::Healthy => 'H',
                 HealthStatus::Degraded => 'D',
                 HealthStatus::Unhealthy => 'U',
             });
         }
-        verdicts
+        statuses
     }
 
     #[test]
     fn only_failures_in_a_row_make_unhealthy() {
-        assert_eq!(verdicts(3, 1, "ffgffff"), "HHHHHUU");
-        assert_eq!(verdicts(1, 1, "fgf"), "UHU");
-        assert_eq!(verdicts(2, 1, "dffd"), "DDUD");
+        assert_eq!(statuses(3, 1, "ffgffff"), "HHHHHUU");
+        assert_eq!(statuses(1, 1, "fgf"), "UHU");
+        assert_eq!(statuses(2, 1, "dffd"), "DDUD");
     }
 
     #[test]
     fn only_successes_in_a_row_end_unhealthy() {
-        assert_eq!(verdicts(1, 3, "fggfgggg"), "UUUUUUHH");
-        assert_eq!(verdicts(1, 2, "fddg"), "UUDH");
+        assert_eq!(statuses(1, 3, "fggfgggg"), "UUUUUUHH");
+        assert_eq!(statuses(1, 2, "fddg"), "UUDH");
     }
 
     #[test]
     fn good_and_degraded_take_effect_at_once() {
-        assert_eq!(verdicts(3, 3, "gdgd"), "HDHD");
+        assert_eq!(statuses(3, 3, "gdgd"), "HDHD");
     }
 
     #[test]

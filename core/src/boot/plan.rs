@@ -38,7 +38,7 @@ impl BootPlan {
     pub fn new(phases: Vec<Label>, services: Vec<PlannedService>) -> Result<Self, PlanError> {
         let graph = Graph::new(&phases, &services)?;
         if let Some(path) = graph.cycle() {
-            let names = path.into_iter().map(|place| services[place].name.clone());
+            let names = path.into_iter().map(|index| services[index].name.clone());
             return Err(PlanError::Cycle {
                 path: names.collect(),
             });
@@ -46,7 +46,7 @@ impl BootPlan {
         graph.check_phases(&services)?;
         let order = graph.order();
         let mut declared: Vec<_> = services.into_iter().map(Some).collect();
-        let mut take = |place: usize| declared[place].take().map(without_repeats);
+        let mut take = |index: usize| declared[index].take().map(dedup_dependencies);
         let services = order.into_iter().filter_map(&mut take).collect();
         Ok(Self { phases, services })
     }
@@ -74,13 +74,13 @@ impl BootPlan {
     /// name is unknown.
     #[must_use]
     pub fn dependents(&self, name: &str) -> Vec<Label> {
-        let mut touched = BTreeSet::from([name]);
+        let mut affected = BTreeSet::from([name]);
         let mut dependents = Vec::new();
         // A service comes after its dependencies, so one pass is enough.
         for service in &self.services {
-            let mut needs = service.dependencies.iter();
-            if needs.any(|needed| touched.contains(needed.as_str())) {
-                touched.insert(&service.name);
+            let mut dependencies = service.dependencies.iter();
+            if dependencies.any(|dependency| affected.contains(dependency.as_str())) {
+                affected.insert(&service.name);
                 dependents.push(service.name.clone());
             }
         }
@@ -88,7 +88,7 @@ impl BootPlan {
     }
 }
 
-fn without_repeats(mut service: PlannedService) -> PlannedService {
+fn dedup_dependencies(mut service: PlannedService) -> PlannedService {
     let mut seen = BTreeSet::new();
     service
         .dependencies
@@ -101,85 +101,90 @@ struct Graph {
     /// The phase index of each service.
     phases: Vec<usize>,
     /// The dependencies of each service.
-    needs: Vec<Vec<usize>>,
+    dependencies: Vec<Vec<usize>>,
 }
 
 /// The state of a service in the search for a cycle.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Visit {
-    No,
+    Unvisited,
     /// On the current search path.
-    Open,
+    OnPath,
     Done,
 }
 
 impl Graph {
     fn new(phases: &[Label], services: &[PlannedService]) -> Result<Self, PlanError> {
-        let mut phase_places = BTreeMap::new();
-        for (place, phase) in phases.iter().enumerate() {
-            if phase_places.insert(phase, place).is_some() {
+        let mut phase_indices = BTreeMap::new();
+        for (index, phase) in phases.iter().enumerate() {
+            if phase_indices.insert(phase, index).is_some() {
                 let phase = phase.clone();
                 return Err(PlanError::DuplicatePhase { phase });
             }
         }
-        let mut places = BTreeMap::new();
-        for (place, service) in services.iter().enumerate() {
-            if places.insert(&service.name, place).is_some() {
+        let mut indices = BTreeMap::new();
+        for (index, service) in services.iter().enumerate() {
+            if indices.insert(&service.name, index).is_some() {
                 let service = service.name.clone();
                 return Err(PlanError::DuplicateService { service });
             }
         }
         let phase_of = |service: &PlannedService| {
-            let place = phase_places.get(&service.phase).copied();
-            place.ok_or_else(|| PlanError::UnknownPhase {
+            let index = phase_indices.get(&service.phase).copied();
+            index.ok_or_else(|| PlanError::UnknownPhase {
                 service: service.name.clone(),
                 phase: service.phase.clone(),
             })
         };
-        let need_of = |service: &PlannedService, dependency: &Label| {
-            let place = places.get(dependency).copied();
-            place.ok_or_else(|| PlanError::UnknownDependency {
+        let index_of = |service: &PlannedService, dependency: &Label| {
+            let index = indices.get(dependency).copied();
+            index.ok_or_else(|| PlanError::UnknownDependency {
                 service: service.name.clone(),
                 dependency: dependency.clone(),
             })
         };
         let phases = services.iter().map(phase_of).collect::<Result<_, _>>()?;
-        let needs = services.iter().map(|service| {
-            let needs = service.dependencies.iter();
-            needs.map(|needed| need_of(service, needed)).collect()
+        let dependencies = services.iter().map(|service| {
+            let dependencies = service.dependencies.iter();
+            dependencies
+                .map(|dependency| index_of(service, dependency))
+                .collect()
         });
-        let needs = needs.collect::<Result<_, _>>()?;
-        Ok(Self { phases, needs })
+        let dependencies = dependencies.collect::<Result<_, _>>()?;
+        Ok(Self {
+            phases,
+            dependencies,
+        })
     }
 
     /// Returns the first cycle. Each service depends on the next, and the last entry
     /// repeats the first.
     fn cycle(&self) -> Option<Vec<usize>> {
-        let mut visits = vec![Visit::No; self.needs.len()];
-        for root in 0..self.needs.len() {
-            if visits[root] != Visit::No {
+        let mut visits = vec![Visit::Unvisited; self.dependencies.len()];
+        for root in 0..self.dependencies.len() {
+            if visits[root] != Visit::Unvisited {
                 continue;
             }
-            visits[root] = Visit::Open;
+            visits[root] = Visit::OnPath;
             // Each service on the path, with the number of its dependencies already
             // visited. Iterative, because a long chain would overflow the stack.
             let mut path = vec![(root, 0)];
-            while let Some((place, searched)) = path.last_mut() {
-                let Some(next) = self.needs[*place].get(*searched).copied() else {
-                    visits[*place] = Visit::Done;
+            while let Some((index, searched)) = path.last_mut() {
+                let Some(next) = self.dependencies[*index].get(*searched).copied() else {
+                    visits[*index] = Visit::Done;
                     path.pop();
                     continue;
                 };
                 *searched += 1;
                 match visits[next] {
                     Visit::Done => {}
-                    Visit::No => {
-                        visits[next] = Visit::Open;
+                    Visit::Unvisited => {
+                        visits[next] = Visit::OnPath;
                         path.push((next, 0));
                     }
-                    Visit::Open => {
-                        let cycle = path.iter().map(|(place, _)| *place);
-                        let mut cycle: Vec<_> = cycle.skip_while(|place| *place != next).collect();
+                    Visit::OnPath => {
+                        let cycle = path.iter().map(|(index, _)| *index);
+                        let mut cycle: Vec<_> = cycle.skip_while(|index| *index != next).collect();
                         cycle.push(next);
                         return Some(cycle);
                     }
@@ -190,14 +195,14 @@ impl Graph {
     }
 
     fn check_phases(&self, services: &[PlannedService]) -> Result<(), PlanError> {
-        for (place, needs) in self.needs.iter().enumerate() {
-            for needed in needs {
-                if self.phases[*needed] > self.phases[place] {
+        for (index, dependencies) in self.dependencies.iter().enumerate() {
+            for dependency in dependencies {
+                if self.phases[*dependency] > self.phases[index] {
                     return Err(PlanError::LaterPhase {
-                        service: services[place].name.clone(),
-                        phase: services[place].phase.clone(),
-                        dependency: services[*needed].name.clone(),
-                        dependency_phase: services[*needed].phase.clone(),
+                        service: services[index].name.clone(),
+                        phase: services[index].phase.clone(),
+                        dependency: services[*dependency].name.clone(),
+                        dependency_phase: services[*dependency].phase.clone(),
                     });
                 }
             }
@@ -208,23 +213,23 @@ impl Graph {
     /// Returns the service indices in start order. Requires that there is no cycle and no
     /// dependency on a later phase.
     fn order(&self) -> Vec<usize> {
-        let mut missing = Vec::with_capacity(self.needs.len());
-        let mut needed_by = vec![Vec::new(); self.needs.len()];
-        for (place, needs) in self.needs.iter().enumerate() {
-            missing.push(needs.len());
-            for needed in needs {
-                needed_by[*needed].push(place);
+        let mut missing = Vec::with_capacity(self.dependencies.len());
+        let mut dependents = vec![Vec::new(); self.dependencies.len()];
+        for (index, dependencies) in self.dependencies.iter().enumerate() {
+            missing.push(dependencies.len());
+            for dependency in dependencies {
+                dependents[*dependency].push(index);
             }
         }
         let ready = missing.iter().enumerate();
         let ready = ready.filter(|(_, missing)| **missing == 0);
         let mut ready: BTreeSet<_> = ready
-            .map(|(place, _)| (self.phases[place], place))
+            .map(|(index, _)| (self.phases[index], index))
             .collect();
-        let mut order = Vec::with_capacity(self.needs.len());
-        while let Some((_, place)) = ready.pop_first() {
-            order.push(place);
-            for waiting in &needed_by[place] {
+        let mut order = Vec::with_capacity(self.dependencies.len());
+        while let Some((_, index)) = ready.pop_first() {
+            order.push(index);
+            for waiting in &dependents[index] {
                 missing[*waiting] -= 1;
                 if missing[*waiting] == 0 {
                     ready.insert((self.phases[*waiting], *waiting));

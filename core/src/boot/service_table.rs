@@ -15,7 +15,7 @@ use crate::runtime::Timestamp;
 
 /// Per-service settings that are not part of the plan.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ServiceRules {
+pub(super) struct ServiceOptions {
     /// Whether a normal exit means that the service has finished.
     pub(super) transient: bool,
     pub(super) thresholds: Thresholds,
@@ -23,20 +23,20 @@ pub(super) struct ServiceRules {
 
 struct Service {
     /// The service's index in the plan.
-    place: usize,
-    rules: ServiceRules,
+    index: usize,
+    options: ServiceOptions,
     state: ServiceState,
     process: Option<ProcessId>,
     since: Timestamp,
     tracker: Tracker,
     /// The reason the service is not running.
-    absence: Label,
+    down_reason: Label,
     /// The last recorded health, once the service has run.
-    told: Option<HealthStatus>,
+    last_health: Option<HealthStatus>,
     starts: u64,
     /// The sequence numbers of the events for its last start and its last exit.
-    started: u64,
-    ended: u64,
+    last_start: u64,
+    last_exit: u64,
 }
 
 pub(super) struct ServiceTable {
@@ -44,42 +44,42 @@ pub(super) struct ServiceTable {
     services: BTreeMap<Label, Service>,
     state: BootState,
     /// The number of services, in plan order, that have completed their first start.
-    begun: usize,
+    first_starts: usize,
     /// The number of phases that have begun.
     phases: usize,
     failed: Option<(Label, ExitReason)>,
-    steps: u64,
+    sequence: u64,
 }
 
 impl ServiceTable {
-    /// Creates a table. `rules` must be in start order.
-    pub(super) fn new(plan: BootPlan, rules: Vec<ServiceRules>) -> Self {
-        let services = plan.services().iter().zip(rules).enumerate();
-        let service = |(place, (planned, rules)): (usize, (&PlannedService, _))| {
-            (planned.name.clone(), Service::new(place, rules))
+    /// Creates a table. `options` must be in start order.
+    pub(super) fn new(plan: BootPlan, options: Vec<ServiceOptions>) -> Self {
+        let services = plan.services().iter().zip(options).enumerate();
+        let service = |(index, (planned, options)): (usize, (&PlannedService, _))| {
+            (planned.name.clone(), Service::new(index, options))
         };
         Self {
             services: services.map(service).collect(),
             plan,
             state: BootState::Waiting,
-            begun: 0,
+            first_starts: 0,
             phases: 0,
             failed: None,
-            steps: 0,
+            sequence: 0,
         }
     }
 
     /// Begins a boot, resetting any state from a previous one.
     pub(super) fn begin(&mut self) -> Vec<BootEvent> {
         for service in self.services.values_mut() {
-            *service = Service::new(service.place, service.rules);
+            *service = Service::new(service.index, service.options);
         }
         self.state = BootState::Starting;
-        (self.begun, self.phases, self.failed) = (0, 0, None);
+        (self.first_starts, self.phases, self.failed) = (0, 0, None);
         let order = self.plan.order();
-        let mut facts = vec![BootEvent::Planned { order }];
-        self.begin_phases(&mut facts);
-        facts
+        let mut events = vec![BootEvent::Planned { order }];
+        self.begin_phases(&mut events);
+        events
     }
 
     /// Handles an event of the services' supervisor.
@@ -88,22 +88,22 @@ impl ServiceTable {
         event: &SupervisionEvent,
         now: Timestamp,
     ) -> Vec<BootEvent> {
-        let mut facts = Vec::new();
-        self.steps += 1;
+        let mut events = Vec::new();
+        self.sequence += 1;
         match event {
             SupervisionEvent::ChildStarted { child, process, .. } => {
-                self.started(child, *process, now, &mut facts);
+                self.handle_start(child, *process, now, &mut events);
             }
             SupervisionEvent::ChildIgnored { child, .. } => {
                 if let Some(service) = self.services.get_mut(child) {
                     service.state = ServiceState::Ignored;
-                    service.absence = "declined to start".into();
+                    service.down_reason = "declined to start".into();
                 }
-                self.tell_health(child, &mut facts);
-                self.first_start_done(child, &mut facts);
+                self.emit_health_change(child, &mut events);
+                self.first_start_done(child, &mut events);
             }
             SupervisionEvent::ChildStartFailed { child, reason, .. } => {
-                self.start_failed(child, reason, &mut facts);
+                self.start_failed(child, reason, &mut events);
             }
             SupervisionEvent::ChildExited {
                 child,
@@ -111,7 +111,7 @@ impl ServiceTable {
                 reason,
                 expected,
                 ..
-            } => self.ended(child, *process, reason, *expected, &mut facts),
+            } => self.handle_exit(child, *process, reason, *expected, &mut events),
             SupervisionEvent::SupervisorStopping { .. } => self.state = BootState::Stopping,
             SupervisionEvent::SupervisorStopped { .. } => self.state = BootState::Stopped,
             SupervisionEvent::SupervisorStarted { .. }
@@ -126,7 +126,7 @@ impl ServiceTable {
             | SupervisionEvent::IntensityExceeded { .. }
             | SupervisionEvent::AutoShutdown { .. } => {}
         }
-        facts
+        events
     }
 
     /// Records a health check result for `process`. Ignored if the service has since
@@ -137,14 +137,14 @@ impl ServiceTable {
         process: ProcessId,
         observation: Observation,
     ) -> Vec<BootEvent> {
-        let mut facts = Vec::new();
+        let mut events = Vec::new();
         if let Some(service) = self.services.get_mut(name)
             && service.process == Some(process)
         {
             service.tracker.observe(observation);
-            self.tell_health(name, &mut facts);
+            self.emit_health_change(name, &mut events);
         }
-        facts
+        events
     }
 
     /// Marks all services as stopped after their supervisor was killed.
@@ -153,7 +153,7 @@ impl ServiceTable {
         for service in self.services.values_mut() {
             if service.process.take().is_some() {
                 service.state = ServiceState::Down;
-                service.absence = "terminated with the boot".into();
+                service.down_reason = "terminated with the boot".into();
             }
         }
     }
@@ -187,7 +187,7 @@ impl ServiceTable {
     }
 
     pub(super) fn service(&self, name: &str, now: Timestamp) -> Option<ServiceStatus> {
-        let planned = self.plan.services().get(self.services.get(name)?.place)?;
+        let planned = self.plan.services().get(self.services.get(name)?.index)?;
         self.service_status(planned, now)
     }
 
@@ -206,15 +206,15 @@ impl ServiceTable {
         })
     }
 
-    fn started(
+    fn handle_start(
         &mut self,
         name: &Label,
         process: ProcessId,
         now: Timestamp,
-        facts: &mut Vec<BootEvent>,
+        events: &mut Vec<BootEvent>,
     ) {
         if let Some(dependency) = self.restarted_dependency(name) {
-            facts.push(BootEvent::DependentRestarted {
+            events.push(BootEvent::DependentRestarted {
                 service: name.clone(),
                 dependency,
             });
@@ -225,24 +225,24 @@ impl ServiceTable {
         service.state = ServiceState::Running;
         service.process = Some(process);
         service.since = now;
-        service.tracker = Tracker::new(service.rules.thresholds);
+        service.tracker = Tracker::new(service.options.thresholds);
         service.starts += 1;
-        service.started = self.steps;
-        facts.push(BootEvent::ServiceStarted {
+        service.last_start = self.sequence;
+        events.push(BootEvent::ServiceStarted {
             service: name.clone(),
             process,
         });
-        self.tell_health(name, facts);
-        self.first_start_done(name, facts);
+        self.emit_health_change(name, events);
+        self.first_start_done(name, events);
     }
 
-    fn ended(
+    fn handle_exit(
         &mut self,
         name: &Label,
         process: ProcessId,
         reason: &ExitReason,
         expected: bool,
-        facts: &mut Vec<BootEvent>,
+        events: &mut Vec<BootEvent>,
     ) {
         let Some(service) = self.services.get_mut(name) else {
             return;
@@ -251,28 +251,28 @@ impl ServiceTable {
             // The service had not started, so there is no stop to report.
             return;
         }
-        let finished = service.rules.transient && !expected && !reason.is_abnormal();
+        let finished = service.options.transient && !expected && !reason.is_abnormal();
         service.process = None;
-        (service.state, service.absence) = if finished {
+        (service.state, service.down_reason) = if finished {
             (ServiceState::Finished, "finished".into())
         } else {
             (ServiceState::Down, format!("not running: {reason}").into())
         };
-        service.ended = self.steps;
-        facts.push(BootEvent::ServiceStopped {
+        service.last_exit = self.sequence;
+        events.push(BootEvent::ServiceStopped {
             service: name.clone(),
         });
-        self.tell_health(name, facts);
+        self.emit_health_change(name, events);
     }
 
-    fn start_failed(&mut self, name: &Label, reason: &ExitReason, facts: &mut Vec<BootEvent>) {
+    fn start_failed(&mut self, name: &Label, reason: &ExitReason, events: &mut Vec<BootEvent>) {
         if let Some(service) = self.services.get_mut(name) {
             service.state = ServiceState::Down;
-            service.absence = format!("failed to start: {reason}").into();
+            service.down_reason = format!("failed to start: {reason}").into();
         }
         if self.state == BootState::Starting {
             self.failed = Some((name.clone(), reason.clone()));
-            facts.push(BootEvent::Failed {
+            events.push(BootEvent::Failed {
                 service: name.clone(),
                 reason: reason.clone(),
             });
@@ -281,26 +281,26 @@ impl ServiceTable {
 
     /// Returns the first dependency that was restarted while the service was down.
     fn restarted_dependency(&self, name: &Label) -> Option<Label> {
-        let service = self.services.get(name).filter(|known| known.starts > 0)?;
-        let planned = self.plan.services().get(service.place)?;
+        let service = self.services.get(name).filter(|it| it.starts > 0)?;
+        let planned = self.plan.services().get(service.index)?;
         let restarted = |dependency: &&Label| {
             let dependency = self.services.get(*dependency);
-            dependency.is_some_and(|dependency| dependency.started > service.ended)
+            dependency.is_some_and(|dependency| dependency.last_start > service.last_exit)
         };
         planned.dependencies.iter().find(restarted).cloned()
     }
 
     /// Records an event if a service's health changed, except before its first start and
     /// during shutdown.
-    fn tell_health(&mut self, name: &Label, facts: &mut Vec<BootEvent>) {
+    fn emit_health_change(&mut self, name: &Label, events: &mut Vec<BootEvent>) {
         let quiet = !matches!(self.state, BootState::Starting | BootState::Running);
         let Some(service) = self.services.get_mut(name).filter(|_| !quiet) else {
             return;
         };
         let (to, detail) = service.health();
         let detail = detail.clone();
-        match service.told.replace(to) {
-            Some(from) if from != to => facts.push(BootEvent::HealthChanged {
+        match service.last_health.replace(to) {
+            Some(from) if from != to => events.push(BootEvent::HealthChanged {
                 service: name.clone(),
                 from,
                 to,
@@ -311,56 +311,58 @@ impl ServiceTable {
     }
 
     /// Advances the plan if this was the first start of its next service.
-    fn first_start_done(&mut self, name: &Label, facts: &mut Vec<BootEvent>) {
-        let next = self.plan.services().get(self.begun);
+    fn first_start_done(&mut self, name: &Label, events: &mut Vec<BootEvent>) {
+        let next = self.plan.services().get(self.first_starts);
         if self.state == BootState::Starting && next.is_some_and(|next| next.name == *name) {
-            self.begun += 1;
-            self.begin_phases(facts);
+            self.first_starts += 1;
+            self.begin_phases(events);
         }
     }
 
     /// Begins all phases up to that of the next service, or all remaining phases after the
     /// last service.
-    fn begin_phases(&mut self, facts: &mut Vec<BootEvent>) {
+    fn begin_phases(&mut self, events: &mut Vec<BootEvent>) {
         let phases = self.plan.phases();
-        let next = self.plan.services().get(self.begun);
-        let upto = next.and_then(|next| phases.iter().position(|phase| *phase == next.phase));
-        let upto = upto.map_or(phases.len(), |place| place + 1);
-        for phase in phases.iter().take(upto).skip(self.phases) {
+        let next = self.plan.services().get(self.first_starts);
+        let end = next.and_then(|next| phases.iter().position(|phase| *phase == next.phase));
+        let end = end.map_or(phases.len(), |index| index + 1);
+        for phase in phases.iter().take(end).skip(self.phases) {
             let phase = phase.clone();
-            facts.push(BootEvent::PhaseStarted { phase });
+            events.push(BootEvent::PhaseStarted { phase });
         }
-        self.phases = self.phases.max(upto);
+        self.phases = self.phases.max(end);
         if next.is_none() {
             self.state = BootState::Running;
-            facts.push(BootEvent::Completed);
+            events.push(BootEvent::Completed);
         }
     }
 }
 
 impl Service {
-    fn new(place: usize, rules: ServiceRules) -> Self {
+    fn new(index: usize, options: ServiceOptions) -> Self {
         Self {
-            place,
-            rules,
+            index,
+            options,
             state: ServiceState::Waiting,
             process: None,
             since: Timestamp::ZERO,
-            tracker: Tracker::new(rules.thresholds),
-            absence: "not started yet".into(),
-            told: None,
+            tracker: Tracker::new(options.thresholds),
+            down_reason: "not started yet".into(),
+            last_health: None,
             starts: 0,
-            started: 0,
-            ended: 0,
+            last_start: 0,
+            last_exit: 0,
         }
     }
 
     const fn health(&self) -> (HealthStatus, &Label) {
         match self.state {
-            ServiceState::Running => (self.tracker.verdict(), self.tracker.detail()),
-            ServiceState::Waiting | ServiceState::Down => (HealthStatus::Unhealthy, &self.absence),
+            ServiceState::Running => (self.tracker.status(), self.tracker.detail()),
+            ServiceState::Waiting | ServiceState::Down => {
+                (HealthStatus::Unhealthy, &self.down_reason)
+            }
             ServiceState::Finished | ServiceState::Ignored => {
-                (HealthStatus::Healthy, &self.absence)
+                (HealthStatus::Healthy, &self.down_reason)
             }
         }
     }

@@ -12,7 +12,7 @@ use crate::sync::Mutex;
 
 /// The supervisors of the current start, and their node.
 #[derive(Default)]
-struct Parts {
+struct Supervisors {
     node: Option<Node>,
     top: Option<SupervisorRef>,
     services: Option<SupervisorRef>,
@@ -21,31 +21,31 @@ struct Parts {
 /// The state of the services, and the supervisors. Kept when the boot is restarted.
 pub(super) struct SharedState {
     table: Mutex<ServiceTable>,
-    parts: Mutex<Parts>,
+    supervisors: Mutex<Supervisors>,
 }
 
 impl SharedState {
     pub(super) fn new(table: ServiceTable) -> Arc<Self> {
         Arc::new(Self {
             table: Mutex::new(table),
-            parts: Mutex::default(),
+            supervisors: Mutex::default(),
         })
     }
 
     /// Returns the boot's top supervisor.
     pub(super) fn top(&self) -> Option<SupervisorRef> {
-        self.parts.lock().top.clone()
+        self.supervisors.lock().top.clone()
     }
 
     /// Returns the supervisor of the services.
     pub(super) fn services(&self) -> Option<SupervisorRef> {
-        self.parts.lock().services.clone()
+        self.supervisors.lock().services.clone()
     }
 
     /// Reads the state of the services.
-    pub(super) fn with_table<T>(&self, ask: impl FnOnce(&ServiceTable) -> T) -> T {
-        self.notice_end();
-        ask(&self.table.lock())
+    pub(super) fn with_table<T>(&self, read: impl FnOnce(&ServiceTable) -> T) -> T {
+        self.close_if_killed();
+        read(&self.table.lock())
     }
 
     pub(super) fn status(&self) -> BootStatus {
@@ -59,24 +59,24 @@ impl SharedState {
     }
 
     /// Updates the service table and emits the resulting events.
-    pub(super) fn change(
+    pub(super) fn update(
         &self,
         context: &Context,
         change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>,
     ) {
         let mut table = self.table.lock();
-        for fact in change(&mut table) {
+        for event in change(&mut table) {
             // Emit under the lock, so that events are ordered like the updates.
-            context.announce(&Event::Boot(fact));
+            context.announce(&Event::Boot(event));
         }
     }
 
     /// Closes the table if the supervisor was killed, in which case it emitted no stop
     /// event.
-    fn notice_end(&self) {
+    fn close_if_killed(&self) {
         let (node, services) = {
-            let parts = self.parts.lock();
-            (parts.node.clone(), parts.services.clone())
+            let supervisors = self.supervisors.lock();
+            (supervisors.node.clone(), supervisors.services.clone())
         };
         if let (Some(node), Some(services)) = (node, services)
             && !node.is_alive(services.id())
@@ -89,36 +89,36 @@ impl SharedState {
     }
 
     fn now(&self) -> Timestamp {
-        let node = self.parts.lock().node.clone();
+        let node = self.supervisors.lock().node.clone();
         node.map_or(Timestamp::ZERO, |node| node.runtime().now())
     }
 }
 
 /// A listener that records the top supervisor.
-pub(super) struct TopFollower(pub(super) Arc<SharedState>);
+pub(super) struct TopListener(pub(super) Arc<SharedState>);
 
-impl Listener for TopFollower {
+impl Listener for TopListener {
     fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
-        let mut parts = self.0.parts.lock();
-        parts.node = Some(context.node().clone());
-        parts.top = Some(supervisor.clone());
+        let mut supervisors = self.0.supervisors.lock();
+        supervisors.node = Some(context.node().clone());
+        supervisors.top = Some(supervisor.clone());
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 /// A listener that records the supervisor of the services and handles its events.
-pub(super) struct ServicesFollower(pub(super) Arc<SharedState>);
+pub(super) struct ServicesListener(pub(super) Arc<SharedState>);
 
-impl Listener for ServicesFollower {
+impl Listener for ServicesListener {
     fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
-        self.0.parts.lock().services = Some(supervisor.clone());
-        self.0.change(context, ServiceTable::begin);
+        self.0.supervisors.lock().services = Some(supervisor.clone());
+        self.0.update(context, ServiceTable::begin);
     }
 
     fn heard(&self, context: &Context, event: &SupervisionEvent) {
         let now = context.runtime().now();
         self.0
-            .change(context, |table| table.handle_event(event, now));
+            .update(context, |table| table.handle_event(event, now));
     }
 }

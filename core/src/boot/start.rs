@@ -8,8 +8,8 @@ use super::checker;
 use super::error::{BootError, BootSpecError};
 use super::handle::BootRef;
 use super::health::{HealthCheck, Thresholds};
-use super::service_table::{ServiceRules, ServiceTable};
-use super::shared_state::{ServicesFollower, SharedState, TopFollower};
+use super::service_table::{ServiceOptions, ServiceTable};
+use super::shared_state::{ServicesListener, SharedState, TopListener};
 use super::spec::{BootSpec, ServiceSpec};
 use crate::label::Label;
 use crate::process::{ExitReason, Node};
@@ -61,7 +61,7 @@ impl Boot {
         id: impl Into<Label>,
         spec: BootSpec<R>,
     ) -> Result<(ChildSpec<R>, BootRef<R>), BootSpecError> {
-        let (spec, shared) = assemble(spec.cast())?;
+        let (spec, shared) = build_tree(spec.cast())?;
         let child = ChildSpec::supervisor(id, spec);
         Ok((child.cast(), BootRef::new(shared)))
     }
@@ -73,13 +73,13 @@ fn start(
     spec: BootSpec,
 ) -> BoxFuture<'static, Result<Arc<SharedState>, BootError>> {
     Box::pin(async move {
-        let (spec, shared) = assemble(spec)?;
+        let (spec, shared) = build_tree(spec)?;
         let started = Supervisor::start(&node, name, spec).await;
         let failed = shared.with_table(|table| table.failed().cloned());
         match (started, failed) {
             (Ok(_), _) => Ok(shared),
             (Err(StartError::Invalid(error)), _) => Err(BootSpecError::from(error).into()),
-            (Err(StartError::Spawn(refused)), _) => Err(refused.into()),
+            (Err(StartError::Spawn(error)), _) => Err(error.into()),
             (Err(StartError::ChildFailed { .. } | StartError::Exited(_)), Some(failed)) => {
                 let (service, reason) = failed;
                 Err(BootError::ServiceFailed { service, reason })
@@ -96,7 +96,7 @@ fn start(
 }
 
 /// Builds the supervision tree of a boot.
-fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSpecError> {
+fn build_tree(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSpecError> {
     let plan = spec.check()?;
     let declared = spec.services.into_iter();
     let mut declared: BTreeMap<_, _> = declared
@@ -106,16 +106,17 @@ fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSp
     let ordered: Vec<_> = ordered
         .filter_map(|planned| declared.remove(&planned.name))
         .collect();
-    let rules = ordered.iter().map(rules).collect();
-    let shared = SharedState::new(ServiceTable::new(plan, rules));
+    let options = ordered.iter().map(options).collect();
+    let shared = SharedState::new(ServiceTable::new(plan, options));
 
     let mut services = SupervisorSpec::new(Strategy::DependentsForOne)
         .intensity(spec.limit.intensity, spec.limit.period)
-        .listener(Arc::new(ServicesFollower(shared.clone())));
+        .listener(Arc::new(ServicesListener(shared.clone())));
     if let Some(backoff) = spec.backoff {
         services = services.backoff(backoff);
     }
-    let (runs_spec, runs) = TaskSupervisor::child_spec("checks", TaskSupervisorOptions::default());
+    let (tasks_spec, tasks) =
+        TaskSupervisor::child_spec("checks", TaskSupervisorOptions::default());
     let mut health = SupervisorSpec::new(Strategy::OneForOne);
     let mut checked = false;
     for service in ordered {
@@ -123,10 +124,10 @@ fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSp
         services = services.child(service.child.depends_on(service.dependencies));
         if let Some(check) = service.check {
             checked = true;
-            let (shared, runs) = (shared.clone(), runs.clone());
+            let (shared, tasks) = (shared.clone(), tasks.clone());
             health = health.child(ChildSpec::worker(name.clone(), move |context| {
-                let (shared, runs) = (shared.clone(), runs.clone());
-                checker::run(context, shared, runs, name.clone(), check.clone())
+                let (shared, tasks) = (shared.clone(), tasks.clone());
+                checker::run(context, shared, tasks, name.clone(), check.clone())
             }));
         }
     }
@@ -136,23 +137,23 @@ fn assemble(spec: BootSpec) -> Result<(SupervisorSpec, Arc<SharedState>), BootSp
     // processes are not expected to fail.
     let mut top = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(0, Duration::from_secs(1))
-        .listener(Arc::new(TopFollower(shared.clone())))
+        .listener(Arc::new(TopListener(shared.clone())))
         .child(ChildSpec::supervisor("services", services));
     if checked {
         top = top
-            .child(runs_spec)
+            .child(tasks_spec)
             .child(ChildSpec::supervisor("health", health));
     }
     Ok((top, shared))
 }
 
-fn rules(service: &ServiceSpec) -> ServiceRules {
+fn options(service: &ServiceSpec) -> ServiceOptions {
     let unchecked = Thresholds {
         failures_to_unhealthy: 1,
         successes_to_healthy: 1,
     };
     let check = service.check.as_ref();
-    ServiceRules {
+    ServiceOptions {
         transient: service.child.restart_policy() == Restart::Transient,
         thresholds: check.map_or(unchecked, |check: &HealthCheck| check.thresholds),
     }

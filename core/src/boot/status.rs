@@ -118,17 +118,17 @@ impl fmt::Display for ServiceState {
 
 impl fmt::Display for BootStatus {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        write!(f, "boot {}, {}", self.state, word(self.overall()))?;
+        write!(f, "boot {}, {}", self.state, health_name(self.overall()))?;
         for service in &self.services {
             let (phase, name, state) = (&service.phase, &service.name, service.state);
-            let (health, detail) = (word(service.health), &service.detail);
+            let (health, detail) = (health_name(service.health), &service.detail);
             write!(f, "\n{phase}/{name} {state}, {health}: {detail}")?;
         }
         Ok(())
     }
 }
 
-const fn word(health: HealthStatus) -> &'static str {
+const fn health_name(health: HealthStatus) -> &'static str {
     match health {
         HealthStatus::Healthy => "healthy",
         HealthStatus::Degraded => "degraded",

@@ -45,14 +45,14 @@ pub(super) async fn summary(sources: &Sources) -> Status {
     let (ready, alive) = (ready_with(sources, &store), alive(sources).await);
     let queues = queues(sources, &mut missing).await;
     let store = store.status;
-    let (now, time) = (runtime.now(), whole(runtime.unix_time()));
+    let (now, time) = (runtime.now(), whole_millis(runtime.unix_time()));
     Status {
         node: runtime.node(),
         incarnation: runtime.incarnation(),
-        cluster: sources.asked.cluster.clone(),
+        cluster: sources.settings.cluster.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         time,
-        uptime: whole(now.since(sources.began)),
+        uptime: whole_millis(now.since(sources.started_at)),
         ready,
         alive,
         processes: node.process_count(),
@@ -63,7 +63,7 @@ pub(super) async fn summary(sources: &Sources) -> Status {
         locks: queues.locks,
         elections: queues.elections,
         sessions: queues.sessions,
-        network: (sources.asked.network)(node),
+        network: (sources.settings.network)(node),
         messaging: sources.cluster.get().map(super::cluster::status),
         incidents: incidents(sources, now, time),
         missing,
@@ -71,13 +71,13 @@ pub(super) async fn summary(sources: &Sources) -> Status {
 }
 
 /// Truncates a duration to whole milliseconds.
-fn whole(duration: Duration) -> Duration {
+fn whole_millis(duration: Duration) -> Duration {
     Duration::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
 async fn trees(sources: &Sources, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
     let runtime = sources.node.runtime();
-    let (mut trees, mut left) = (Vec::new(), Status::PROCESSES_MAX);
+    let (mut trees, mut budget) = (Vec::new(), Status::PROCESSES_MAX);
     for supervisor in sources
         .application
         .get()
@@ -85,7 +85,7 @@ async fn trees(sources: &Sources, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
         .chain([&sources.system])
     {
         let supervisor: SupervisorRef = supervisor.clone().with_limit(LIMIT);
-        match timeout(runtime, LIMIT, tree(&supervisor, &mut left)).await {
+        match timeout(runtime, LIMIT, tree(&supervisor, &mut budget)).await {
             Ok(Ok(tree)) => trees.push(tree),
             Ok(Err(error)) => missing.push(format!("a supervision tree: {error}").into()),
             Err(_) => missing.push("a supervision tree: its supervisor is busy".into()),
@@ -114,34 +114,34 @@ async fn queues(sources: &Sources, missing: &mut Vec<Label>) -> Queues {
 fn members(sources: &Sources, store: Option<&StoreStatus>, now: Timestamp) -> Vec<MemberStatus> {
     let runtime = sources.node.runtime();
     let own = runtime.node();
-    let seen = sources.node.reporter().peers(runtime).into_iter();
-    let seen: BTreeMap<NodeId, PeerView> = seen.map(|peer| (peer.node, peer)).collect();
-    let links = (sources.asked.links)(&sources.node);
+    let peers = sources.node.reporter().peers(runtime).into_iter();
+    let peers: BTreeMap<NodeId, PeerView> = peers.map(|peer| (peer.node, peer)).collect();
+    let links = (sources.settings.links)(&sources.node);
     let mut nodes: BTreeSet<NodeId> = [own].into();
     nodes.extend(links.keys());
-    nodes.extend(sources.asked.addresses.keys());
-    nodes.extend(seen.keys());
+    nodes.extend(sources.settings.addresses.keys());
+    nodes.extend(peers.keys());
     if let Some(store) = store {
         nodes.extend(store.voters.union(&store.learners));
     }
-    let takes_part = |node: NodeId| {
+    let is_active = |node: NodeId| {
         links.get(&node).is_some_and(|link| link.connected)
             || store.is_some_and(|store| store.leader == Some(node))
     };
     let member = |node: NodeId| {
-        let peer = seen.get(&node);
+        let peer = peers.get(&node);
         let presence = peer.map_or(Presence::Unknown, |peer| peer.presence);
-        let silent = peer.and_then(|peer| peer.unreachable_since);
+        let unreachable_since = peer.and_then(|peer| peer.unreachable_since);
         let (state, incarnation) = match presence {
             Presence::Down(incarnation) => (MemberState::Down, Some(incarnation)),
             Presence::Left(incarnation) => (MemberState::Left, Some(incarnation)),
             Presence::Suspect(incarnation) => (MemberState::Suspect, Some(incarnation)),
-            Presence::Up(incarnation) if silent.is_some() => {
+            Presence::Up(incarnation) if unreachable_since.is_some() => {
                 (MemberState::Unreachable, Some(incarnation))
             }
             Presence::Up(incarnation) => (MemberState::Up, Some(incarnation)),
-            Presence::Unknown if silent.is_some() => (MemberState::Unreachable, None),
-            Presence::Unknown if takes_part(node) => (MemberState::Up, None),
+            Presence::Unknown if unreachable_since.is_some() => (MemberState::Unreachable, None),
+            Presence::Unknown if is_active(node) => (MemberState::Up, None),
             Presence::Unknown => (MemberState::Unknown, None),
         };
         let (state, incarnation) = if node == own {
@@ -153,11 +153,11 @@ fn members(sources: &Sources, store: Option<&StoreStatus>, now: Timestamp) -> Ve
             node,
             address: match links.get(&node) {
                 Some(link) => Some(link.address.clone()),
-                None => sources.asked.addresses.get(&node).cloned(),
+                None => sources.settings.addresses.get(&node).cloned(),
             },
             incarnation,
             state,
-            unreachable: silent.map(|since| whole(now.since(since))),
+            unreachable: unreachable_since.map(|since| whole_millis(now.since(since))),
         }
     };
     nodes.into_iter().map(member).collect()
@@ -192,7 +192,7 @@ fn names(registry: &Registry, scope: &ScopeStatus) -> Vec<NameStatus> {
 fn incidents(sources: &Sources, now: Timestamp, time: Duration) -> Vec<IncidentStatus> {
     let incidents = sources.node.reporter().incidents().into_iter();
     let incidents = incidents.map(|incident| IncidentStatus {
-        time: time.saturating_sub(whole(now.since(incident.at))),
+        time: time.saturating_sub(whole_millis(now.since(incident.at))),
         severity: incident.severity,
         event: incident.event.into(),
         what: incident.what,

@@ -32,4 +32,4 @@ pub use report::{
     NetworkStatus, ProbeResult, QueuePlace, ScopeStatus, SessionStatus, Status, StoreStatus,
     TreeStatus,
 };
-pub(crate) use sources::{Asked, Link, Sources};
+pub(crate) use sources::{Link, NodeSettings, Sources};

@@ -25,7 +25,7 @@ impl ProbeResult {
         Self { ok, reasons }
     }
 
-    fn ok_but(reason: impl Into<Label>) -> Self {
+    fn ok_with_warning(reason: impl Into<Label>) -> Self {
         Self {
             ok: true,
             reasons: vec![reason.into()],
@@ -53,19 +53,19 @@ pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult 
 
 /// Checks whether the node still schedules processes. A busy node counts as alive.
 pub(super) async fn alive(sources: &Sources) -> ProbeResult {
-    let Sources { node, pulse, .. } = sources;
-    let Some((since, process)) = pulse.begin(node) else {
-        return ProbeResult::ok_but("the node is stopping");
+    let Sources { node, liveness, .. } = sources;
+    let Some((since, process)) = liveness.begin(node) else {
+        return ProbeResult::ok_with_warning("the node is stopping");
     };
     let ran = timeout(node.runtime(), BUSY_AFTER, node.exited(process)).await;
     if ran.is_ok() {
         return ProbeResult::of(Vec::new());
     }
-    judge(node.runtime().now().since(since))
+    liveness_after(node.runtime().now().since(since))
 }
 
 /// Returns the liveness result for a probe process that has waited this long.
-fn judge(waited: Duration) -> ProbeResult {
+fn liveness_after(waited: Duration) -> ProbeResult {
     let reason = format!(
         "the application's threads have been busy for {:.1} s",
         waited.as_secs_f64()
@@ -78,7 +78,7 @@ fn judge(waited: Duration) -> ProbeResult {
 
 fn registry(sources: &Sources) -> Option<Label> {
     let Some(registry) = sources.registry.get() else {
-        let is_missing = sources.asked.registry;
+        let is_missing = sources.settings.registry;
         return is_missing.then(|| "the registry has not started".into());
     };
     let health = registry.health();
@@ -96,9 +96,9 @@ fn application(sources: &Sources) -> Option<Label> {
 
 /// The node's latest liveness probe: a process that exits as soon as it runs.
 #[derive(Default)]
-pub(super) struct Pulse(Mutex<Option<(Timestamp, ProcessId)>>);
+pub(super) struct LivenessProbe(Mutex<Option<(Timestamp, ProcessId)>>);
 
-impl Pulse {
+impl LivenessProbe {
     /// Returns the pending probe or starts a new one. Returns `None` if the node rejects
     /// new processes.
     fn begin(&self, node: &Node) -> Option<(Timestamp, ProcessId)> {
@@ -121,8 +121,8 @@ mod tests {
 
     #[test]
     fn a_busy_node_is_alive_and_a_hung_one_is_not() {
-        let busy = judge(Duration::from_secs(29));
+        let busy = liveness_after(Duration::from_secs(29));
         assert!(busy.ok && busy.reasons[0].contains("29.0 s"), "{busy:?}");
-        assert!(!judge(HUNG_AFTER).ok);
+        assert!(!liveness_after(HUNG_AFTER).ok);
     }
 }

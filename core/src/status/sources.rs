@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use super::probes::Pulse;
+use super::probes::LivenessProbe;
 use super::report::{NetworkStatus, ProbeResult, Status};
 use super::{collect, probes};
 use crate::cluster::Cluster;
@@ -17,7 +17,7 @@ use crate::store::RaftStore;
 use crate::supervision::SupervisorRef;
 
 /// The node's configuration, as far as the status depends on it.
-pub(crate) struct Asked {
+pub(crate) struct NodeSettings {
     /// The name of the cluster.
     pub(crate) cluster: Label,
     /// The configured addresses of the cluster's nodes.
@@ -42,9 +42,9 @@ pub(crate) struct Link {
 /// The components of a node, each set once it has started.
 pub(crate) struct Sources {
     pub(super) node: Node,
-    pub(super) asked: Asked,
-    pub(super) began: Timestamp,
-    pub(super) pulse: Pulse,
+    pub(super) settings: NodeSettings,
+    pub(super) started_at: Timestamp,
+    pub(super) liveness: LivenessProbe,
     /// The supervisor of the system components.
     pub(super) system: SupervisorRef,
     pub(super) coordinator: OnceLock<Coordinator>,
@@ -56,13 +56,13 @@ pub(crate) struct Sources {
 }
 
 impl Sources {
-    pub(crate) fn new(node: &Node, system: SupervisorRef, asked: Asked) -> Arc<Self> {
+    pub(crate) fn new(node: &Node, system: SupervisorRef, settings: NodeSettings) -> Arc<Self> {
         node.reporter().keep_incidents();
         Arc::new(Self {
             node: node.clone(),
-            asked,
-            began: node.runtime().now(),
-            pulse: Pulse::default(),
+            settings,
+            started_at: node.runtime().now(),
+            liveness: LivenessProbe::default(),
             system,
             coordinator: OnceLock::new(),
             #[cfg(feature = "raft")]
@@ -95,28 +95,28 @@ impl Sources {
     }
 
     /// Records that the store is usable.
-    pub(crate) fn has_coordinator(&self, coordinator: &Coordinator) {
+    pub(crate) fn set_coordinator(&self, coordinator: &Coordinator) {
         self.coordinator.get_or_init(|| coordinator.clone());
     }
 
     /// Records that the replicated store is running, though it may still await a quorum.
     #[cfg(feature = "raft")]
-    pub(crate) fn has_raft(&self, raft: &RaftStore) {
+    pub(crate) fn set_raft(&self, raft: &RaftStore) {
         self.raft.get_or_init(|| raft.clone());
     }
 
     /// Records that the registry is usable.
-    pub(crate) fn has_registry(&self, registry: &Registry) {
+    pub(crate) fn set_registry(&self, registry: &Registry) {
         self.registry.get_or_init(|| registry.clone());
     }
 
     /// Records that messaging is running.
-    pub(crate) fn has_cluster(&self, cluster: &Cluster) {
+    pub(crate) fn set_cluster(&self, cluster: &Cluster) {
         self.cluster.get_or_init(|| cluster.clone());
     }
 
     /// Records that the application is running.
-    pub(crate) fn has_application(&self, application: &SupervisorRef) {
+    pub(crate) fn set_application(&self, application: &SupervisorRef) {
         self.application.get_or_init(|| application.clone());
     }
 }

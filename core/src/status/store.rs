@@ -44,7 +44,7 @@ impl StoreHealth {
                 bytes_max: bytes.map(|_| store.limits().bytes_max as u64),
                 ..empty(store.kind())
             });
-        } else if sources.asked.store {
+        } else if sources.settings.store {
             unavailable = Some("the store has not started".into());
         }
         #[cfg(feature = "raft")]

@@ -61,7 +61,7 @@ async fn a_node_says_who_holds_what_and_who_waits() {
     assert!(lock.holders[0].token < lock.waiting[0].token);
     assert_eq!(status.sessions.len(), 2);
 
-    let [app, parts] = &status.trees[..] else {
+    let [app, components] = &status.trees[..] else {
         panic!("{:#?}", status.trees);
     };
     let children = |tree: &super::TreeStatus| -> Vec<String> {
@@ -69,7 +69,7 @@ async fn a_node_says_who_holds_what_and_who_waits() {
         children.map(|child| child.name.to_string()).collect()
     };
     assert_eq!(children(app), ["shop", "waiter"]);
-    assert_eq!(children(parts), ["store", "coordination", "names"]);
+    assert_eq!(children(components), ["store", "coordination", "names"]);
     let scope = &status.names[0];
     assert_eq!((&*scope.scope, scope.entries), ("shops", 1));
     assert_eq!(scope.names[0].process, app.children[0].process.unwrap());
@@ -89,16 +89,16 @@ async fn a_worker_that_fails_is_an_incident_and_a_tree_that_gave_up_is_not_ready
     assert!(!ready.ok);
     assert_eq!(ready.reasons, ["the application has exited"]);
     let incidents = system.status().await.incidents;
-    let said = |event: &str, what: &str| {
+    let was_reported = |event: &str, what: &str| {
         let mut incidents = incidents.iter();
         incidents.any(|incident| incident.event == event && incident.what.contains(what))
     };
     assert!(
-        said("child.exited", "`shop` ended: error: no tea"),
+        was_reported("child.exited", "`shop` ended: error: no tea"),
         "{incidents:#?}"
     );
     assert!(
-        said("supervisor.intensity_exceeded", "`shop`"),
+        was_reported("supervisor.intensity_exceeded", "`shop`"),
         "{incidents:#?}"
     );
     system.stop().await;

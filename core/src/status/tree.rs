@@ -11,14 +11,14 @@ use crate::supervision::{
 /// The children of larger dynamic supervisors are counted but not listed.
 const LISTED_MAX: usize = 10_000;
 
-/// Returns the tree below a supervisor, with at most `left` processes.
+/// Returns the tree below a supervisor, with at most `budget` processes.
 pub(super) async fn tree(
     supervisor: &SupervisorRef,
-    left: &mut usize,
+    budget: &mut usize,
 ) -> Result<TreeStatus, SupervisorCallError> {
     let name = supervisor.path().ok_or(SupervisorCallError::Gone)?;
     let mut top = leaf(name, Some(supervisor.id()), ChildKind::Supervisor, 1);
-    below(supervisor, &mut top, left).await?;
+    add_descendants(supervisor, &mut top, budget).await?;
     Ok(top)
 }
 
@@ -42,53 +42,53 @@ fn child(info: ChildInfo) -> TreeStatus {
 }
 
 /// Adds a supervisor's children recursively.
-fn below<'a>(
+fn add_descendants<'a>(
     supervisor: &'a SupervisorRef,
-    above: &'a mut TreeStatus,
-    left: &'a mut usize,
+    parent: &'a mut TreeStatus,
+    budget: &'a mut usize,
 ) -> BoxFuture<'a, Result<(), SupervisorCallError>> {
     Box::pin(async move {
         let mut children = supervisor.which_children().await?;
         children.reverse();
-        add(above, children.into_iter().map(child), left);
-        for child in &mut above.children {
+        add(parent, children.into_iter().map(child), budget);
+        for child in &mut parent.children {
             if child.kind == ChildKind::Supervisor && child.process.is_some() {
                 let info = supervisor.child_info(child.name.clone()).await?;
                 // A supervisor that has exited in the meantime is shown without children.
                 let found = info.as_ref().and_then(NestedRef::find);
-                nested(found, child, left).await.unwrap_or(());
+                add_nested(found, child, budget).await.unwrap_or(());
             }
         }
         Ok(())
     })
 }
 
-async fn nested(
+async fn add_nested(
     supervisor: Option<NestedRef>,
-    above: &mut TreeStatus,
-    left: &mut usize,
+    parent: &mut TreeStatus,
+    budget: &mut usize,
 ) -> Result<(), SupervisorCallError> {
     match supervisor {
-        Some(NestedRef::Static(supervisor)) => below(&supervisor, above, left).await?,
+        Some(NestedRef::Static(supervisor)) => add_descendants(&supervisor, parent, budget).await?,
         Some(NestedRef::Dynamic(supervisor)) => {
             let count = supervisor.count_children().await?.specs;
             if count > LISTED_MAX {
-                above.omitted = count;
+                parent.omitted = count;
                 return Ok(());
             }
             let mut children = supervisor.which_children().await?;
             children.reverse();
-            add(above, children.into_iter().map(child), left);
+            add(parent, children.into_iter().map(child), budget);
         }
         Some(NestedRef::Tasks(tasks)) => {
             let count = tasks.task_count();
             if count > LISTED_MAX {
-                above.omitted = count;
+                parent.omitted = count;
                 return Ok(());
             }
             let tasks = tasks.tasks().into_iter();
             let tasks = tasks.map(|(id, name)| leaf(name, Some(id), ChildKind::Worker, 1));
-            add(above, tasks, left);
+            add(parent, tasks, budget);
         }
         None => {}
     }
@@ -97,12 +97,12 @@ async fn nested(
 
 /// Adds children up to the remaining budget, and counts the rest as omitted.
 fn add(
-    above: &mut TreeStatus,
+    parent: &mut TreeStatus,
     mut children: impl ExactSizeIterator<Item = TreeStatus>,
-    left: &mut usize,
+    budget: &mut usize,
 ) {
-    let taken = children.len().min(*left);
-    *left -= taken;
-    above.children.extend(children.by_ref().take(taken));
-    above.omitted = children.len();
+    let taken = children.len().min(*budget);
+    *budget -= taken;
+    parent.children.extend(children.by_ref().take(taken));
+    parent.omitted = children.len();
 }

@@ -11,7 +11,7 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use super::components::{Parts, Started};
+use super::components::{Components, StartGuard};
 use super::config::{StartMode, StoreSettings, SystemConfig};
 use super::error::SystemError;
 use super::handle::System;
@@ -252,7 +252,7 @@ impl SystemBuilder {
     ///
     /// Dropping the future kills the components already started.
     pub async fn start_on<R: Runtime>(self, node: &Node<R>) -> Result<System, SystemError> {
-        self.start_parts(node.erased()).await
+        self.start_components(node.erased()).await
     }
 
     /// Bootstraps a cluster in this node's data directory, which must be empty, and returns
@@ -265,7 +265,7 @@ impl SystemBuilder {
     /// already has data.
     #[cfg(all(feature = "tokio", feature = "raft"))]
     pub async fn bootstrap(self) -> Result<ClusterId, SystemError> {
-        super::offline::found(&self.config, None).await
+        super::offline::bootstrap(&self.config, None).await
     }
 
     /// Like [`bootstrap`](Self::bootstrap), but restores the data from a backup written by
@@ -282,37 +282,41 @@ impl SystemBuilder {
     /// backup cannot be read.
     #[cfg(all(feature = "tokio", feature = "raft"))]
     pub async fn restore(self, backup: impl AsRef<Path>) -> Result<ClusterId, SystemError> {
-        super::offline::found(&self.config, Some(backup.as_ref())).await
+        super::offline::bootstrap(&self.config, Some(backup.as_ref())).await
     }
 
-    pub(super) fn start_parts(self, node: Node) -> BoxFuture<'static, Result<System, SystemError>> {
+    pub(super) fn start_components(
+        self,
+        node: Node,
+    ) -> BoxFuture<'static, Result<System, SystemError>> {
         Box::pin(async move {
             let limit = self.config.stop_limit;
-            let mut started = Started {
+            let mut guard = StartGuard {
                 node: node.clone(),
                 supervisor: None,
             };
-            let result = self.start_each(&node, &mut started).await;
-            if let (Err(_), Some(supervisor)) = (&result, &started.supervisor) {
+            let result = self.start_each(&node, &mut guard).await;
+            if let (Err(_), Some(supervisor)) = (&result, &guard.supervisor) {
                 // The supervisor is killed if it does not stop in time.
                 drop(supervisor.stop(limit).await);
             }
-            started.supervisor = None;
+            guard.supervisor = None;
             result
         })
     }
 
-    async fn start_each(self, node: &Node, started: &mut Started) -> Result<System, SystemError> {
-        let began = node.runtime().now();
+    async fn start_each(self, node: &Node, guard: &mut StartGuard) -> Result<System, SystemError> {
+        let started_at = node.runtime().now();
         let cluster = self.cluster(node.runtime().node());
         self.validate_messaging()?;
         let store = self.store.map(|make| make(node));
-        let parts = Parts::start(node, &self.config, &cluster, store, started).await?;
+        let components = Components::start(node, &self.config, &cluster, store, guard).await?;
         let cluster = self.messaging.as_ref().map(|spec| {
-            let (registry, coordinator) = (parts.registry.clone(), parts.coordinator.clone());
+            let (registry, coordinator) =
+                (components.registry.clone(), components.coordinator.clone());
             Cluster::new(node, spec, registry, coordinator)
         });
-        let system = System::new(node.clone(), self.config, parts, cluster);
+        let system = System::new(node.clone(), self.config, components, cluster);
         if let Some(spec) = self.messaging {
             system.start_cluster(spec).await?;
         }
@@ -323,7 +327,7 @@ impl SystemBuilder {
         let tree = tree.listener(Arc::new(system.clone()));
         let application = Supervisor::start(node, APPLICATION, tree).await;
         application.map_err(|error| SystemError::start("application", error))?;
-        system.announce_start(node.runtime().now().since(began));
+        system.log_start(node.runtime().now().since(started_at));
         Ok(system)
     }
 

@@ -34,9 +34,9 @@ const RESTARTS_MAX: u32 = 10;
 const RESTART_PERIOD: Duration = Duration::from_secs(60);
 
 /// Interval for checking why the store is not yet available.
-const LOOK: Duration = Duration::from_secs(5);
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
-pub(super) struct Parts {
+pub(super) struct Components {
     pub(super) supervisor: SupervisorRef,
     pub(super) coordinator: Option<Coordinator>,
     #[cfg(feature = "raft")]
@@ -48,22 +48,22 @@ pub(super) struct Parts {
     pub(super) http: Option<HttpAddress>,
 }
 
-impl Parts {
+impl Components {
     /// Starts the configured components and waits until they are ready.
     pub(super) async fn start(
         node: &Node,
         config: &SystemConfig,
         cluster: &BTreeSet<NodeId>,
         store: Option<Store>,
-        started: &mut Started,
+        guard: &mut StartGuard,
     ) -> Result<Self, SystemError> {
         let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(RESTARTS_MAX, RESTART_PERIOD);
         let supervisor = Supervisor::start(node, SYSTEM, spec).await;
         let supervisor = supervisor.map_err(|error| SystemError::start("system", error))?;
-        started.supervisor = Some(supervisor.clone());
+        guard.supervisor = Some(supervisor.clone());
         let has_store = store.is_some() || config.store.is_some();
         let sources = status::sources(node, config, has_store, supervisor.clone());
-        let mut parts = Self {
+        let mut components = Self {
             supervisor,
             coordinator: None,
             #[cfg(feature = "raft")]
@@ -74,47 +74,53 @@ impl Parts {
             http: None,
         };
         // Start the HTTP server first, so that it can report what startup is waiting for.
-        parts.start_http(node, config).await?;
+        components.start_http(node, config).await?;
         let store = match (store, &config.store) {
             (Some(store), _) => Some(store),
             (None, Some(settings)) => {
-                let started = parts.start_store(node, config, settings, cluster);
+                let started = components.start_store(node, config, settings, cluster);
                 Some(started.await?)
             }
             (None, None) => None,
         };
         if let Some(store) = store {
-            parts.ready(node, &store, config.start_limit).await?;
+            components
+                .wait_for_store(node, &store, config.start_limit)
+                .await?;
             let options = CoordinatorOptions::default();
             let coordinator = Coordinator::new(node, "coordination", store, options);
-            parts
+            components
                 .start_child("coordination", coordinator.child_spec())
                 .await?;
-            parts.sources.has_coordinator(&coordinator);
-            parts.coordinator = Some(coordinator);
+            components.sources.set_coordinator(&coordinator);
+            components.coordinator = Some(coordinator);
         }
-        let known = parts.known(cluster, config.start);
-        parts.start_registry(node, config, &known).await?;
-        Ok(parts)
+        let seeds = components.seeds(cluster, config.start);
+        components.start_registry(node, config, &seeds).await?;
+        Ok(components)
     }
 
     /// Returns the seed nodes. A joining node may have only one configured peer, which may
     /// be gone, so the store's members are added.
     #[cfg_attr(
         not(feature = "raft"),
-        expect(unused_mut, unused_variables, reason = "only that store has members")
+        expect(
+            unused_mut,
+            unused_variables,
+            reason = "only the Raft store has members"
+        )
     )]
-    fn known(&self, cluster: &BTreeSet<NodeId>, start: StartMode) -> BTreeSet<NodeId> {
-        let mut known = cluster.clone();
+    fn seeds(&self, cluster: &BTreeSet<NodeId>, start: StartMode) -> BTreeSet<NodeId> {
+        let mut seeds = cluster.clone();
         #[cfg(feature = "raft")]
         if start == StartMode::Join
             && let Some(status) = self.raft.as_ref().and_then(RaftStore::status)
         {
             let members = status.voters.into_iter().chain(status.learners);
-            let free = MembershipConfig::SEEDS_MAX.saturating_sub(known.len());
-            known.extend(members.take(free));
+            let free = MembershipConfig::SEEDS_MAX.saturating_sub(seeds.len());
+            seeds.extend(members.take(free));
         }
-        known
+        seeds
     }
 
     #[cfg(feature = "http")]
@@ -129,7 +135,7 @@ impl Parts {
     }
 
     #[cfg(not(feature = "http"))]
-    #[expect(clippy::unused_async, reason = "with the feature it waits")]
+    #[expect(clippy::unused_async, reason = "it awaits if the feature is enabled")]
     async fn start_http(&mut self, _: &Node, config: &SystemConfig) -> Result<(), SystemError> {
         match config.http {
             None => Ok(()),
@@ -147,19 +153,24 @@ impl Parts {
     }
 
     /// Waits until the store is available. The error names the obstacle if it is known.
-    async fn ready(&self, node: &Node, store: &Store, limit: Duration) -> Result<(), SystemError> {
+    async fn wait_for_store(
+        &self,
+        node: &Node,
+        store: &Store,
+        limit: Duration,
+    ) -> Result<(), SystemError> {
         #[cfg_attr(
             not(feature = "raft"),
-            expect(unused_mut, reason = "only that store extends it")
+            expect(unused_mut, reason = "only the Raft store extends it")
         )]
         let mut deadline = node.runtime().now() + limit;
         #[cfg(feature = "raft")]
         let mut received = None;
         loop {
-            let turn = deadline.since(node.runtime().now()).min(LOOK);
-            let end = node.runtime().now() + turn;
+            let interval = deadline.since(node.runtime().now()).min(PROBE_INTERVAL);
+            let end = node.runtime().now() + interval;
             // The read returns as soon as the store is available.
-            let Err(error) = store.within(turn).get(SYSTEM).await else {
+            let Err(error) = store.within(interval).get(SYSTEM).await else {
                 return Ok(());
             };
             let now = node.runtime().now();
@@ -189,7 +200,7 @@ impl Parts {
 
     #[cfg_attr(
         not(feature = "raft"),
-        expect(unused_variables, reason = "only that store has voters")
+        expect(unused_variables, reason = "only the Raft store has voters")
     )]
     async fn start_store(
         &mut self,
@@ -234,7 +245,7 @@ impl Parts {
                 let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
                 self.start_child("store", child).await?;
                 let store = raft.store();
-                self.sources.has_raft(&raft);
+                self.sources.set_raft(&raft);
                 self.raft = Some(raft);
                 Ok(store)
             }
@@ -281,7 +292,7 @@ impl Parts {
         };
         let started = started.map_err(|error| SystemError::start("registry", error))?;
         self.start_child("registry", started.child_spec()).await?;
-        self.sources.has_registry(&started);
+        self.sources.set_registry(&started);
         self.registry = Some(started);
         Ok(())
     }
@@ -318,12 +329,12 @@ fn registry_config(
 }
 
 /// A guard that kills the system supervisor if the start is cancelled.
-pub(super) struct Started {
+pub(super) struct StartGuard {
     pub(super) node: Node,
     pub(super) supervisor: Option<SupervisorRef>,
 }
 
-impl Drop for Started {
+impl Drop for StartGuard {
     fn drop(&mut self) {
         if let Some(supervisor) = &self.supervisor {
             self.node.kill(supervisor.id());

@@ -7,7 +7,7 @@ use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use super::builder::{APPLICATION, SystemBuilder};
-use super::components::{Parts, SYSTEM};
+use super::components::{Components, SYSTEM};
 use super::config::SystemConfig;
 use super::error::SystemError;
 use crate::cluster::{Cluster, ClusterSpec, Message};
@@ -30,7 +30,7 @@ use crate::types::{ExitReason, Key};
 pub(super) struct Shared {
     node: Node,
     config: SystemConfig,
-    pub(super) parts: Parts,
+    pub(super) components: Components,
     cluster: Option<Cluster>,
     /// The application's top supervisor, once it is running.
     application: OnceLock<SupervisorRef>,
@@ -57,18 +57,18 @@ impl System {
     pub(super) fn new(
         node: Node,
         config: SystemConfig,
-        parts: Parts,
+        components: Components,
         cluster: Option<Cluster>,
     ) -> Self {
         let shared = Arc::new(Shared {
             node,
             config,
-            parts,
+            components,
             cluster,
             application: OnceLock::new(),
         });
-        let known: Weak<Shared> = Arc::downgrade(&shared);
-        shared.node.set_extension(known);
+        let weak: Weak<Shared> = Arc::downgrade(&shared);
+        shared.node.set_extension(weak);
         Self(shared)
     }
 
@@ -77,9 +77,9 @@ impl System {
     pub(super) async fn start_cluster(&self, spec: ClusterSpec) -> Result<(), SystemError> {
         let limits = (self.0.config.session_ttl, self.0.config.stop_limit);
         let child = self.cluster()?.child_spec(spec, limits, self.0.clone());
-        let started = self.0.parts.supervisor.start_child(child).await;
+        let started = self.0.components.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start("messaging", error))?;
-        self.0.parts.sources.has_cluster(self.cluster()?);
+        self.0.components.sources.set_cluster(self.cluster()?);
         Ok(())
     }
 
@@ -116,7 +116,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the system has no registry.
     pub fn registry(&self) -> Result<&Registry, SystemError> {
-        required(self.0.parts.registry.as_ref(), "registry", "names(…)")
+        required(self.0.components.registry.as_ref(), "registry", "names(…)")
     }
 
     /// Returns the handle for messages, monitors, tasks and children on all nodes.
@@ -134,7 +134,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the system has no store.
     pub fn coordinator(&self) -> Result<&Coordinator, SystemError> {
-        required(self.0.parts.coordinator.as_ref(), "store", "store()")
+        required(self.0.components.coordinator.as_ref(), "store", "store()")
     }
 
     /// Returns the store that the nodes use for coordination.
@@ -154,7 +154,7 @@ impl System {
     #[cfg(feature = "raft")]
     pub fn raft(&self) -> Result<&RaftStore, SystemError> {
         required(
-            self.0.parts.raft.as_ref(),
+            self.0.components.raft.as_ref(),
             "replicated store",
             "store()` with `.peers(…)",
         )
@@ -247,7 +247,7 @@ impl System {
     ///
     /// Returns [`SystemError::GaveUp`] if a supervision tree exited abnormally.
     pub async fn ended(&self) -> Result<(), SystemError> {
-        let system_ended = self.0.parts.supervisor.ended();
+        let system_ended = self.0.components.supervisor.ended();
         let Some(application) = self.0.application.get() else {
             return ended(SYSTEM, system_ended.await);
         };
@@ -262,12 +262,12 @@ impl System {
     /// `true` if all stopped in time.
     pub async fn stop(&self) -> bool {
         let runtime = self.0.node.runtime();
-        let began = runtime.now();
+        let started_at = runtime.now();
         telemetry::system::stopping(runtime);
         let orderly = self.0.node.stop(self.0.config.stop_limit).await;
         #[cfg(feature = "tokio")]
         super::production::close(&self.0.node).await;
-        telemetry::system::stopped(runtime, orderly, runtime.now().since(began));
+        telemetry::system::stopped(runtime, orderly, runtime.now().since(started_at));
         orderly
     }
 }
@@ -294,7 +294,7 @@ fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
 impl Listener for System {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
         self.0.application.get_or_init(|| supervisor.clone());
-        self.0.parts.sources.has_application(supervisor);
+        self.0.components.sources.set_application(supervisor);
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}

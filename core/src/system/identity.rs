@@ -80,9 +80,9 @@ mod tests {
                 cluster: "bank".into(),
                 ..SystemConfig::default()
             };
-            let refused = claim(storage, &other).await.unwrap_err().to_string();
-            let told = "belongs to n1 of cluster `steadfast`, but this is n1 of cluster `bank`";
-            assert!(refused.contains(told), "{refused}");
+            let error = claim(storage, &other).await.unwrap_err().to_string();
+            let expected = "belongs to n1 of cluster `steadfast`, but this is n1 of cluster `bank`";
+            assert!(error.contains(expected), "{error}");
 
             let file = FileName::new("identity").unwrap();
             let theirs = (NodeId(2), shop.cluster.clone());
@@ -90,8 +90,8 @@ mod tests {
                 .replace(&file, &file_format::encode(VERSION, &theirs))
                 .await
                 .unwrap();
-            let refused = claim(storage, &shop).await.unwrap_err().to_string();
-            assert!(refused.contains("belongs to n2 of cluster"), "{refused}");
+            let error = claim(storage, &shop).await.unwrap_err().to_string();
+            assert!(error.contains("belongs to n2 of cluster"), "{error}");
 
             let mut damaged = file_format::encode(VERSION, &theirs);
             damaged[9] ^= 1;

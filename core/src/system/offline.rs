@@ -15,7 +15,7 @@ use crate::runtime::tokio::TokioRuntime;
 use crate::store::{Backup, BackupError, ClusterId, RaftOptions, RaftStore};
 
 /// Bootstraps a cluster in a node's data directory, either empty or from a backup.
-pub(super) async fn found(
+pub(super) async fn bootstrap(
     config: &SystemConfig,
     backup: Option<&Path>,
 ) -> Result<ClusterId, SystemError> {
@@ -36,20 +36,20 @@ pub(super) async fn found(
         None => None,
     };
     let runtime = open(config, directory)?;
-    let founded = async {
+    let result = async {
         let files = AnyRuntime::new(runtime.clone());
         let claimed = identity::claim(&files, config).await;
         claimed.map_err(|error| SystemError::start("store", error))?;
         let options = RaftOptions::new([config.id]);
-        let founded = match &backup {
+        let result = match &backup {
             Some(backup) => RaftStore::restore(&files, &options, backup).await,
             None => RaftStore::bootstrap(&files, &options).await,
         };
-        Ok(founded?)
+        Ok(result?)
     };
-    let founded = founded.await;
+    let result = result.await;
     runtime.close().await;
-    founded
+    result
 }
 
 /// Opens a runtime with exclusive access to the directory and no network.
@@ -66,8 +66,8 @@ async fn read(config: &SystemConfig, path: &Path) -> Result<Backup, SystemError>
             reason,
         }))
     };
-    let found = fs::metadata(path).await.map_err(failed)?;
-    let backup = if found.is_dir() {
+    let metadata = fs::metadata(path).await.map_err(failed)?;
+    let backup = if metadata.is_dir() {
         let runtime = open(config, path)?;
         let options = RaftOptions::new([config.id]);
         let backup = RaftStore::backup_stopped(&runtime, &options).await;
@@ -86,12 +86,12 @@ async fn read(config: &SystemConfig, path: &Path) -> Result<Backup, SystemError>
 const SYNC_AFTER: usize = 1 << 23;
 
 /// A file that is synced while it is written.
-struct Paced {
+struct SyncingWriter {
     file: File,
     unsynced: usize,
 }
 
-impl Write for Paced {
+impl Write for SyncingWriter {
     fn write(&mut self, bytes: &[u8]) -> io::Result<usize> {
         if self.unsynced >= SYNC_AFTER {
             self.flush()?;
@@ -125,7 +125,7 @@ fn replace(path: &Path, backup: Backup) -> io::Result<()> {
     #[cfg(unix)]
     std::os::unix::fs::OpenOptionsExt::mode(&mut options, 0o600);
     let file = options.write(true).create_new(true).open(&unfinished)?;
-    let mut file = Paced { file, unsynced: 0 };
+    let mut file = SyncingWriter { file, unsynced: 0 };
     let written = backup.write_to(&mut file).and_then(|()| file.flush());
     if let Err(error) = written.and_then(|()| std::fs::rename(&unfinished, path)) {
         // Return the first error.

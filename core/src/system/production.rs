@@ -34,7 +34,7 @@ impl SystemBuilder {
     /// Dropping the future kills the components already started.
     pub async fn start(self) -> Result<System, SystemError> {
         let node = node(&self.config).await?;
-        let started = self.start_parts(node.clone()).await;
+        let started = self.start_components(node.clone()).await;
         if started.is_err() {
             close(&node).await;
         }
@@ -49,23 +49,23 @@ impl SystemBuilder {
     /// Returns [`SystemError`] if the node fails to start, or
     /// [`GaveUp`](SystemError::GaveUp) if a supervision tree exceeds its restart intensity.
     pub async fn run(self) -> Result<(), SystemError> {
-        let mut asked = pin!(termination_requested());
-        let Some(system) = unless(asked.as_mut(), self.start()).await? else {
+        let mut termination = pin!(termination_requested());
+        let Some(system) = unless_terminated(termination.as_mut(), self.start()).await? else {
             return Ok(());
         };
         let system = system?;
-        let ended = unless(asked, system.ended()).await;
+        let ended = unless_terminated(termination, system.ended()).await;
         system.stop().await;
         ended?.unwrap_or(Ok(()))
     }
 }
 
 /// Returns the output of `work`, or `None` if a termination signal arrives first.
-async fn unless<T>(
-    asked: impl Future<Output = io::Result<()>>,
+async fn unless_terminated<T>(
+    termination: impl Future<Output = io::Result<()>>,
     work: impl Future<Output = T>,
 ) -> Result<Option<T>, SystemError> {
-    match either(asked, pin!(work)).await {
+    match either(termination, pin!(work)).await {
         Either::Left(Ok(())) => Ok(None),
         Either::Left(Err(error)) => Err(SystemError::start("signal handler", error)),
         Either::Right(output) => Ok(Some(output)),
@@ -88,7 +88,7 @@ async fn node(config: &SystemConfig) -> Result<Node, SystemError> {
 
 /// Creates the network of a node whose advertised address is `own`.
 async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemError> {
-    let wrong = |error: AddressError| SystemError::Config {
+    let invalid = |error: AddressError| SystemError::Config {
         field: "peers",
         problem: format!("is invalid: {error}").into(),
     };
@@ -98,10 +98,10 @@ async fn network(config: &SystemConfig, own: &str) -> Result<TcpNetwork, SystemE
     };
     let mut network = network.cluster(&config.cluster);
     if !own.ends_with(":0") {
-        network = network.advertise(own).map_err(wrong)?;
+        network = network.advertise(own).map_err(invalid)?;
     }
     for (peer, address) in config.peers.iter().filter(|(peer, _)| **peer != config.id) {
-        network = network.peer_at(*peer, address).map_err(wrong)?;
+        network = network.peer_at(*peer, address).map_err(invalid)?;
     }
     match &config.tls {
         None => Ok(network),
@@ -123,14 +123,14 @@ async fn listen(field: &'static str, host: &str) -> Result<TcpNetwork, SystemErr
         field,
         problem: format!("has the address {host:?}, which cannot be resolved: {error}").into(),
     })?;
-    let mut refused = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
+    let mut last_error = io::Error::new(io::ErrorKind::NotFound, format!("{host} has no address"));
     for address in found {
         match TcpNetwork::bind(address).await {
             Ok(network) => return Ok(network),
-            Err(error) => refused = error,
+            Err(error) => last_error = error,
         }
     }
-    Err(SystemError::start("network", refused))
+    Err(SystemError::start("network", last_error))
 }
 
 /// Releases the data directory and the address of a stopped node.

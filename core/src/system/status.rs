@@ -12,7 +12,7 @@ use crate::process::Node;
 use crate::runtime::NodeId;
 #[cfg(feature = "tokio")]
 use crate::runtime::tokio::{PeerState, TokioRuntime};
-use crate::status::{Asked, Link, NetworkStatus, ProbeResult, Sources, Status};
+use crate::status::{Link, NetworkStatus, NodeSettings, ProbeResult, Sources, Status};
 use crate::supervision::SupervisorRef;
 use crate::telemetry;
 
@@ -20,28 +20,28 @@ impl System {
     /// Returns this node's view of itself and its cluster. Takes at most a few seconds;
     /// components that time out are listed in [`Status::missing`].
     pub async fn status(&self) -> Status {
-        self.0.parts.sources.status().await
+        self.0.components.sources.status().await
     }
 
     /// Runs the readiness probe, which checks that all configured components, including the
     /// store, are usable.
     pub async fn ready(&self) -> ProbeResult {
-        self.0.parts.sources.ready().await
+        self.0.components.sources.ready().await
     }
 
     /// Runs the liveness probe, which checks that the node still schedules processes. A
     /// busy node is alive; one that has run no process for 30 seconds fails the probe and
     /// should be restarted.
     pub async fn alive(&self) -> ProbeResult {
-        self.0.parts.sources.alive().await
+        self.0.components.sources.alive().await
     }
 
     /// Logs the started components, the address and the data directory.
-    pub(super) fn announce_start(&self, took: Duration) {
-        let (config, parts) = (self.config(), &self.0.parts);
+    pub(super) fn log_start(&self, took: Duration) {
+        let (config, components) = (self.config(), &self.0.components);
         let has = [
-            (parts.coordinator.is_some(), "store"),
-            (parts.registry.is_some(), "registry"),
+            (components.coordinator.is_some(), "store"),
+            (components.registry.is_some(), "registry"),
             (true, "application"),
         ];
         let has = has.iter().filter(|(has, _)| *has).map(|(_, part)| *part);
@@ -60,7 +60,7 @@ impl System {
     #[cfg(feature = "http")]
     #[must_use]
     pub fn http_address(&self) -> Option<SocketAddr> {
-        self.0.parts.http.as_ref()?.get()
+        self.0.components.http.as_ref()?.get()
     }
 }
 
@@ -73,7 +73,7 @@ pub(super) fn sources(
 ) -> Arc<Sources> {
     let addresses = config.peers.iter();
     let addresses = addresses.map(|(node, address)| (*node, address.as_str().into()));
-    let asked = Asked {
+    let settings = NodeSettings {
         cluster: config.cluster.clone(),
         addresses: addresses.collect(),
         store,
@@ -85,7 +85,7 @@ pub(super) fn sources(
     if has_sockets(node) {
         crate::process::panic_place::remember();
     }
-    Sources::new(node, system, asked)
+    Sources::new(node, system, settings)
 }
 
 /// Returns `true` if the node runs on the tokio runtime with real sockets.

@@ -82,28 +82,32 @@ async fn two_tasks_of_a_node_exclude_each_other() {
     assert!(system.stop().await);
 }
 
-/// Addresses that are free now.
+/// Returns addresses that are currently free.
 #[cfg(feature = "raft")]
 fn free_addresses() -> [String; 3] {
-    // All are taken before the first is given back.
+    // Bind all ports before releasing any, so that they differ.
     let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    let address = |port: &TcpListener| port.local_addr().expect("it is bound").to_string();
+    let address = |port: &TcpListener| {
+        port.local_addr()
+            .expect("the listener is bound")
+            .to_string()
+    };
     ports.each_ref().map(address)
 }
 
 /// Waits until the store of a system has these voters.
 #[cfg(feature = "raft")]
-async fn until_vote(system: &System, voters: &[u32]) {
+async fn wait_for_voters(system: &System, voters: &[u32]) {
     let voters = voters.iter().copied().map(NodeId).collect();
     let mut seen = None;
     for _ in 0..6_000 {
-        seen = system.raft().expect("it has a store").status();
+        seen = system.raft().expect("the system has a Raft store").status();
         if seen.as_ref().is_some_and(|status| status.voters == voters) {
             return;
         }
         system.sleep(Duration::from_millis(10)).await;
     }
-    panic!("{voters:?} never vote: {seen:?}");
+    panic!("the voters never became {voters:?}: {seen:?}");
 }
 
 #[cfg(feature = "raft")]
@@ -120,15 +124,15 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
         builder.data(files.path().join(directory)).join()
     };
     let cluster = node(1, "1").bootstrap().await.unwrap();
-    let refused = node(1, "1").bootstrap().await.unwrap_err().to_string();
-    assert!(refused.contains(&cluster.to_string()), "{refused}");
+    let error = node(1, "1").bootstrap().await.unwrap_err().to_string();
+    assert!(error.contains(&cluster.to_string()), "{error}");
     let (first, second, third) = tokio::try_join!(
         node(1, "1").start(),
         node(2, "2").start(),
         node(3, "3").worker("shop", shop).start()
     )
     .unwrap();
-    until_vote(&first, &[1, 2, 3]).await;
+    wait_for_voters(&first, &[1, 2, 3]).await;
     let names = second.registry().unwrap();
     let found = names.await_registered("shops", "tea", LIMIT).await.unwrap();
     assert_eq!(found.process.node, NodeId(3));
@@ -141,25 +145,26 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
     third.store().unwrap().put("shop", "tea").await.unwrap();
     second.backup(&file).await.unwrap();
     let held = first.lock("archive", LIMIT).await.unwrap();
-    let mut given = held.token();
+    let mut last_token = held.token();
     held.release().await.unwrap();
     second.remove_node(3).await.unwrap();
-    until_vote(&first, &[1, 2]).await;
+    wait_for_voters(&first, &[1, 2]).await;
     for system in [third, second, first] {
         assert!(system.stop().await);
     }
 
-    let refused = node(2, "1").start().await.unwrap_err();
+    let error = node(2, "1").start().await.unwrap_err();
     assert!(
-        format!("{refused:?}").contains("belongs to n1 of cluster"),
-        "{refused:?}"
+        format!("{error:?}").contains("belongs to n1 of cluster"),
+        "{error:?}"
     );
-    // From the backup, and from what a stopped node has.
+
     #[cfg(unix)]
     {
         let backup = std::fs::metadata(files.path().join("backup")).unwrap();
         assert_eq!(std::os::unix::fs::MetadataExt::mode(&backup) & 0o077, 0);
     }
+    // Restore from the backup, and from the data directory of a stopped node.
     for (source, directory) in [
         ("backup", "restored"),
         ("backup", "again"),
@@ -172,8 +177,12 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
         let found = system.store().unwrap().get("shop").await.unwrap();
         assert_eq!(found.unwrap().value, "tea".into());
         let held = system.lock("archive", LIMIT).await.unwrap();
-        assert!(held.token() > given, "{} after {given}", held.token());
-        given = held.token();
+        assert!(
+            held.token() > last_token,
+            "{} after {last_token}",
+            held.token()
+        );
+        last_token = held.token();
         held.release().await.unwrap();
         assert!(system.stop().await);
     }
@@ -189,10 +198,10 @@ async fn a_node_without_a_cluster_to_join_says_whom_it_asked_and_what_to_do() {
     };
     let addresses = free_addresses();
     let alone = System::from_config(config).peers((1..).zip(addresses));
-    let refused = alone.data(files.path()).join().start().await.unwrap_err();
-    let told = format!("{refused:?}");
+    let error = alone.data(files.path()).join().start().await.unwrap_err();
+    let text = format!("{error:?}");
     for part in ["no response from n2, n3", "call `bootstrap` once"] {
-        assert!(told.contains(part), "{told}");
+        assert!(text.contains(part), "{text}");
     }
 }
 
@@ -256,7 +265,7 @@ fn a_section_of_a_file_is_a_whole_node() {
 
 #[test]
 fn settings_that_do_not_go_together_are_refused_by_name() {
-    let refused = |text: &str| {
+    let error_of = |text: &str| {
         let config: Result<SystemConfig, _> = toml::from_str(text);
         match config {
             Ok(config) => config.validate().unwrap_err().to_string(),
@@ -296,7 +305,7 @@ fn settings_that_do_not_go_together_are_refused_by_name() {
         ("identity = 3", "unknown field `identity`"),
     ];
     for (text, expected) in cases {
-        let error = refused(text);
+        let error = error_of(text);
         assert!(error.contains(expected), "{text}: {error}");
     }
 }

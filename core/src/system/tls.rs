@@ -33,13 +33,13 @@ impl Serialize for TlsSettings {
 
 impl<'de> Deserialize<'de> for TlsSettings {
     fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-        deserializer.deserialize_any(WordOrFiles)
+        deserializer.deserialize_any(TlsVisitor)
     }
 }
 
-struct WordOrFiles;
+struct TlsVisitor;
 
-impl<'de> Visitor<'de> for WordOrFiles {
+impl<'de> Visitor<'de> for TlsVisitor {
     type Value = TlsSettings;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {

@@ -24,19 +24,19 @@ pub(super) const fn millis(millis: u64) -> Duration {
 }
 
 /// See [`testing::story`].
-pub(super) fn story<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
+pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
     testing::story(SEEDS, seconds(600), body);
 }
 
 /// Controls the behaviour of services and health checks from a test.
 #[derive(Clone, Default)]
-pub(super) struct ServiceControl(Arc<Mutex<BTreeMap<String, Act>>>);
+pub(super) struct ServiceControl(Arc<Mutex<BTreeMap<String, Action>>>);
 
 /// The behaviour of a service or health check.
 #[derive(Clone, PartialEq)]
-pub(super) enum Act {
+pub(super) enum Action {
     /// Exit with this reason.
-    End(ExitReason),
+    Exit(ExitReason),
     /// Panic.
     Panic,
     /// Hang and ignore all requests.
@@ -48,33 +48,38 @@ pub(super) enum Act {
 }
 
 impl ServiceControl {
-    /// Sets the behaviour of `who` until it is changed or released.
-    pub(super) fn tell(&self, who: &str, act: Act) {
-        self.0.lock().unwrap().insert(who.to_owned(), act);
+    /// Sets the behaviour of `name` until it is changed or released.
+    pub(super) fn set(&self, name: &str, action: Action) {
+        self.0.lock().unwrap().insert(name.to_owned(), action);
     }
 
     /// Restores the default behaviour.
-    pub(super) fn release(&self, who: &str) {
-        self.0.lock().unwrap().remove(who);
+    pub(super) fn release(&self, name: &str) {
+        self.0.lock().unwrap().remove(name);
     }
 
     /// Crashes the service once.
-    pub(super) fn crash(&self, who: &str) {
-        self.tell(
-            &format!("{who} once"),
-            Act::End(ExitReason::failed("crash")),
+    pub(super) fn crash(&self, name: &str) {
+        self.set(
+            &format!("{name} once"),
+            Action::Exit(ExitReason::failed("crash")),
         );
     }
 
-    fn told(&self, who: &str) -> Option<Act> {
+    fn action(&self, name: &str) -> Option<Action> {
         let mut control = self.0.lock().unwrap();
-        let once = control.remove(&format!("{who} once"));
-        once.or_else(|| control.get(who).cloned())
+        let once = control.remove(&format!("{name} once"));
+        once.or_else(|| control.get(name).cloned())
     }
 
     /// Returns a controlled service that acknowledges its start explicitly.
-    pub(super) fn service(&self, name: &str, phase: &str, needs: &[&str]) -> ServiceSpec<Rt> {
-        ServiceSpec::new(phase, self.child(name)).depends_on(needs.iter().copied())
+    pub(super) fn service(
+        &self,
+        name: &str,
+        phase: &str,
+        dependencies: &[&str],
+    ) -> ServiceSpec<Rt> {
+        ServiceSpec::new(phase, self.child(name)).depends_on(dependencies.iter().copied())
     }
 
     pub(super) fn child(&self, name: &str) -> ChildSpec<Rt> {
@@ -89,8 +94,8 @@ impl ServiceControl {
     pub(super) fn check(&self, name: &str) -> HealthCheck<Rt> {
         let (control, own) = (self.clone(), format!("{name}?"));
         let check = HealthCheck::new(seconds(1), move |context, _process| {
-            let told = control.told(&own);
-            answer(context, told)
+            let action = control.action(&own);
+            run_check(context, action)
         });
         check.limit(millis(100)).failures_to_unhealthy(2)
     }
@@ -101,15 +106,15 @@ async fn service_body(context: Context<Rt>, control: ServiceControl, own: String
     context.runtime().sleep(millis(1)).await;
     let mut acknowledged = false;
     loop {
-        match control.told(&own) {
-            Some(Act::End(reason)) => return reason,
-            Some(Act::Panic) => panic!("told to"),
-            Some(Act::Ignore) => return context.ignore(),
-            Some(Act::Hang) => {
+        match control.action(&own) {
+            Some(Action::Exit(reason)) => return reason,
+            Some(Action::Panic) => panic!("injected"),
+            Some(Action::Ignore) => return context.ignore(),
+            Some(Action::Hang) => {
                 context.trap_exit(true);
                 std::future::pending::<()>().await;
             }
-            Some(Act::Degraded(_)) | None => {}
+            Some(Action::Degraded(_)) | None => {}
         }
         if !std::mem::replace(&mut acknowledged, true) {
             context.ready();
@@ -118,13 +123,13 @@ async fn service_body(context: Context<Rt>, control: ServiceControl, own: String
     }
 }
 
-async fn answer(context: Context<Rt>, told: Option<Act>) -> Result<Health, ExitReason> {
-    match told {
-        None | Some(Act::Ignore) => Ok(Health::Good),
-        Some(Act::Degraded(how)) => Ok(Health::Degraded(how.into())),
-        Some(Act::End(reason)) => Err(reason),
-        Some(Act::Panic) => panic!("told to"),
-        Some(Act::Hang) => {
+async fn run_check(context: Context<Rt>, action: Option<Action>) -> Result<Health, ExitReason> {
+    match action {
+        None | Some(Action::Ignore) => Ok(Health::Good),
+        Some(Action::Degraded(how)) => Ok(Health::Degraded(how.into())),
+        Some(Action::Exit(reason)) => Err(reason),
+        Some(Action::Panic) => panic!("injected"),
+        Some(Action::Hang) => {
             context.trap_exit(true);
             std::future::pending().await
         }
@@ -147,7 +152,7 @@ pub(super) fn shop(control: &ServiceControl) -> BootSpec<Rt> {
 
 /// Summarizes the boot events: `[base` phase, `+a` started, `-a` stopped, `a<b` restarted
 /// with b, `a:HU` health from H to U, `done`, `failed a`.
-pub(super) fn script(node: &Node<Rt>) -> String {
+pub(super) fn summary(node: &Node<Rt>) -> String {
     let mut words = Vec::new();
     for event in node.runtime().events() {
         let Event::Boot(event) = event else {
@@ -165,7 +170,7 @@ pub(super) fn script(node: &Node<Rt>) -> String {
             BootEvent::HealthChanged {
                 service, from, to, ..
             } => {
-                format!("{service}:{}{}", letter(from), letter(to))
+                format!("{service}:{}{}", initial(from), initial(to))
             }
             BootEvent::Completed => "done".to_owned(),
             BootEvent::Failed { service, .. } => format!("failed {service}"),
@@ -174,14 +179,14 @@ pub(super) fn script(node: &Node<Rt>) -> String {
     words.join(" ")
 }
 
-/// As [`script`], without health.
-pub(super) fn moves(node: &Node<Rt>) -> String {
-    let script = script(node);
-    let words = script.split(' ').filter(|word| !word.contains(':'));
+/// As [`summary`], without health.
+pub(super) fn lifecycle(node: &Node<Rt>) -> String {
+    let summary = summary(node);
+    let words = summary.split(' ').filter(|word| !word.contains(':'));
     words.collect::<Vec<_>>().join(" ")
 }
 
-const fn letter(health: HealthStatus) -> char {
+const fn initial(health: HealthStatus) -> char {
     match health {
         HealthStatus::Healthy => 'H',
         HealthStatus::Degraded => 'D',

@@ -17,8 +17,8 @@ async fn checked(node: &Node<Rt>, control: &ServiceControl) -> BootRef<Rt> {
 
 /// Summarizes the health changes since the boot completed.
 fn changes(node: &Node<Rt>) -> String {
-    let script = script(node);
-    let words = script.split(' ').filter(|word| word.contains(':'));
+    let summary = summary(node);
+    let words = summary.split(' ').filter(|word| word.contains(':'));
     words.collect::<Vec<_>>().join(" ")
 }
 
@@ -34,7 +34,7 @@ fn details(node: &Node<Rt>) -> Vec<String> {
 
 #[test]
 fn a_well_service_is_healthy_and_nothing_is_announced() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(10)).await;
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
@@ -45,11 +45,11 @@ fn a_well_service_is_healthy_and_nothing_is_announced() {
 
 #[test]
 fn a_verdict_changes_at_its_threshold_and_is_announced_once() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
         node.runtime().sleep(millis(500)).await;
-        control.tell("web?", Act::End(ExitReason::failed("no route")));
+        control.set("web?", Action::Exit(ExitReason::failed("no route")));
         node.runtime().sleep(seconds(1)).await;
         // One failure is below the threshold.
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
@@ -65,10 +65,10 @@ fn a_verdict_changes_at_its_threshold_and_is_announced_once() {
 
 #[test]
 fn degraded_is_told_with_its_detail_and_worsens_the_whole() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
-        control.tell("mail?", Act::Degraded("queue of 7,000"));
+        control.set("mail?", Action::Degraded("queue of 7,000"));
         node.runtime().sleep(seconds(5)).await;
         let mail = boot.service("mail").unwrap();
         assert_eq!(
@@ -83,21 +83,21 @@ fn degraded_is_told_with_its_detail_and_worsens_the_whole() {
 
 #[test]
 fn a_check_that_hangs_or_panics_is_a_failure_and_the_next_one_comes() {
-    for (act, detail) in [
-        (Act::Hang, "check timed out after 100ms"),
-        (Act::Panic, "check failed: panic: told to"),
+    for (action, detail) in [
+        (Action::Hang, "check timed out after 100ms"),
+        (Action::Panic, "check failed: panic: injected"),
     ] {
-        story(|node| {
-            let act = act.clone();
+        for_all_seeds(|node| {
+            let action = action.clone();
             async move {
                 let control = ServiceControl::default();
                 let boot = checked(&node, &control).await;
-                control.tell("web?", act);
+                control.set("web?", action);
                 node.runtime().sleep(seconds(20)).await;
                 assert_eq!(boot.service("web").unwrap().detail, detail);
                 let tree = boot.supervisor().unwrap().tree().await.unwrap();
                 let runs = tree.to_string().matches("web#").count();
-                assert!(runs <= 1, "runs pile up:\n{tree}");
+                assert!(runs <= 1, "checks accumulate:\n{tree}");
                 assert_eq!(boot.service("mail").unwrap().health, HealthStatus::Healthy);
                 control.release("web?");
                 node.runtime().sleep(seconds(2)).await;
@@ -110,7 +110,7 @@ fn a_check_that_hangs_or_panics_is_a_failure_and_the_next_one_comes() {
 
 #[test]
 fn a_service_that_does_not_run_is_unhealthy_whatever_its_check_would_say() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
         node.runtime().sleep(millis(1500)).await;
@@ -124,10 +124,10 @@ fn a_service_that_does_not_run_is_unhealthy_whatever_its_check_would_say() {
 
 #[test]
 fn a_new_process_does_not_inherit_the_failures_of_the_old_one() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
-        control.tell("web?", Act::End(ExitReason::failed("no route")));
+        control.set("web?", Action::Exit(ExitReason::failed("no route")));
         node.runtime().sleep(seconds(3)).await;
         control.crash("web");
         node.runtime().sleep(millis(100)).await;
@@ -140,7 +140,7 @@ fn a_new_process_does_not_inherit_the_failures_of_the_old_one() {
 
 #[test]
 fn stopping_is_not_announced_as_bad_health() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(3)).await;
         boot.stop(seconds(60)).await.unwrap();
@@ -150,7 +150,7 @@ fn stopping_is_not_announced_as_bad_health() {
 
 #[test]
 fn status_says_how_long_a_service_has_been_running() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
         let running_for = |name| boot.service(name).unwrap().running_for;
@@ -169,7 +169,7 @@ fn status_says_how_long_a_service_has_been_running() {
 
 #[test]
 fn a_killed_boot_is_seen_as_stopped() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(1)).await;
         let top = boot.supervisor().unwrap();
@@ -188,11 +188,11 @@ fn panic_of_a_check_that_is_killed_for_its_timeout_is_the_detail() {
 
     impl Drop for PanicOnDrop {
         fn drop(&mut self) {
-            panic!("told to");
+            panic!("injected");
         }
     }
 
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let check = HealthCheck::new(seconds(1), |_context, _process| async {
             let _destructor = PanicOnDrop;
             std::future::pending::<Result<Health, ExitReason>>().await
@@ -202,6 +202,6 @@ fn panic_of_a_check_that_is_killed_for_its_timeout_is_the_detail() {
         let boot = Boot::start(&node, "shop", spec).await.unwrap();
         node.runtime().sleep(seconds(20)).await;
         let detail = boot.service("web").unwrap().detail;
-        assert_eq!(detail, "check failed: panic: told to");
+        assert_eq!(detail, "check failed: panic: injected");
     });
 }

@@ -22,7 +22,7 @@ fn plan(services: Vec<PlannedService>) -> Result<BootPlan, PlanError> {
     BootPlan::new(labels(&["early", "late"]), services)
 }
 
-fn complaint(services: Vec<PlannedService>) -> String {
+fn error_text(services: Vec<PlannedService>) -> String {
     plan(services).unwrap_err().to_string()
 }
 
@@ -51,7 +51,7 @@ fn dependents_are_found_through_others_and_in_start_order() {
     .unwrap();
     assert_eq!(plan.dependents("disk"), ["store", "web"]);
     assert!(plan.dependents("web").is_empty());
-    assert!(plan.dependents("nobody").is_empty());
+    assert!(plan.dependents("unknown").is_empty());
 }
 
 #[test]
@@ -73,16 +73,16 @@ fn a_cycle_is_named_in_full_and_without_what_only_leads_to_it() {
         service("c", "early", &["a"]),
         service("free", "early", &[]),
     ];
-    assert_eq!(complaint(services), "dependency cycle: a -> b -> c -> a");
+    assert_eq!(error_text(services), "dependency cycle: a -> b -> c -> a");
 }
 
 #[test]
 fn duplicates_and_unknown_phases_are_named() {
     let twice = vec![service("web", "late", &[]), service("web", "early", &[])];
-    assert_eq!(complaint(twice), "service `web` is declared twice");
+    assert_eq!(error_text(twice), "service `web` is declared twice");
     let nowhere = vec![service("web", "never", &[])];
     assert_eq!(
-        complaint(nowhere),
+        error_text(nowhere),
         "service `web` is in the unknown phase `never`"
     );
     let phases = BootPlan::new(labels(&["early", "early"]), Vec::new());
@@ -96,9 +96,9 @@ fn duplicates_and_unknown_phases_are_named() {
 fn a_chain_longer_than_a_stack_is_deep_is_planned() {
     let name = |number: u32| format!("service {number}");
     let chain = |number: u32| {
-        let needed = (number > 0).then(|| name(number - 1));
-        let needed: Vec<_> = needed.iter().map(String::as_str).collect();
-        service(&name(number), "early", &needed)
+        let dependency = (number > 0).then(|| name(number - 1));
+        let dependency: Vec<_> = dependency.iter().map(String::as_str).collect();
+        service(&name(number), "early", &dependency)
     };
     let services: Vec<_> = (0..200_000).rev().map(chain).collect();
     assert_eq!(plan(services).unwrap().order()[199_999], "service 199999");
@@ -106,16 +106,16 @@ fn a_chain_longer_than_a_stack_is_deep_is_planned() {
 
 /// Generates arbitrary services in three phases, possibly with cycles.
 fn services() -> impl Strategy<Value = Vec<PlannedService>> {
-    let drawn = (0..3_usize, prop::collection::vec(0..12_usize, 0..4));
-    prop::collection::vec(drawn, 0..12).prop_map(|services| {
+    let declaration = (0..3_usize, prop::collection::vec(0..12_usize, 0..4));
+    prop::collection::vec(declaration, 0..12).prop_map(|services| {
         let count = services.len();
         let name = |number: usize| format!("s{number}");
         let services = services.into_iter().enumerate();
-        let declare = |(number, (phase, needs)): (usize, (usize, Vec<usize>))| {
-            let needs = needs.into_iter().map(|need| name(need % count));
-            let needs: Vec<_> = needs.collect();
-            let needs: Vec<_> = needs.iter().map(String::as_str).collect();
-            service(&name(number), ["p0", "p1", "p2"][phase], &needs)
+        let declare = |(number, (phase, dependencies)): (usize, (usize, Vec<usize>))| {
+            let dependencies = dependencies.into_iter().map(|need| name(need % count));
+            let dependencies: Vec<_> = dependencies.collect();
+            let dependencies: Vec<_> = dependencies.iter().map(String::as_str).collect();
+            service(&name(number), ["p0", "p1", "p2"][phase], &dependencies)
         };
         services.map(declare).collect()
     })
@@ -125,18 +125,18 @@ proptest! {
     #[test]
     fn every_declaration_is_ordered_rightly_or_refused_truly(services in services()) {
         let declared = |name: &Label| services.iter().find(|service| service.name == *name);
-        let needs = |name: &Label, needed: &Label| {
-            declared(name).is_some_and(|service| service.dependencies.contains(needed))
+        let dependencies = |name: &Label, dependency: &Label| {
+            declared(name).is_some_and(|service| service.dependencies.contains(dependency))
         };
         match BootPlan::new(labels(&["p0", "p1", "p2"]), services.clone()) {
             Ok(plan) => {
                 let order = plan.order();
                 prop_assert_eq!(order.len(), services.len());
-                for (place, service) in plan.services().iter().enumerate() {
-                    for needed in &service.dependencies {
-                        prop_assert!(order[..place].contains(needed));
+                for (index, service) in plan.services().iter().enumerate() {
+                    for dependency in &service.dependencies {
+                        prop_assert!(order[..index].contains(dependency));
                     }
-                    for later in &plan.services()[place..] {
+                    for later in &plan.services()[index..] {
                         prop_assert!(service.phase <= later.phase);
                     }
                 }
@@ -144,7 +144,7 @@ proptest! {
             Err(PlanError::Cycle { path }) => {
                 prop_assert!(path.len() > 1 && path.first() == path.last());
                 for pair in path.windows(2) {
-                    prop_assert!(needs(&pair[0], &pair[1]), "{:?}", path);
+                    prop_assert!(dependencies(&pair[0], &pair[1]), "{:?}", path);
                 }
                 let mut inner = path[1..].to_vec();
                 inner.sort();
@@ -152,7 +152,7 @@ proptest! {
                 prop_assert_eq!(inner.len(), path.len() - 1);
             }
             Err(PlanError::LaterPhase { service, phase, dependency, dependency_phase }) => {
-                prop_assert!(needs(&service, &dependency));
+                prop_assert!(dependencies(&service, &dependency));
                 prop_assert!(dependency_phase > phase);
             }
             Err(other) => prop_assert!(false, "{}", other),

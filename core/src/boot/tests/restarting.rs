@@ -7,14 +7,14 @@ use crate::process::{ExitReason, Node, ProcessSpec};
 use crate::runtime::Clock;
 use crate::supervision::{Restart, RestartLimit};
 
-async fn up(node: &Node<Rt>, control: &ServiceControl) -> (BootRef<Rt>, usize) {
+async fn booted(node: &Node<Rt>, control: &ServiceControl) -> (BootRef<Rt>, usize) {
     let boot = Boot::start(node, "shop", shop(control)).await.unwrap();
-    (boot, moves(node).len() + 1)
+    (boot, lifecycle(node).len() + 1)
 }
 
 #[test]
 fn dependents_are_restarted_with_their_dependency_in_order() {
-    for (victim, story_of_it) in [
+    for (victim, expected) in [
         (
             "disk",
             "-disk -web -store +disk store<disk +store web<store +web",
@@ -23,25 +23,25 @@ fn dependents_are_restarted_with_their_dependency_in_order() {
         ("web", "-web +web"),
         ("mail", "-mail +mail"),
     ] {
-        story(|node| async move {
+        for_all_seeds(|node| async move {
             let control = ServiceControl::default();
-            let (_boot, before) = up(&node, &control).await;
+            let (_boot, before) = booted(&node, &control).await;
             control.crash(victim);
             node.runtime().sleep(seconds(1)).await;
-            assert_eq!(&moves(&node)[before..], story_of_it);
+            assert_eq!(&lifecycle(&node)[before..], expected);
         });
     }
 }
 
 #[test]
 fn a_running_service_is_restarted_on_request_with_its_dependents() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
-        let (boot, before) = up(&node, &control).await;
+        let (boot, before) = booted(&node, &control).await;
         let bystander = boot.service("mail").unwrap().process;
         assert_eq!(boot.restart_service("disk", seconds(60)).await, Ok(()));
         assert_eq!(
-            &moves(&node)[before..],
+            &lifecycle(&node)[before..],
             "-web -store -disk +disk store<disk +store web<store +web"
         );
         assert_eq!(boot.service("disk").unwrap().starts, 2);
@@ -51,15 +51,15 @@ fn a_running_service_is_restarted_on_request_with_its_dependents() {
 
 #[test]
 fn requests_of_many_at_once_are_all_served() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
-        let (boot, _) = up(&node, &control).await;
+        let (boot, _) = booted(&node, &control).await;
         let callers = ["disk", "store"].map(|name| {
             let boot = boot.clone();
-            let ask = |_| async move {
+            let restart = |_| async move {
                 assert_eq!(boot.restart_service(name, seconds(60)).await, Ok(()));
             };
-            node.start(ProcessSpec::new(name), ask).unwrap()
+            node.start(ProcessSpec::new(name), restart).unwrap()
         });
         for caller in callers {
             node.exited(caller).await;
@@ -70,26 +70,26 @@ fn requests_of_many_at_once_are_all_served() {
 
 #[test]
 fn an_unknown_service_is_refused_by_name() {
-    story(|node| async move {
-        let (boot, before) = up(&node, &ServiceControl::default()).await;
-        let refused = boot.restart_service("lamp", seconds(1)).await.unwrap_err();
-        assert_eq!(refused.to_string(), "unknown service `lamp`");
+    for_all_seeds(|node| async move {
+        let (boot, before) = booted(&node, &ServiceControl::default()).await;
+        let error = boot.restart_service("lamp", seconds(1)).await.unwrap_err();
+        assert_eq!(error.to_string(), "unknown service `lamp`");
         let unknown = boot.service("lamp").unwrap_err();
         assert_eq!(unknown.service, "lamp");
-        assert_eq!(moves(&node).len() + 1, before);
+        assert_eq!(lifecycle(&node).len() + 1, before);
     });
 }
 
 #[test]
 fn a_restart_that_fails_names_the_service_and_is_tried_again() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
-        let (boot, _) = up(&node, &control).await;
+        let (boot, _) = booted(&node, &control).await;
         let reason = ExitReason::failed("no room");
         // It hangs until it is stopped by request, and fails when it starts again.
-        control.tell("store once", Act::Hang);
+        control.set("store once", Action::Hang);
         node.runtime().sleep(millis(20)).await;
-        control.tell("store once", Act::End(reason.clone()));
+        control.set("store once", Action::Exit(reason.clone()));
         let failed = boot.restart_service("disk", seconds(60)).await;
         let service = "store".into();
         assert_eq!(failed, Err(RestartServiceError::Failed { service, reason }));
@@ -103,8 +103,8 @@ fn a_restart_that_fails_names_the_service_and_is_tried_again() {
 /// Starts a boot, and requests a restart that times out because a dependent does not stop.
 async fn time_out_restart(node: &Node<Rt>) -> BootRef<Rt> {
     let control = ServiceControl::default();
-    let (boot, _) = up(node, &control).await;
-    control.tell("web once", Act::Hang);
+    let (boot, _) = booted(node, &control).await;
+    control.set("web once", Action::Hang);
     node.runtime().sleep(millis(20)).await;
     let limit = seconds(1);
     let result = boot.restart_service("disk", limit).await;
@@ -114,7 +114,7 @@ async fn time_out_restart(node: &Node<Rt>) -> BootRef<Rt> {
 
 #[test]
 fn a_caller_that_gives_up_does_not_stop_a_restart() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let boot = time_out_restart(&node).await;
         node.runtime().sleep(seconds(3)).await;
         assert_eq!(boot.service("web").unwrap().starts, 2);
@@ -124,7 +124,7 @@ fn a_caller_that_gives_up_does_not_stop_a_restart() {
 
 #[test]
 fn a_stop_interrupts_a_restart() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let boot = time_out_restart(&node).await;
         boot.stop(seconds(60)).await.unwrap();
         let result = boot.restart_service("disk", seconds(1)).await;
@@ -134,7 +134,7 @@ fn a_stop_interrupts_a_restart() {
 
 #[test]
 fn a_flapping_service_with_a_limit_of_its_own_is_given_up_alone() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let own = RestartLimit {
             intensity: 3,
@@ -160,7 +160,7 @@ fn a_flapping_service_with_a_limit_of_its_own_is_given_up_alone() {
 
 #[test]
 fn restarts_above_the_limit_end_the_boot() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let spec = shop(&control).intensity(1, seconds(60));
         let boot = Boot::start(&node, "shop", spec).await.unwrap();
@@ -175,12 +175,12 @@ fn restarts_above_the_limit_end_the_boot() {
 
 #[test]
 fn a_transient_service_that_has_done_its_work_is_no_fault() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let job = control.child("migrate").restart(Restart::Transient);
         let spec = shop(&control).service(ServiceSpec::new("rest", job));
         let boot = Boot::start(&node, "shop", spec).await.unwrap();
-        control.tell("migrate once", Act::End(ExitReason::Normal));
+        control.set("migrate once", Action::Exit(ExitReason::Normal));
         node.runtime().sleep(millis(100)).await;
         let job = boot.service("migrate").unwrap();
         assert_eq!(job.state, ServiceState::Finished);

@@ -2,7 +2,7 @@
 
 use crate::boot::health::{Observation, Thresholds};
 use crate::boot::plan::{BootPlan, PlannedService};
-use crate::boot::service_table::{ServiceRules, ServiceTable};
+use crate::boot::service_table::{ServiceOptions, ServiceTable};
 use crate::event::{BootEvent, HealthStatus, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
@@ -36,44 +36,44 @@ fn exited(child: &str, local: u64) -> SupervisionEvent {
 }
 
 /// `web` needs `disk`; both run, as processes 2 and 3.
-fn up() -> ServiceTable {
-    let service = |name: &str, needs: &[&str]| PlannedService {
+fn booted() -> ServiceTable {
+    let service = |name: &str, dependencies: &[&str]| PlannedService {
         name: name.into(),
         phase: "base".into(),
-        dependencies: needs.iter().map(|need| Label::from(*need)).collect(),
+        dependencies: dependencies.iter().map(|need| Label::from(*need)).collect(),
     };
     let services = vec![service("disk", &[]), service("web", &["disk"])];
     let plan = BootPlan::new(vec!["base".into()], services).unwrap();
-    let rules = ServiceRules {
+    let options = ServiceOptions {
         transient: false,
         thresholds: Thresholds {
             failures_to_unhealthy: 1,
             successes_to_healthy: 1,
         },
     };
-    let mut table = ServiceTable::new(plan, vec![rules, rules]);
+    let mut table = ServiceTable::new(plan, vec![options, options]);
     table.begin();
-    hear(&mut table, &started("disk", 2));
-    let facts = hear(&mut table, &started("web", 3));
-    assert_eq!(facts.last(), Some(&BootEvent::Completed));
+    handle(&mut table, &started("disk", 2));
+    let events = handle(&mut table, &started("web", 3));
+    assert_eq!(events.last(), Some(&BootEvent::Completed));
     table
 }
 
-fn hear(table: &mut ServiceTable, event: &SupervisionEvent) -> Vec<BootEvent> {
+fn handle(table: &mut ServiceTable, event: &SupervisionEvent) -> Vec<BootEvent> {
     table.handle_event(event, Timestamp::ZERO)
 }
 
-fn dependents_restarted(facts: &[BootEvent]) -> usize {
-    let is_one = |fact: &&BootEvent| matches!(fact, BootEvent::DependentRestarted { .. });
-    facts.iter().filter(is_one).count()
+fn dependents_restarted(events: &[BootEvent]) -> usize {
+    let is_one = |event: &&BootEvent| matches!(event, BootEvent::DependentRestarted { .. });
+    events.iter().filter(is_one).count()
 }
 
 #[test]
 fn a_check_of_a_process_that_runs_no_more_says_nothing_of_the_next_one() {
-    let mut table = up();
-    hear(&mut table, &exited("web", 3));
-    hear(&mut table, &started("web", 4));
-    let failed = || Observation::Failed("late news".into());
+    let mut table = booted();
+    handle(&mut table, &exited("web", 3));
+    handle(&mut table, &started("web", 4));
+    let failed = || Observation::Failed("stale".into());
     assert!(table.record(&"web".into(), process(3), failed()).is_empty());
     let service = table.service("web", Timestamp::ZERO).unwrap();
     assert_eq!(service.health, HealthStatus::Healthy);
@@ -82,26 +82,26 @@ fn a_check_of_a_process_that_runs_no_more_says_nothing_of_the_next_one() {
 
 #[test]
 fn a_service_that_restarts_alone_is_no_restarted_dependent() {
-    let mut table = up();
-    hear(&mut table, &exited("disk", 2));
-    hear(&mut table, &started("disk", 4));
-    hear(&mut table, &exited("web", 3));
-    let alone = hear(&mut table, &started("web", 5));
+    let mut table = booted();
+    handle(&mut table, &exited("disk", 2));
+    handle(&mut table, &started("disk", 4));
+    handle(&mut table, &exited("web", 3));
+    let alone = handle(&mut table, &started("web", 5));
     assert_eq!(dependents_restarted(&alone), 0);
 
-    hear(&mut table, &exited("web", 5));
-    hear(&mut table, &exited("disk", 4));
-    hear(&mut table, &started("disk", 6));
-    let along = hear(&mut table, &started("web", 7));
+    handle(&mut table, &exited("web", 5));
+    handle(&mut table, &exited("disk", 4));
+    handle(&mut table, &started("disk", 6));
+    let along = handle(&mut table, &started("web", 7));
     assert_eq!(dependents_restarted(&along), 1);
 }
 
 #[test]
 fn an_end_that_is_heard_twice_or_of_an_older_process_changes_nothing() {
-    let mut table = up();
-    assert_eq!(hear(&mut table, &exited("web", 3)).len(), 2);
-    assert!(hear(&mut table, &exited("web", 3)).is_empty());
-    hear(&mut table, &started("web", 4));
-    assert!(hear(&mut table, &exited("web", 3)).is_empty());
+    let mut table = booted();
+    assert_eq!(handle(&mut table, &exited("web", 3)).len(), 2);
+    assert!(handle(&mut table, &exited("web", 3)).is_empty());
+    handle(&mut table, &started("web", 4));
+    assert!(handle(&mut table, &exited("web", 3)).is_empty());
     assert_eq!(table.process("web"), Some(process(4)));
 }

@@ -9,23 +9,23 @@ use crate::supervision::{ChildSpec, Restart, Strategy, Supervisor, SupervisorSpe
 
 #[track_caller]
 fn assert_ends_with(node: &Node<Rt>, expected: &str) {
-    let events = script(node);
+    let events = summary(node);
     assert!(events.ends_with(expected), "{events}");
 }
 
-const UP: &str = "disk,clock,mail,store,web [base +disk +clock [rest +mail +store +web done";
+const BOOTED: &str = "disk,clock,mail,store,web [base +disk +clock [rest +mail +store +web done";
 
 #[test]
 fn services_start_in_order_and_stop_in_reverse() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let boot = Boot::start(&node, "shop", shop(&ServiceControl::default()));
         let boot = boot.await.unwrap();
-        assert_eq!(script(&node), UP);
+        assert_eq!(summary(&node), BOOTED);
         assert_eq!(boot.status().state, BootState::Running);
         assert_eq!(boot.status().overall(), HealthStatus::Healthy);
         assert_eq!(boot.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
         let down = " -web -store -mail -clock -disk";
-        assert_eq!(script(&node), format!("{UP}{down}"));
+        assert_eq!(summary(&node), format!("{BOOTED}{down}"));
         assert_eq!(boot.status().state, BootState::Stopped);
         assert_eq!(boot.status().overall(), HealthStatus::Unhealthy);
     });
@@ -33,10 +33,10 @@ fn services_start_in_order_and_stop_in_reverse() {
 
 #[test]
 fn a_service_that_does_not_stop_is_killed_and_the_others_stop_in_their_turn() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
-        control.tell("store", Act::Hang);
+        control.set("store", Action::Hang);
         node.runtime().sleep(millis(20)).await;
         let before = node.runtime().now();
         boot.stop(seconds(60)).await.unwrap();
@@ -47,10 +47,10 @@ fn a_service_that_does_not_stop_is_killed_and_the_others_stop_in_their_turn() {
 
 #[test]
 fn a_start_that_fails_stops_what_was_started_and_is_named() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let reason = ExitReason::failed("no room");
-        control.tell("store", Act::End(reason.clone()));
+        control.set("store", Action::Exit(reason.clone()));
         let failed = Boot::start(&node, "shop", shop(&control)).await;
         let service = "store".into();
         assert_eq!(
@@ -65,14 +65,17 @@ fn a_start_that_fails_stops_what_was_started_and_is_named() {
 
 #[test]
 fn a_start_that_panics_or_hangs_fails_as_well() {
-    for (act, reason) in [
-        (Act::Panic, "panic: told to"),
-        (Act::Hang, "error: the start was not acknowledged in time"),
+    for (action, reason) in [
+        (Action::Panic, "panic: injected"),
+        (
+            Action::Hang,
+            "error: the start was not acknowledged in time",
+        ),
     ] {
-        story(|node| {
-            let (control, act) = (ServiceControl::default(), act.clone());
+        for_all_seeds(|node| {
+            let (control, action) = (ServiceControl::default(), action.clone());
             async move {
-                control.tell("disk", act);
+                control.set("disk", action);
                 let failed = Boot::start(&node, "shop", shop(&control)).await;
                 let text = failed.unwrap_err().to_string();
                 assert_eq!(text, format!("service `disk` failed to start: {reason}"));
@@ -85,9 +88,9 @@ fn a_start_that_panics_or_hangs_fails_as_well() {
 
 #[test]
 fn a_boot_that_is_given_up_halfway_is_stopped_in_reverse() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
-        control.tell("store", Act::Hang);
+        control.set("store", Action::Hang);
         let spec = shop(&control);
         let start =
             crate::runtime::timeout(node.runtime(), seconds(1), Boot::start(&node, "shop", spec));
@@ -101,10 +104,10 @@ fn a_boot_that_is_given_up_halfway_is_stopped_in_reverse() {
 
 #[test]
 fn a_service_that_does_not_want_to_run_is_passed_over() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
-        control.tell("clock", Act::Ignore);
-        control.tell("mail", Act::Ignore);
+        control.set("clock", Action::Ignore);
+        control.set("mail", Action::Ignore);
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
         let expected = "[base +disk [rest +store +web done";
         assert_ends_with(&node, expected);
@@ -115,11 +118,11 @@ fn a_service_that_does_not_want_to_run_is_passed_over() {
 
 #[test]
 fn phases_without_services_begin_too_and_a_boot_without_services_completes() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let spec = BootSpec::new(["a", "b", "c"]).service(control.service("only", "b", &[]));
         Boot::start(&node, "one", spec).await.unwrap();
-        assert_eq!(script(&node), "only [a [b +only [c done");
+        assert_eq!(summary(&node), "only [a [b +only [c done");
         Boot::start(&node, "none", BootSpec::new(["x"]))
             .await
             .unwrap();
@@ -129,7 +132,7 @@ fn phases_without_services_begin_too_and_a_boot_without_services_completes() {
 
 #[test]
 fn a_wrong_declaration_is_refused_before_anything_starts() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let temporary = control.child("job").restart(Restart::Temporary);
         let check = control.check("web").limit(seconds(0));
@@ -164,18 +167,18 @@ fn a_wrong_declaration_is_refused_before_anything_starts() {
                 "invalid service specs: the period of a restart limit is zero",
             ),
         ] {
-            let refused = Boot::start(&node, "shop", spec).await.unwrap_err();
-            let whole = ExitReason::error(&refused).to_string();
+            let error = Boot::start(&node, "shop", spec).await.unwrap_err();
+            let whole = ExitReason::error(&error).to_string();
             let expected = format!("error: invalid boot spec: {text}");
             assert_eq!(whole, expected);
         }
-        assert_eq!(script(&node), "");
+        assert_eq!(summary(&node), "");
     });
 }
 
 #[test]
 fn a_boot_under_a_supervisor_is_started_again_from_the_first_service() {
-    story(|node| async move {
+    for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let spec = shop(&control).intensity(0, seconds(60));
         let (child, boot) = Boot::child_spec("shop", spec).unwrap();
@@ -189,9 +192,9 @@ fn a_boot_under_a_supervisor_is_started_again_from_the_first_service() {
         let first = boot.service("clock").unwrap().process;
         control.crash("mail");
         node.runtime().sleep(seconds(1)).await;
-        let again = format!(" -mail -web -store -clock -disk {UP}");
-        let story = moves(&node);
-        assert!(story.ends_with(&again), "{story}");
+        let again = format!(" -mail -web -store -clock -disk {BOOTED}");
+        let events = lifecycle(&node);
+        assert!(events.ends_with(&again), "{events}");
         assert_ne!(boot.service("clock").unwrap().process, first);
         assert_eq!(boot.service("mail").unwrap().starts, 1);
         assert_eq!(boot.status().state, BootState::Running);

@@ -14,7 +14,7 @@ const PROGRAMS: [&str; 3] = ["chromium", "chromium-browser", "google-chrome"];
 
 /// The observations of a test script.
 #[derive(Debug, Deserialize)]
-pub(super) struct Seen {
+pub(super) struct Observations {
     pub(super) details: String,
     pub(super) before: String,
     pub(super) filtered: String,
@@ -24,18 +24,18 @@ pub(super) struct Seen {
 }
 
 /// Returns the page as a file in which a script mocks the node.
-pub(super) fn played(status: &Status, script: &str) -> String {
+pub(super) fn mocked_page(status: &Status, script: &str) -> String {
     let status = serde_json::to_string(status)
         .unwrap()
         .replace('<', "\\u003c");
     let node = format!(
-        "<script>let answers = true, result = null;\n\
+        "<script>let responds = true, result = null;\n\
          window.fetch = async () => {{\n\
-         if (!answers) throw new Error('refused');\n\
+         if (!responds) throw new Error('refused');\n\
          return {{ ok: true, json: async () => ({status}) }};\n\
          }};</script></head>"
     );
-    let ended = format!(
+    let epilogue = format!(
         "<script>(async () => {{ {script}\n\
          const made = document.createElement('pre');\n\
          made.id = 'result';\n\
@@ -44,14 +44,14 @@ pub(super) fn played(status: &Status, script: &str) -> String {
          }})();</script></body>"
     );
     let page = include_str!("page.html");
-    page.replace("</head>", &node).replace("</body>", &ended)
+    page.replace("</head>", &node).replace("</body>", &epilogue)
 }
 
 /// Runs a script that mocks the node in the page; returns `None` if there is no browser.
-pub(super) fn run(status: &Status, script: &str) -> Option<Seen> {
+pub(super) fn run(status: &Status, script: &str) -> Option<Observations> {
     let folder = tempfile::tempdir().unwrap();
     let path = folder.path().join("page.html");
-    std::fs::write(&path, played(status, script)).unwrap();
+    std::fs::write(&path, mocked_page(status, script)).unwrap();
     let page = dom(&format!("file://{}", path.display()))?;
     let (_, result) = page.rsplit_once("<pre id=\"result\">").expect("a result");
     let (result, _) = result.split_once("</pre>").unwrap();
@@ -75,7 +75,7 @@ pub(super) fn dom(address: &str) -> Option<String> {
     let program = browser()?;
     let folder = tempfile::tempdir().unwrap();
     // The sandbox is unavailable to root, as in CI. The only page is ours.
-    let said = Command::new(program)
+    let output = Command::new(program)
         .args([
             "--headless",
             "--no-sandbox",
@@ -88,10 +88,10 @@ pub(super) fn dom(address: &str) -> Option<String> {
         .args(["--dump-dom", address])
         .output()
         .unwrap();
-    let errors = String::from_utf8_lossy(&said.stderr);
+    let errors = String::from_utf8_lossy(&output.stderr);
     let console = errors.lines().find(|line| line.contains("CONSOLE"));
     assert_eq!(console, None);
-    Some(String::from_utf8(said.stdout).unwrap())
+    Some(String::from_utf8(output.stdout).unwrap())
 }
 
 fn browser() -> Option<&'static str> {
@@ -102,11 +102,11 @@ fn browser() -> Option<&'static str> {
     };
     let found = PROGRAMS.into_iter().find(|program| runs(program));
     if found.is_none() {
-        let what = "there is no Chromium; install it with `sudo apt-get install chromium`";
+        let problem = "there is no Chromium; install it with `sudo apt-get install chromium`";
         let required = std::env::var_os("STEADFAST_REQUIRE_CHROMIUM").is_some();
-        assert!(!required, "{what}");
+        assert!(!required, "{problem}");
         // Output of `eprintln!` would be shown only for failed tests.
-        let skipped = format!("\nskipped: a page in a browser: {what}\n");
+        let skipped = format!("\nskipped: a page in a browser: {problem}\n");
         std::io::stderr().write_all(skipped.as_bytes()).unwrap();
     }
     found

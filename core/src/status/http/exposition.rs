@@ -49,12 +49,12 @@ type Labelled = Family<[(&'static str, String); 1], Gauge<f64, AtomicU64>>;
 /// Encodes the event counters and the metrics derived from the status.
 pub(super) fn write(
     status: &Status,
-    counted: Option<&Metrics>,
+    events: Option<&Metrics>,
     format: Format,
 ) -> Result<String, fmt::Error> {
     let mut text = String::new();
-    if let Some(counted) = counted {
-        encode_registry(&mut text, counted.registry())?;
+    if let Some(events) = events {
+        encode_registry(&mut text, events.registry())?;
     }
     encode_registry(&mut text, &registry(status))?;
     match format {
@@ -94,26 +94,26 @@ fn registry(status: &Status) -> Registry {
         ("cluster", status.cluster.to_string()),
         ("version", status.version.to_string()),
     ];
-    let what = "Node ID, cluster name and library version";
-    r.register("node", what, Info::new(info));
+    let help = "Node ID, cluster name and library version";
+    r.register("node", help, Info::new(info));
     let ready = f64::from(u8::from(status.ready.ok));
-    let what = "Whether all components of the node are ready";
-    gauge(r, "ready", what, ready);
+    let help = "Whether all components of the node are ready";
+    gauge(r, "ready", help, ready);
     let uptime = status.uptime.as_secs_f64();
     gauge(r, "uptime_seconds", "Uptime of the node in seconds", uptime);
-    let what = "Number of running processes";
-    gauge(r, "processes", what, count(status.processes));
+    let help = "Number of running processes";
+    gauge(r, "processes", help, count(status.processes));
     members(r, status);
     let names = Labelled::default();
     for scope in status.names.iter().take(SCOPES_MAX) {
         let label = [("scope", scope.scope.to_string())];
         names.get_or_create(&label).set(count(scope.entries));
     }
-    let what = "Registrations visible on this node, by scope";
-    r.register("names", what, names);
+    let help = "Registrations visible on this node, by scope";
+    r.register("names", help, names);
     let waiting = status.locks.iter().map(|lock| lock.waiting.len());
-    let what = "Number of waiting lock requests in the cluster";
-    gauge(r, "lock_waiters", what, count(waiting.sum()));
+    let help = "Number of waiting lock requests in the cluster";
+    gauge(r, "lock_waiters", help, count(waiting.sum()));
     if let Some(store) = &status.store {
         self::store(r, status, store);
     }
@@ -137,10 +137,10 @@ fn members(r: &mut Registry, status: &Status) {
         (MemberState::Left, "left"),
         (MemberState::Unknown, "unknown"),
     ];
-    for (state, word) in states {
+    for (state, name) in states {
         let others = status.members.iter();
         let others = others.filter(|member| member.state == state).count();
-        let label = [("state", word.to_owned())];
+        let label = [("state", name.to_owned())];
         members.get_or_create(&label).set(count(others));
     }
     r.register("members", "Other nodes of the cluster, by state", members);
@@ -148,37 +148,37 @@ fn members(r: &mut Registry, status: &Status) {
 
 fn store(r: &mut Registry, status: &Status, store: &StoreStatus) {
     if let Some((bytes, quota)) = store.bytes.zip(store.bytes_max) {
-        let what = "Total size of the live keys and values in the store";
-        gauge(r, "store_size_bytes", what, number(bytes));
-        let what = "Size of the store above which writes are rejected";
-        gauge(r, "store_quota_bytes", what, number(quota));
+        let help = "Total size of the live keys and values in the store";
+        gauge(r, "store_size_bytes", help, number(bytes));
+        let help = "Size of the store above which writes are rejected";
+        gauge(r, "store_quota_bytes", help, number(quota));
     }
     if store.engine != "raft" {
         return;
     }
     let has_leader = f64::from(u8::from(store.leader.is_some()));
     let leads = f64::from(u8::from(store.leader == Some(status.node)));
-    let what = "Whether this node is in contact with a store leader that has a quorum";
-    gauge(r, "store_has_leader", what, has_leader);
-    let what = "Whether this node is the store leader and has a quorum";
-    gauge(r, "store_leads", what, leads);
+    let help = "Whether this node is in contact with a store leader that has a quorum";
+    gauge(r, "store_has_leader", help, has_leader);
+    let help = "Whether this node is the store leader and has a quorum";
+    gauge(r, "store_leads", help, leads);
     let unapplied = store.last_index.saturating_sub(store.applied_index);
-    let what = "Log entries stored on this node but not yet applied";
-    gauge(r, "store_unapplied_entries", what, number(unapplied));
+    let help = "Log entries stored on this node but not yet applied";
+    gauge(r, "store_unapplied_entries", help, number(unapplied));
     let lag = Labelled::default();
     for (node, entries) in &store.lag {
         let label = [("member", node.0.to_string())];
         lag.get_or_create(&label).set(number(*entries));
     }
-    let what = "Replication lag of each member in log entries, reported by the leader";
-    r.register("store_replication_lag_entries", what, lag);
+    let help = "Replication lag of each member in log entries, reported by the leader";
+    r.register("store_replication_lag_entries", help, lag);
 }
 
 fn network(r: &mut Registry, network: &NetworkStatus) {
     let received = Counter::<u64>::default();
     received.inc_by(network.received);
-    let what = "Messages received from other nodes";
-    r.register("network_messages_received", what, received);
+    let help = "Messages received from other nodes";
+    r.register("network_messages_received", help, received);
     let dropped = Family::<[(&'static str, &'static str); 1], Counter>::default();
     let reasons = [
         ("inbox_full", network.inbox_full),
@@ -188,8 +188,8 @@ fn network(r: &mut Registry, network: &NetworkStatus) {
     for (reason, count) in reasons {
         dropped.get_or_create(&[("reason", reason)]).inc_by(count);
     }
-    let what = "Messages dropped between nodes, by reason";
-    r.register("network_messages_dropped", what, dropped);
+    let help = "Messages dropped between nodes, by reason";
+    r.register("network_messages_dropped", help, dropped);
 }
 
 fn messaging(r: &mut Registry, messaging: &MessagingStatus) {
@@ -198,14 +198,14 @@ fn messaging(r: &mut Registry, messaging: &MessagingStatus) {
         counter.inc_by(value);
         r.register(name, help, counter);
     };
-    let what = "Messages sent to processes on other nodes";
-    counter("remote_messages_sent", what, messaging.sent);
-    let what = "Messages received from processes on other nodes";
-    counter("remote_messages_received", what, messaging.received);
-    let what = "Casts that were rejected or whose link was lost";
-    counter("remote_casts_failed", what, messaging.casts_failed);
-    let what = "Messaging links that ended without a graceful shutdown";
-    counter("remote_links_lost", what, messaging.links_lost);
+    let help = "Messages sent to processes on other nodes";
+    counter("remote_messages_sent", help, messaging.sent);
+    let help = "Messages received from processes on other nodes";
+    counter("remote_messages_received", help, messaging.received);
+    let help = "Casts that were rejected or whose link was lost";
+    counter("remote_casts_failed", help, messaging.casts_failed);
+    let help = "Messaging links that ended without a graceful shutdown";
+    counter("remote_links_lost", help, messaging.links_lost);
     let [queued, unconfirmed, pending] = [(); 3].map(|()| Labelled::default());
     for link in &messaging.links {
         let label = [("member", link.node.0.to_string())];
@@ -215,12 +215,12 @@ fn messaging(r: &mut Registry, messaging: &MessagingStatus) {
             .set(count(link.unconfirmed));
         pending.get_or_create(&label).set(count(link.pending));
     }
-    let what = "Unsent or unacknowledged bytes, by destination";
-    r.register("remote_queued_bytes", what, queued);
-    let what = "Messages that are not yet in their mailboxes, by destination";
-    r.register("remote_unconfirmed_messages", what, unconfirmed);
-    let what = "Sends, calls, tasks and monitors awaiting a response, by destination";
-    r.register("remote_pending_requests", what, pending);
+    let help = "Unsent or unacknowledged bytes, by destination";
+    r.register("remote_queued_bytes", help, queued);
+    let help = "Messages that are not yet in their mailboxes, by destination";
+    r.register("remote_unconfirmed_messages", help, unconfirmed);
+    let help = "Sends, calls, tasks and monitors awaiting a response, by destination";
+    r.register("remote_pending_requests", help, pending);
 }
 
 fn cluster_children(r: &mut Registry, status: &Status, child_types: &[ChildTypeStatus]) {
@@ -239,8 +239,8 @@ fn cluster_children(r: &mut Registry, status: &Status, child_types: &[ChildTypeS
             children.get_or_create(&labels).set(count(value));
         }
     }
-    let what = "Children of the cluster supervisor, by type and state";
-    r.register("cluster_children", what, children);
+    let help = "Children of the cluster supervisor, by type and state";
+    r.register("cluster_children", help, children);
 }
 
 fn gauge(r: &mut Registry, name: &str, help: &str, value: f64) {

@@ -40,7 +40,7 @@ const HEAD_LEN_MAX: usize = 16 * 1024;
 const START_LIMIT: Duration = Duration::from_secs(10);
 
 /// Backoff after a failed accept.
-const PAUSE: Duration = Duration::from_secs(1);
+const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The server could not bind its address. Retryable once the address is free.
 #[derive(Debug, thiserror::Error)]
@@ -100,9 +100,9 @@ async fn serve(
         while let Poll::Ready(accepted) = listener.poll_accept(task) {
             let is_accepted = accepted.is_ok();
             let mut connection = match accepted {
-                Ok((stream, _)) => answer(stream, runtime.clone(), responder.clone()),
+                Ok((stream, _)) => serve_connection(stream, runtime.clone(), responder.clone()),
                 // For example, the file descriptors are exhausted.
-                Err(_) => Box::pin(runtime.sleep(PAUSE)),
+                Err(_) => Box::pin(runtime.sleep(ACCEPT_BACKOFF)),
             };
             if connection.as_mut().poll(task).is_pending() {
                 if connections.len() == CONNECTIONS_MAX {
@@ -130,7 +130,7 @@ async fn listen(address: &str, bound: &HttpAddress) -> io::Result<TcpListener> {
 }
 
 /// Serves the request of one connection.
-fn answer(
+fn serve_connection(
     stream: TcpStream,
     runtime: AnyRuntime,
     responder: Arc<Responder>,

@@ -47,7 +47,7 @@ pub(super) struct Responder {
     entropy: Mutex<EntropyStream>,
 }
 
-type Answer = Response<Full<Bytes>>;
+type HttpResponse = Response<Full<Bytes>>;
 
 impl Responder {
     pub(super) fn new(sources: Arc<Sources>, address: SocketAddr) -> Self {
@@ -60,29 +60,29 @@ impl Responder {
         }
     }
 
-    pub(super) async fn respond<B>(&self, request: &Request<B>) -> Answer {
+    pub(super) async fn respond<B>(&self, request: &Request<B>) -> HttpResponse {
         if request.method() != Method::GET && request.method() != Method::HEAD {
-            let mut refused = answer(
+            let mut rejection = response(
                 StatusCode::METHOD_NOT_ALLOWED,
                 TEXT,
                 "Only GET and HEAD are allowed.\n",
             );
             let allowed = HeaderValue::from_static("GET, HEAD");
-            refused.headers_mut().insert(ALLOW, allowed);
-            return refused;
+            rejection.headers_mut().insert(ALLOW, allowed);
+            return rejection;
         }
         // Prevents DNS rebinding, which would let another site read the responses.
         let host = request.headers().get(HOST);
         if self.address.ip().is_loopback() && !host.is_none_or(is_loopback) {
-            let what = "The Host header must be `localhost` or a loopback address.\n";
-            return answer(StatusCode::MISDIRECTED_REQUEST, TEXT, what);
+            let message = "The Host header must be `localhost` or a loopback address.\n";
+            return response(StatusCode::MISDIRECTED_REQUEST, TEXT, message);
         }
         match request.uri().path() {
             "/" => self.page(),
             "/ready" => probe(&self.sources.ready().await, "ready"),
             "/alive" => probe(&self.sources.alive().await, "alive"),
             "/status" => match serde_json::to_vec(&self.sources.status().await) {
-                Ok(json) => answer(StatusCode::OK, "application/json", json),
+                Ok(json) => response(StatusCode::OK, "application/json", json),
                 Err(error) => failed(&error),
             },
             "/metrics" => {
@@ -92,15 +92,15 @@ impl Responder {
                 let accept = accept.and_then(|accept| accept.to_str().ok());
                 let format = Format::accepted(accept.unwrap_or_default());
                 match exposition::write(&status, reporter.metrics(), format) {
-                    Ok(text) => answer(StatusCode::OK, format.content_type(), text),
+                    Ok(text) => response(StatusCode::OK, format.content_type(), text),
                     Err(error) => failed(&error),
                 }
             }
-            _ => answer(StatusCode::NOT_FOUND, TEXT, PATHS),
+            _ => response(StatusCode::NOT_FOUND, TEXT, PATHS),
         }
     }
 
-    fn page(&self) -> Answer {
+    fn page(&self) -> HttpResponse {
         let nonce = {
             let mut entropy = self.entropy.lock();
             format!("{:016x}{:016x}", entropy.next_u64(), entropy.next_u64())
@@ -111,7 +111,7 @@ impl Responder {
              frame-ancestors 'none'"
         );
         let page = PAGE.replace("NONCE", &nonce);
-        let mut page = answer(StatusCode::OK, "text/html; charset=utf-8", page);
+        let mut page = response(StatusCode::OK, "text/html; charset=utf-8", page);
         if let Ok(policy) = HeaderValue::from_str(&policy) {
             page.headers_mut().insert(CONTENT_SECURITY_POLICY, policy);
         }
@@ -119,35 +119,35 @@ impl Responder {
     }
 }
 
-fn answer(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> Answer {
-    let mut answer = Response::new(Full::new(body.into()));
-    *answer.status_mut() = status;
-    let headers = answer.headers_mut();
+fn response(status: StatusCode, kind: &'static str, body: impl Into<Bytes>) -> HttpResponse {
+    let mut response = Response::new(Full::new(body.into()));
+    *response.status_mut() = status;
+    let headers = response.headers_mut();
     headers.insert(CONTENT_TYPE, HeaderValue::from_static(kind));
     for (name, value) in HEADERS {
         headers.insert(name, HeaderValue::from_static(value));
     }
-    answer
+    response
 }
 
-fn failed(error: &dyn std::error::Error) -> Answer {
-    let what = format!("{error}\n");
-    answer(StatusCode::INTERNAL_SERVER_ERROR, TEXT, what)
+fn failed(error: &dyn std::error::Error) -> HttpResponse {
+    let message = format!("{error}\n");
+    response(StatusCode::INTERNAL_SERVER_ERROR, TEXT, message)
 }
 
 /// Returns a probe response. Probes check the status code; the body is for humans.
-fn probe(result: &ProbeResult, what: &str) -> Answer {
+fn probe(result: &ProbeResult, message: &str) -> HttpResponse {
     let (status, not) = if result.ok {
         (StatusCode::OK, "")
     } else {
         (StatusCode::SERVICE_UNAVAILABLE, "not ")
     };
-    let mut text = format!("{not}{what}\n");
+    let mut text = format!("{not}{message}\n");
     for reason in &result.reasons {
         text.push_str(&OneLine(reason).to_string());
         text.push('\n');
     }
-    answer(status, TEXT, text)
+    response(status, TEXT, text)
 }
 
 /// Returns `true` if a `Host` header names the loopback interface.

@@ -16,21 +16,21 @@ use crate::system::{System, SystemError};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// Sends a request as a simple client does. Blocks this thread; the server runs on another.
-fn ask(address: SocketAddr, request: &str) -> String {
+fn send_request(address: SocketAddr, request: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 fn get(address: SocketAddr, path: &str) -> (String, String) {
-    let answer = ask(
+    let response = send_request(
         address,
         &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n"),
     );
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head.to_owned(), body.to_owned())
 }
 
@@ -71,7 +71,7 @@ async fn each_path_has_its_answer_until_the_node_stops() {
         assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
     }
     let accept = "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5";
-    let response = ask(
+    let response = send_request(
         address,
         &format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n"),
     );
@@ -88,7 +88,12 @@ async fn each_path_has_its_answer_until_the_node_stops() {
 #[tokio::test(flavor = "multi_thread")]
 async fn a_request_that_no_operator_makes_is_refused() {
     let (system, address) = start().await;
-    let code = |request: &str| ask(address, request).split(' ').nth(1).map(str::to_owned);
+    let code = |request: &str| {
+        send_request(address, request)
+            .split(' ')
+            .nth(1)
+            .map(str::to_owned)
+    };
     let with_host = |host: &str| code(&format!("GET /status HTTP/1.1\r\nHost: {host}\r\n\r\n"));
     for own in [
         "localhost",
@@ -116,9 +121,9 @@ async fn a_request_that_no_operator_makes_is_refused() {
     let mut stream = TcpStream::connect(address).unwrap();
     // The server may reject the request before it is fully sent.
     drop(stream.write_all(long.as_bytes()));
-    let mut answer = String::new();
-    drop(stream.read_to_string(&mut answer));
-    assert!(!answer.starts_with("HTTP/1.1 2"), "{answer}");
+    let mut response = String::new();
+    drop(stream.read_to_string(&mut response));
+    assert!(!response.starts_with("HTTP/1.1 2"), "{response}");
     system.stop().await;
 }
 
@@ -268,29 +273,29 @@ fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
         const filtered = text('locks');
         filter.dispatchEvent(new KeyboardEvent('keydown', { key: 'Escape', bubbles: true }));
         const after = text('locks');
-        answers = false;
+        responds = false;
         await until(() => !document.getElementById('silent').hidden);
         const silent = [text('silent'), text('ready')];
-        answers = true;
+        responds = true;
         await until(() => document.getElementById('silent').hidden);
         result = { details, before, filtered, after, silent, narrow: document.documentElement.scrollWidth <= innerWidth };
     "#;
     let mut status = full();
     status.store.as_mut().unwrap().problem = Some("repairing <b>files".into());
-    let Some(seen) = run(&status, script) else {
+    let Some(observed) = run(&status, script) else {
         return;
     };
-    for fact in ["repairing <b>files", "46 MiB of 1 GiB"] {
-        assert!(seen.details.contains(fact), "{}", seen.details);
+    for text in ["repairing <b>files", "46 MiB of 1 GiB"] {
+        assert!(observed.details.contains(text), "{}", observed.details);
     }
-    assert!(seen.before.contains("archive") && seen.before.contains("journal"));
-    assert!(!seen.filtered.contains("archive") && seen.filtered.contains("journal"));
-    assert_eq!(seen.before, seen.after);
+    assert!(observed.before.contains("archive") && observed.before.contains("journal"));
+    assert!(!observed.filtered.contains("archive") && observed.filtered.contains("journal"));
+    assert_eq!(observed.before, observed.after);
     assert!(
-        seen.silent[0].contains("n1 is not responding."),
+        observed.silent[0].contains("n1 is not responding."),
         "{:?}",
-        seen.silent
+        observed.silent
     );
-    assert_eq!(seen.silent[1], "Not responding");
-    assert!(seen.narrow);
+    assert_eq!(observed.silent[1], "Not responding");
+    assert!(observed.narrow);
 }
