@@ -226,25 +226,25 @@ mod tests {
     }
 
     #[test]
-    fn only_failures_in_a_row_make_unhealthy() {
+    fn only_consecutive_failures_make_a_service_unhealthy() {
         assert_eq!(statuses(3, 1, "ffgffff"), "HHHHHUU");
         assert_eq!(statuses(1, 1, "fgf"), "UHU");
         assert_eq!(statuses(2, 1, "dffd"), "DDUD");
     }
 
     #[test]
-    fn only_successes_in_a_row_end_unhealthy() {
+    fn only_consecutive_successes_restore_health() {
         assert_eq!(statuses(1, 3, "fggfgggg"), "UUUUUUHH");
         assert_eq!(statuses(1, 2, "fddg"), "UUDH");
     }
 
     #[test]
-    fn good_and_degraded_take_effect_at_once() {
+    fn good_and_degraded_results_apply_immediately() {
         assert_eq!(statuses(3, 3, "gdgd"), "HDHD");
     }
 
     #[test]
-    fn the_detail_is_that_of_the_check_that_decided() {
+    fn detail_comes_from_the_check_that_set_the_status() {
         let mut tracker = Tracker::new(Thresholds {
             failures_to_unhealthy: 2,
             successes_to_healthy: 1,

@@ -21,7 +21,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn short_values_are_shown_whole_and_long_ones_from_their_beginning() {
+    fn long_values_are_truncated() {
         assert_eq!(excerpt(&"yes\n".into()), "yes\\n");
         assert_eq!(excerpt(&"".into()), "");
         let long = "x".repeat(SHOWN);

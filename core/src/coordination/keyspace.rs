@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn e14_names_of_which_one_begins_with_the_other_are_independent() {
+    fn keyspaces_are_disjoint_if_one_name_is_a_prefix_of_another() {
         let names = [
             "a",
             "a/",
@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn recipes_of_one_name_are_independent() {
+    fn recipes_with_the_same_name_are_disjoint() {
         let lock = Keyspace::new("root", "lock", &"a".into());
         let election = Keyspace::new("root", "election", &"a".into());
         assert!(!lock.range().contains(&election.entry_key(LeaseId(1), 1)));

@@ -138,7 +138,7 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(5);
 
     #[test]
-    fn holders_come_before_those_who_wait_and_are_named() {
+    fn overview_lists_holders_and_waiters_with_their_owners() {
         run(0, async |node| {
             let store = LocalStore::start(&node, "store", LocalOptions::default()).unwrap();
             let options = CoordinatorOptions::default();

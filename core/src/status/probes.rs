@@ -120,7 +120,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_node_is_alive_and_a_hung_one_is_not() {
+    fn busy_node_is_alive_until_it_counts_as_hung() {
         let busy = liveness_after(Duration::from_secs(29));
         assert!(busy.ok && busy.reasons[0].contains("29.0 s"), "{busy:?}");
         assert!(!liveness_after(HUNG_AFTER).ok);

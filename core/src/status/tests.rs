@@ -41,7 +41,7 @@ async fn status_when(system: &System, expected: impl Fn(&Status) -> bool) -> Sta
 }
 
 #[tokio::test]
-async fn a_node_says_who_holds_what_and_who_waits() {
+async fn status_lists_lock_holders_waiters_trees_and_names() {
     let builder = System::builder().names("shops").store();
     let builder = builder.worker("shop", shop).worker("waiter", waiter);
     let system = builder.start().await.unwrap();
@@ -80,7 +80,7 @@ async fn a_node_says_who_holds_what_and_who_waits() {
 }
 
 #[tokio::test]
-async fn a_worker_that_fails_is_an_incident_and_a_tree_that_gave_up_is_not_ready() {
+async fn failed_application_is_not_ready_and_has_incidents() {
     let fail = |_context: Context| async { Err::<(), _>("no tea") };
     let builder = System::builder().worker("shop", fail);
     let system = builder.start().await.unwrap();

@@ -68,7 +68,7 @@ mod tests {
     use crate::testing::run;
 
     #[test]
-    fn a_directory_belongs_to_the_first_node_that_starts_on_it() {
+    fn directory_belongs_to_the_first_node_that_claims_it() {
         run(0, async |node| {
             let node = node.erased();
             let storage = node.runtime();

@@ -18,7 +18,7 @@ async fn shop(context: Context) -> Result<(), SystemError> {
 }
 
 #[tokio::test]
-async fn a_worker_that_fails_is_restarted_until_the_tree_gives_up() {
+async fn failing_worker_is_restarted_until_the_intensity_is_exceeded() {
     let starts = Arc::new(AtomicU32::new(0));
     let counted = starts.clone();
     let fail = move |_context: Context| {
@@ -37,7 +37,7 @@ async fn a_worker_that_fails_is_restarted_until_the_tree_gives_up() {
 }
 
 #[tokio::test]
-async fn names_are_given_and_freed() {
+async fn name_is_registered_until_the_node_stops() {
     let builder = System::builder().names("shops").worker("shop", shop);
     let system = builder.start().await.unwrap();
     let registry = system.registry().unwrap();
@@ -54,7 +54,7 @@ async fn names_are_given_and_freed() {
 }
 
 #[tokio::test]
-async fn what_was_not_asked_for_is_named() {
+async fn missing_component_error_names_the_builder_method() {
     let system = System::builder().start().await.unwrap();
     let error = system.lock("a", LIMIT).await.unwrap_err().to_string();
     assert_eq!(
@@ -70,7 +70,7 @@ async fn what_was_not_asked_for_is_named() {
 }
 
 #[tokio::test]
-async fn two_tasks_of_a_node_exclude_each_other() {
+async fn lock_excludes_tasks_of_the_same_node() {
     let system = System::builder().store().start().await.unwrap();
     let first = system.lock("archive", LIMIT).await.unwrap();
     let early = system.lock("archive", Duration::from_millis(50)).await;
@@ -112,7 +112,7 @@ async fn wait_for_voters(system: &System, voters: &[u32]) {
 
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_founded_joined_reduced_and_restored() {
+async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
     let files = tempfile::tempdir().unwrap();
     let addresses = free_addresses();
     let node = |id: u32, directory: &str| {
@@ -190,7 +190,7 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
 
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_cluster_to_join_says_whom_it_asked_and_what_to_do() {
+async fn failed_join_names_the_peers_and_the_remedy() {
     let files = tempfile::tempdir().unwrap();
     let config = SystemConfig {
         start_limit: Duration::from_secs(1),
@@ -207,7 +207,7 @@ async fn a_node_without_a_cluster_to_join_says_whom_it_asked_and_what_to_do() {
 
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_share_names_and_locks_and_start_again() {
+async fn three_nodes_share_names_and_locks_across_a_restart() {
     let files = tempfile::tempdir().unwrap();
     let addresses = free_addresses();
     let peers = || (1..).zip(addresses.clone());
@@ -242,7 +242,7 @@ async fn three_nodes_share_names_and_locks_and_start_again() {
 }
 
 #[test]
-fn a_section_of_a_file_is_a_whole_node() {
+fn configuration_round_trips_through_toml() {
     let text = r#"
         id = 2
         data = "data/2"
@@ -264,7 +264,7 @@ fn a_section_of_a_file_is_a_whole_node() {
 }
 
 #[test]
-fn settings_that_do_not_go_together_are_refused_by_name() {
+fn invalid_settings_are_rejected_with_the_field_name() {
     let error_of = |text: &str| {
         let config: Result<SystemConfig, _> = toml::from_str(text);
         match config {

@@ -68,7 +68,7 @@ mod tests {
     }
 
     #[test]
-    fn a_configuration_says_off_or_names_the_files() {
+    fn settings_are_off_or_a_table_of_files() {
         let off: Settings = toml::from_str("tls = \"off\"").unwrap();
         assert_eq!(off.tls, TlsSettings::Off);
         let text = "[tls]\nauthority = \"a.pem\"\ncertificate = \"n1.pem\"\nkey = \"n1.key\"\n";

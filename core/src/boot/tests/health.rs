@@ -33,7 +33,7 @@ fn details(node: &Node<Rt>) -> Vec<String> {
 }
 
 #[test]
-fn a_well_service_is_healthy_and_nothing_is_announced() {
+fn healthy_service_emits_no_health_event() {
     for_all_seeds(|node| async move {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(10)).await;
@@ -44,7 +44,7 @@ fn a_well_service_is_healthy_and_nothing_is_announced() {
 }
 
 #[test]
-fn a_verdict_changes_at_its_threshold_and_is_announced_once() {
+fn status_changes_at_its_threshold_and_is_emitted_once() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
@@ -64,7 +64,7 @@ fn a_verdict_changes_at_its_threshold_and_is_announced_once() {
 }
 
 #[test]
-fn degraded_is_told_with_its_detail_and_worsens_the_whole() {
+fn degraded_service_reports_its_detail_and_degrades_the_boot() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
@@ -82,7 +82,7 @@ fn degraded_is_told_with_its_detail_and_worsens_the_whole() {
 }
 
 #[test]
-fn a_check_that_hangs_or_panics_is_a_failure_and_the_next_one_comes() {
+fn hanging_or_panicking_check_fails_and_runs_again() {
     for (action, detail) in [
         (Action::Hang, "check timed out after 100ms"),
         (Action::Panic, "check failed: panic: injected"),
@@ -109,7 +109,7 @@ fn a_check_that_hangs_or_panics_is_a_failure_and_the_next_one_comes() {
 }
 
 #[test]
-fn a_service_that_does_not_run_is_unhealthy_whatever_its_check_would_say() {
+fn crashed_service_is_unhealthy_regardless_of_its_check() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
@@ -123,7 +123,7 @@ fn a_service_that_does_not_run_is_unhealthy_whatever_its_check_would_say() {
 }
 
 #[test]
-fn a_new_process_does_not_inherit_the_failures_of_the_old_one() {
+fn restarted_service_does_not_inherit_check_failures() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
@@ -139,7 +139,7 @@ fn a_new_process_does_not_inherit_the_failures_of_the_old_one() {
 }
 
 #[test]
-fn stopping_is_not_announced_as_bad_health() {
+fn shutdown_emits_no_health_event() {
     for_all_seeds(|node| async move {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(3)).await;
@@ -149,7 +149,7 @@ fn stopping_is_not_announced_as_bad_health() {
 }
 
 #[test]
-fn status_says_how_long_a_service_has_been_running() {
+fn status_reports_the_uptime_of_the_current_process() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = checked(&node, &control).await;
@@ -168,7 +168,7 @@ fn status_says_how_long_a_service_has_been_running() {
 }
 
 #[test]
-fn a_killed_boot_is_seen_as_stopped() {
+fn killed_boot_is_reported_as_stopped() {
     for_all_seeds(|node| async move {
         let boot = checked(&node, &ServiceControl::default()).await;
         node.runtime().sleep(seconds(1)).await;

@@ -41,7 +41,7 @@ fn order_is_by_phase_then_dependency_then_declaration() {
 }
 
 #[test]
-fn dependents_are_found_through_others_and_in_start_order() {
+fn dependents_are_transitive_and_in_start_order() {
     let plan = plan(vec![
         service("web", "late", &["store"]),
         service("disk", "early", &[]),
@@ -55,7 +55,7 @@ fn dependents_are_found_through_others_and_in_start_order() {
 }
 
 #[test]
-fn a_dependency_that_is_named_twice_is_one() {
+fn duplicate_dependency_is_listed_once() {
     let plan = plan(vec![
         service("disk", "early", &[]),
         service("store", "early", &["disk", "disk"]),
@@ -65,7 +65,7 @@ fn a_dependency_that_is_named_twice_is_one() {
 }
 
 #[test]
-fn a_cycle_is_named_in_full_and_without_what_only_leads_to_it() {
+fn cycle_error_lists_exactly_the_cycle() {
     let services = vec![
         service("entrance", "early", &["a"]),
         service("a", "early", &["b"]),
@@ -77,7 +77,7 @@ fn a_cycle_is_named_in_full_and_without_what_only_leads_to_it() {
 }
 
 #[test]
-fn duplicates_and_unknown_phases_are_named() {
+fn duplicate_names_and_unknown_phases_are_rejected() {
     let twice = vec![service("web", "late", &[]), service("web", "early", &[])];
     assert_eq!(error_text(twice), "service `web` is declared twice");
     let nowhere = vec![service("web", "never", &[])];
@@ -93,7 +93,7 @@ fn duplicates_and_unknown_phases_are_named() {
 }
 
 #[test]
-fn a_chain_longer_than_a_stack_is_deep_is_planned() {
+fn long_chain_does_not_overflow_the_stack() {
     let name = |number: u32| format!("service {number}");
     let chain = |number: u32| {
         let dependency = (number > 0).then(|| name(number - 1));
@@ -123,7 +123,7 @@ fn services() -> impl Strategy<Value = Vec<PlannedService>> {
 
 proptest! {
     #[test]
-    fn every_declaration_is_ordered_rightly_or_refused_truly(services in services()) {
+    fn every_declaration_yields_a_valid_order_or_an_accurate_error(services in services()) {
         let declared = |name: &Label| services.iter().find(|service| service.name == *name);
         let dependencies = |name: &Label, dependency: &Label| {
             declared(name).is_some_and(|service| service.dependencies.contains(dependency))

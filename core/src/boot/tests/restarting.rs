@@ -34,7 +34,7 @@ fn dependents_are_restarted_with_their_dependency_in_order() {
 }
 
 #[test]
-fn a_running_service_is_restarted_on_request_with_its_dependents() {
+fn requested_restart_includes_the_dependents() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let (boot, before) = booted(&node, &control).await;
@@ -50,7 +50,7 @@ fn a_running_service_is_restarted_on_request_with_its_dependents() {
 }
 
 #[test]
-fn requests_of_many_at_once_are_all_served() {
+fn concurrent_restart_requests_all_succeed() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let (boot, _) = booted(&node, &control).await;
@@ -69,7 +69,7 @@ fn requests_of_many_at_once_are_all_served() {
 }
 
 #[test]
-fn an_unknown_service_is_refused_by_name() {
+fn unknown_service_is_rejected() {
     for_all_seeds(|node| async move {
         let (boot, before) = booted(&node, &ServiceControl::default()).await;
         let error = boot.restart_service("lamp", seconds(1)).await.unwrap_err();
@@ -81,7 +81,7 @@ fn an_unknown_service_is_refused_by_name() {
 }
 
 #[test]
-fn a_restart_that_fails_names_the_service_and_is_tried_again() {
+fn failed_restart_names_the_service_and_is_retried() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let (boot, _) = booted(&node, &control).await;
@@ -113,7 +113,7 @@ async fn time_out_restart(node: &Node<Rt>) -> BootRef<Rt> {
 }
 
 #[test]
-fn a_caller_that_gives_up_does_not_stop_a_restart() {
+fn restart_continues_after_the_request_times_out() {
     for_all_seeds(|node| async move {
         let boot = time_out_restart(&node).await;
         node.runtime().sleep(seconds(3)).await;
@@ -123,7 +123,7 @@ fn a_caller_that_gives_up_does_not_stop_a_restart() {
 }
 
 #[test]
-fn a_stop_interrupts_a_restart() {
+fn stop_interrupts_a_restart() {
     for_all_seeds(|node| async move {
         let boot = time_out_restart(&node).await;
         boot.stop(seconds(60)).await.unwrap();
@@ -133,7 +133,7 @@ fn a_stop_interrupts_a_restart() {
 }
 
 #[test]
-fn a_flapping_service_with_a_limit_of_its_own_is_given_up_alone() {
+fn service_that_exceeds_its_own_limit_stays_down_alone() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let own = RestartLimit {
@@ -159,7 +159,7 @@ fn a_flapping_service_with_a_limit_of_its_own_is_given_up_alone() {
 }
 
 #[test]
-fn restarts_above_the_limit_end_the_boot() {
+fn exceeding_the_restart_limit_stops_the_boot() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let spec = shop(&control).intensity(1, seconds(60));
@@ -174,7 +174,7 @@ fn restarts_above_the_limit_end_the_boot() {
 }
 
 #[test]
-fn a_transient_service_that_has_done_its_work_is_no_fault() {
+fn finished_transient_service_is_healthy() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let job = control.child("migrate").restart(Restart::Transient);

@@ -69,7 +69,7 @@ fn dependents_restarted(events: &[BootEvent]) -> usize {
 }
 
 #[test]
-fn a_check_of_a_process_that_runs_no_more_says_nothing_of_the_next_one() {
+fn check_result_of_a_previous_process_is_ignored() {
     let mut table = booted();
     handle(&mut table, &exited("web", 3));
     handle(&mut table, &started("web", 4));
@@ -81,7 +81,7 @@ fn a_check_of_a_process_that_runs_no_more_says_nothing_of_the_next_one() {
 }
 
 #[test]
-fn a_service_that_restarts_alone_is_no_restarted_dependent() {
+fn service_that_restarts_alone_is_not_reported_as_a_dependent() {
     let mut table = booted();
     handle(&mut table, &exited("disk", 2));
     handle(&mut table, &started("disk", 4));
@@ -97,7 +97,7 @@ fn a_service_that_restarts_alone_is_no_restarted_dependent() {
 }
 
 #[test]
-fn an_end_that_is_heard_twice_or_of_an_older_process_changes_nothing() {
+fn duplicate_or_stale_exit_is_ignored() {
     let mut table = booted();
     assert_eq!(handle(&mut table, &exited("web", 3)).len(), 2);
     assert!(handle(&mut table, &exited("web", 3)).is_empty());

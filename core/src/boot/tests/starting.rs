@@ -32,7 +32,7 @@ fn services_start_in_order_and_stop_in_reverse() {
 }
 
 #[test]
-fn a_service_that_does_not_stop_is_killed_and_the_others_stop_in_their_turn() {
+fn hanging_service_is_killed_and_the_others_stop_in_order() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let boot = Boot::start(&node, "shop", shop(&control)).await.unwrap();
@@ -46,7 +46,7 @@ fn a_service_that_does_not_stop_is_killed_and_the_others_stop_in_their_turn() {
 }
 
 #[test]
-fn a_start_that_fails_stops_what_was_started_and_is_named() {
+fn failed_start_stops_earlier_services_and_names_the_service() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let reason = ExitReason::failed("no room");
@@ -64,7 +64,7 @@ fn a_start_that_fails_stops_what_was_started_and_is_named() {
 }
 
 #[test]
-fn a_start_that_panics_or_hangs_fails_as_well() {
+fn panicking_or_hanging_start_fails_the_boot() {
     for (action, reason) in [
         (Action::Panic, "panic: injected"),
         (
@@ -87,7 +87,7 @@ fn a_start_that_panics_or_hangs_fails_as_well() {
 }
 
 #[test]
-fn a_boot_that_is_given_up_halfway_is_stopped_in_reverse() {
+fn cancelled_boot_stops_its_services_in_reverse() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         control.set("store", Action::Hang);
@@ -103,7 +103,7 @@ fn a_boot_that_is_given_up_halfway_is_stopped_in_reverse() {
 }
 
 #[test]
-fn a_service_that_does_not_want_to_run_is_passed_over() {
+fn service_that_declines_to_start_is_skipped() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         control.set("clock", Action::Ignore);
@@ -117,7 +117,7 @@ fn a_service_that_does_not_want_to_run_is_passed_over() {
 }
 
 #[test]
-fn phases_without_services_begin_too_and_a_boot_without_services_completes() {
+fn empty_phases_begin_and_an_empty_boot_completes() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let spec = BootSpec::new(["a", "b", "c"]).service(control.service("only", "b", &[]));
@@ -131,7 +131,7 @@ fn phases_without_services_begin_too_and_a_boot_without_services_completes() {
 }
 
 #[test]
-fn a_wrong_declaration_is_refused_before_anything_starts() {
+fn invalid_spec_is_rejected_before_anything_starts() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let temporary = control.child("job").restart(Restart::Temporary);
@@ -177,7 +177,7 @@ fn a_wrong_declaration_is_refused_before_anything_starts() {
 }
 
 #[test]
-fn a_boot_under_a_supervisor_is_started_again_from_the_first_service() {
+fn nested_boot_restarts_from_the_first_service() {
     for_all_seeds(|node| async move {
         let control = ServiceControl::default();
         let spec = shop(&control).intensity(0, seconds(60));

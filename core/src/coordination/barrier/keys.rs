@@ -152,7 +152,7 @@ mod tests {
     use crate::testing::read_damaged;
 
     #[test]
-    fn damaged_records_are_refused_or_read_without_a_panic() {
+    fn damaged_records_decode_without_a_panic() {
         let generation = |phase| {
             Generation {
                 expected: 300,

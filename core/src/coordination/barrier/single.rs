@@ -300,14 +300,14 @@ mod tests {
     }
 
     #[test]
-    fn a_barrier_that_nobody_holds_is_passed_at_once() {
+    fn free_barrier_is_passed_immediately() {
         let mut waiter = Waiter::default();
         assert!(waiter.observe(&reading(100, Vec::new())));
         assert_eq!(waiter.generation(), Revision::NONE);
     }
 
     #[test]
-    fn g07_what_is_not_the_end_of_the_generation_lets_nobody_pass() {
+    fn only_the_end_of_the_generation_releases_a_waiter() {
         let mut waiter = Waiter::default();
         assert!(!waiter.observe(&holder("a", 5)));
         assert!(!waiter.is_release(&deleted("b")));
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn whoever_holds_it_again_does_not_catch_those_who_waited_before() {
+    fn new_holder_does_not_block_earlier_waiters() {
         let mut waiter = Waiter::default();
         assert!(!waiter.observe(&holder("a", 5)));
         assert!(waiter.observe(&holder("b", 8)));

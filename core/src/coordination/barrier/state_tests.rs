@@ -66,7 +66,7 @@ fn conditions(state: &BarrierState, session: u64, expected: u64) -> EntryConditi
 }
 
 #[test]
-fn g04_only_whoever_completes_the_number_says_that_all_are_there() {
+fn only_the_last_participant_completes_the_generation() {
     let first = conditions(&gathering(3, &[]), 1, 3);
     assert_eq!(first.stored.phase, Phase::Gathering);
     let second = conditions(&gathering(3, &[1]), 2, 3);
@@ -85,7 +85,7 @@ fn g04_only_whoever_completes_the_number_says_that_all_are_there() {
 }
 
 #[test]
-fn g04_one_who_is_counted_passes_once_all_are_there() {
+fn participant_passes_once_all_have_arrived() {
     let own = entry_key(CURRENT, 1);
     let waiting = gathering(2, &[1]);
     assert_eq!(waiting.progress(CURRENT, &own), Progress::Gathering);
@@ -103,7 +103,7 @@ fn g04_one_who_is_counted_passes_once_all_are_there() {
 }
 
 #[test]
-fn g04_nobody_leaves_as_long_as_one_wants_to_stay() {
+fn exit_is_blocked_until_all_are_leaving() {
     let one = inside(3, &[(1, true), (2, false), (3, true)]);
     assert_eq!(one.exit(CURRENT), Exit::Blocked(entry_key(CURRENT, 2)));
     let gone = inside(3, &[(1, true), (3, true)]);
@@ -111,7 +111,7 @@ fn g04_nobody_leaves_as_long_as_one_wants_to_stay() {
 }
 
 #[test]
-fn g05_whoever_comes_while_one_is_inside_is_too_many() {
+fn arrival_is_rejected_while_a_participant_is_inside() {
     let all = inside(2, &[(1, false), (2, false)]);
     assert_eq!(admission(&all, 3, 2), Admission::Full);
     let one = inside(2, &[(1, true), (2, false)]);
@@ -119,7 +119,7 @@ fn g05_whoever_comes_while_one_is_inside_is_too_many() {
 }
 
 #[test]
-fn those_who_expect_another_number_are_refused_until_the_others_are_gone() {
+fn different_count_is_rejected_until_the_others_are_gone() {
     let found = 3;
     assert_eq!(
         admission(&gathering(3, &[1]), 2, 2),
@@ -135,7 +135,7 @@ fn those_who_expect_another_number_are_refused_until_the_others_are_gone() {
 }
 
 #[test]
-fn g09_a_generation_of_which_all_are_leaving_is_over_and_counts_for_nothing() {
+fn generation_ends_once_all_participants_are_leaving() {
     let over = inside(2, &[(1, true), (2, true)]);
     assert_eq!(admission(&over, 3, 2), Admission::End(CURRENT));
     assert_eq!(admission(&inside(2, &[]), 3, 2), Admission::End(CURRENT));
@@ -153,7 +153,7 @@ fn g09_a_generation_of_which_all_are_leaving_is_over_and_counts_for_nothing() {
 }
 
 #[test]
-fn g10_those_whose_generation_was_ended_are_told() {
+fn participants_of_an_ended_generation_observe_a_reset() {
     let own = entry_key(CURRENT, 1);
     let ended = state(vec![
         participant_entry(CURRENT, 1, false),
@@ -171,7 +171,7 @@ fn g10_those_whose_generation_was_ended_are_told() {
 }
 
 #[test]
-fn an_attempt_that_came_through_is_not_made_again() {
+fn successful_attempt_is_not_repeated() {
     let token = FencingToken(Revision(11));
     let counted = Admission::Entered(CURRENT, token);
     assert_eq!(admission(&gathering(2, &[1]), 1, 2), counted);
@@ -182,14 +182,14 @@ fn an_attempt_that_came_through_is_not_made_again() {
 }
 
 #[test]
-fn g12_only_those_who_have_a_place_are_counted() {
+fn others_excludes_only_the_own_entry() {
     let all = gathering(3, &[1, 2]);
     assert_eq!(all.others(CURRENT, &entry_key(CURRENT, 1)), 1);
     assert_eq!(all.others(CURRENT, &entry_key(CURRENT, 3)), 2);
 }
 
 #[test]
-fn g07_that_somebody_came_or_went_ends_no_wait() {
+fn unrelated_arrival_or_departure_ends_no_wait() {
     let (keys, inside) = (keys(), entry_key(CURRENT, 2));
     let ends = |change| keys.may_end_gathering(&change);
     assert!(!ends(put(generation_entry(3, Phase::Gathering))));
@@ -206,7 +206,7 @@ fn g07_that_somebody_came_or_went_ends_no_wait() {
 }
 
 #[test]
-fn what_nobody_has_written_or_not_all_was_read_of_is_no_state() {
+fn malformed_or_truncated_read_has_no_state() {
     let malformed = stored(keys().generation(), Value::from("?"), 1);
     assert_eq!(
         BarrierState::from_reading(&keys(), &reading(100, vec![malformed])),

@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_counter_that_is_missing_is_zero() {
+    fn missing_counter_is_zero() {
         assert_eq!(apply(Change::Add(-2), &MISSING), Ok((None, -2)));
         assert_eq!(apply(Change::Store(4), &MISSING), Ok((None, 4)));
         let set = set_to_four_if(0);
@@ -123,7 +123,7 @@ mod tests {
     }
 
     #[test]
-    fn g16_a_value_is_set_only_if_it_is_the_expected_one() {
+    fn set_succeeds_only_with_the_expected_value() {
         let set = set_to_four_if(3);
         assert_eq!(apply(set, &number(3)), Ok((Some(3), 4)));
         for (found, state) in [(5, number(5)), (0, MISSING)] {
@@ -139,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn g17_a_sum_that_does_not_fit_is_an_error() {
+    fn overflowing_sum_is_an_error() {
         for (value, by) in [(i64::MAX, 1), (i64::MIN, -1), (2, i64::MAX)] {
             let counter = "hits".into();
             let error = CounterError::Overflow { counter, value, by };
@@ -150,7 +150,7 @@ mod tests {
     }
 
     #[test]
-    fn g17_only_a_replacement_touches_what_is_no_number() {
+    fn corrupt_value_can_only_be_overwritten() {
         let (counter, content) = ("hits".into(), "five".into());
         let error = CounterError::Corrupt { counter, content };
         let set = set_to_four_if(0);

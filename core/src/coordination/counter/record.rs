@@ -41,13 +41,13 @@ mod tests {
 
     proptest! {
         #[test]
-        fn a_record_is_read_as_it_was_written(value in any::<i64>(), update_id in any::<u128>()) {
+        fn record_round_trips(value in any::<i64>(), update_id in any::<u128>()) {
             let record = Record { value, update_id };
             prop_assert_eq!(Record::decode(&record.encode()), Some(record));
         }
 
         #[test]
-        fn nothing_else_is_read(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
+        fn only_canonical_encodings_decode(bytes in prop::collection::vec(any::<u8>(), 0..60)) {
             let bytes = Value::from(bytes);
             if let Some(record) = Record::decode(&bytes) {
                 prop_assert_eq!(record.encode(), bytes);
@@ -56,7 +56,7 @@ mod tests {
     }
 
     #[test]
-    fn g17_what_is_no_record_is_not_read() {
+    fn malformed_records_are_rejected() {
         let update_id = "0".repeat(31) + "1";
         let good = format!("1:5:{update_id}");
         assert!(Record::decode(&good.into()).is_some());

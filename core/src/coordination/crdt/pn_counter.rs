@@ -185,7 +185,7 @@ mod tests {
     }
 
     #[test]
-    fn g19_a_total_that_is_full_is_an_error_and_stays() {
+    fn overflow_fails_and_leaves_the_counter_unchanged() {
         let mut counter = Count::new();
         for by in [i64::MIN, i64::MIN + 1] {
             counter.add(1, by).unwrap();
@@ -207,7 +207,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn g19_merge_is_commutative_associative_and_idempotent(
+        fn merge_is_commutative_associative_and_idempotent(
             a in replica(), b in replica(), c in replica(),
         ) {
             prop_assert_eq!(merged(&a, &b), merged(&b, &a));
@@ -218,7 +218,7 @@ mod tests {
         }
 
         #[test]
-        fn g19_nothing_is_lost_across_a_split(
+        fn merge_after_a_partition_keeps_all_updates(
             before in changes(0..4), left in changes(0..2), right in changes(2..4),
         ) {
             let whole = counter(&before);
@@ -238,7 +238,7 @@ mod tests {
         }
 
         #[test]
-        fn g19_a_change_that_adds_nothing_leaves_no_trace(a in replica(), participant in 0..4_u8) {
+        fn adding_zero_leaves_the_counter_unchanged(a in replica(), participant in 0..4_u8) {
             let mut same = a.clone();
             same.add(participant, 0).unwrap();
             prop_assert_eq!(same, a);

@@ -177,7 +177,7 @@ mod tests {
     }
 
     #[test]
-    fn g20_a_message_makes_its_receiver_later_than_its_sender() {
+    fn receipt_of_a_message_is_after_its_sending() {
         let (mut a, mut b) = (Clock::new(), Clock::new());
         a.increment(1).unwrap();
         b.increment(2).unwrap();
@@ -191,7 +191,7 @@ mod tests {
     }
 
     #[test]
-    fn g20_a_full_count_is_an_error_and_stays() {
+    fn overflow_fails_and_leaves_the_clock_unchanged() {
         let full = Clock::from(BTreeMap::from([(7, u64::MAX)]));
         let mut clock = full.clone();
         let participant = "7".into();
@@ -203,7 +203,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn g20_compare_is_a_partial_order(a in clock(), b in clock(), c in clock()) {
+        fn compare_is_a_partial_order(a in clock(), b in clock(), c in clock()) {
             prop_assert_eq!(a.compare(&a), Causality::Equal);
             let reversed = match b.compare(&a) {
                 Causality::Before => Causality::After,
@@ -218,7 +218,7 @@ mod tests {
         }
 
         #[test]
-        fn g20_compare_is_that_of_every_count(a in clock(), b in clock()) {
+        fn compare_agrees_with_the_individual_counts(a in clock(), b in clock()) {
             let mut orders = (0..4).map(|participant| a.get(&participant).cmp(&b.get(&participant)));
             let less = orders.clone().any(Ordering::is_lt);
             let greater = orders.any(Ordering::is_gt);
@@ -232,7 +232,7 @@ mod tests {
         }
 
         #[test]
-        fn g20_a_missing_participant_is_zero(a in clock(), participant in 0..4_u8) {
+        fn missing_participant_counts_as_zero(a in clock(), participant in 0..4_u8) {
             let mut counts: BTreeMap<_, _> = a.iter().map(|(of, count)| (*of, count)).collect();
             counts.entry(participant).or_insert(0);
             let explicit = Clock::from(counts);
@@ -241,7 +241,7 @@ mod tests {
         }
 
         #[test]
-        fn g20_merge_is_the_least_upper_bound(a in clock(), b in clock(), c in clock()) {
+        fn merge_is_the_least_upper_bound(a in clock(), b in clock(), c in clock()) {
             let both = merged(&a, &b);
             prop_assert!(is_at_most(&a, &both) && is_at_most(&b, &both));
             for participant in 0..4 {
@@ -253,14 +253,14 @@ mod tests {
         }
 
         #[test]
-        fn g20_merge_needs_no_order_and_no_counting(a in clock(), b in clock(), c in clock()) {
+        fn merge_is_commutative_associative_and_idempotent(a in clock(), b in clock(), c in clock()) {
             prop_assert_eq!(merged(&a, &b), merged(&b, &a));
             prop_assert_eq!(merged(&merged(&a, &b), &c), merged(&a, &merged(&b, &c)));
             prop_assert_eq!(merged(&a, &a), a);
         }
 
         #[test]
-        fn g20_increment_makes_strictly_after(a in clock(), participant in 0..4_u8) {
+        fn incremented_clock_is_strictly_later(a in clock(), participant in 0..4_u8) {
             let mut later = a.clone();
             let count = later.increment(participant);
             prop_assert_eq!(count, Ok(a.get(&participant) + 1));

@@ -108,7 +108,7 @@ mod tests {
     }
 
     #[test]
-    fn f07_the_leader_of_now_comes_first_and_then_every_change() {
+    fn view_reports_the_current_leader_and_then_every_change() {
         let mut view = View::default();
         let first = reading(9, vec![entry("b", 8, 8), entry("a", 5, 5)]);
         assert_eq!(term(view.read(&first)), Some(Some(5)));
@@ -125,7 +125,7 @@ mod tests {
     }
 
     #[test]
-    fn f07_nothing_older_is_shown_after_something_newer() {
+    fn stale_reads_and_changes_are_ignored() {
         let mut view = View::default();
         let current = reading(9, vec![entry("a", 5, 5)]);
         assert_eq!(term(view.read(&current)), Some(Some(5)));
@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn that_nobody_leads_is_shown_too() {
+    fn absence_of_a_leader_is_reported_once() {
         let mut view = View::default();
         assert_eq!(term(view.read(&reading(3, Vec::new()))), Some(None));
         assert_eq!(term(view.read(&reading(4, Vec::new()))), None);

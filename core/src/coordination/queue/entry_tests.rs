@@ -43,13 +43,13 @@ const fn permits(permits: u64) -> LockKind {
 }
 
 #[test]
-fn the_first_has_a_mutex_and_each_other_waits_for_the_one_before_it() {
+fn mutex_waiters_watch_their_predecessor() {
     let found = positions(&[LockKind::Mutex; 3]);
     assert_eq!(found, [Position::Granted, behind(0), behind(1)]);
 }
 
 #[test]
-fn e16_readers_share_and_wait_for_the_writer_before_them() {
+fn readers_share_the_lock_and_wait_for_an_earlier_writer() {
     use LockKind::{Read, Write};
     let found = positions(&[Read, Read, Write, Read, Read]);
     let expected = [
@@ -63,7 +63,7 @@ fn e16_readers_share_and_wait_for_the_writer_before_them() {
 }
 
 #[test]
-fn g14_permits_are_given_in_order_even_if_a_later_request_would_fit() {
+fn permits_are_granted_in_order_even_if_a_later_request_fits() {
     let found = positions(&[permits(2), permits(2), permits(1)]);
     let any = Position::Waiting(Blocker::Any);
     assert_eq!(found, [Position::Granted, any.clone(), any]);
@@ -72,7 +72,7 @@ fn g14_permits_are_given_in_order_even_if_a_later_request_would_fit() {
 }
 
 #[test]
-fn a_place_that_is_not_there_is_missing() {
+fn absent_entry_is_missing() {
     assert_eq!(queue(&[]).position(&key(0)), Position::Missing);
     assert_eq!(
         queue(&[LockKind::Mutex]).position(&key(1)),
@@ -81,7 +81,7 @@ fn a_place_that_is_not_there_is_missing() {
 }
 
 #[test]
-fn what_cannot_be_read_takes_everything() {
+fn malformed_entry_takes_all_permits() {
     let mut foreign = entry(0, LockKind::Read);
     for value in ["", "\u{1}", "\u{2}abc"] {
         foreign.value = value.into();
@@ -92,7 +92,7 @@ fn what_cannot_be_read_takes_everything() {
 }
 
 #[test]
-fn a_place_is_read_as_it_was_written() {
+fn entry_round_trips() {
     let entry = QueueEntry::from_stored(&entry(4, permits(2)));
     assert_eq!(entry.permits, permits(2).share());
     assert_eq!(entry.payload, b"payload");
@@ -102,7 +102,7 @@ fn a_place_is_read_as_it_was_written() {
 
 proptest! {
     #[test]
-    fn holders_never_have_more_than_there_is_and_never_lose_a_grant(
+    fn grants_fit_the_capacity_and_survive_removals(
         kinds in proptest::collection::vec(1..=3_u64, 1..12),
         reader in proptest::collection::vec(any::<bool>(), 12),
         semaphore in any::<bool>(),
@@ -141,7 +141,7 @@ proptest! {
     }
 
     #[test]
-    fn readings_of_any_bytes_do_not_panic(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
+    fn arbitrary_bytes_decode_without_a_panic(bytes in proptest::collection::vec(any::<u8>(), 0..40)) {
         let mut foreign = entry(0, LockKind::Mutex);
         foreign.value = bytes.into();
         drop(QueueEntry::from_stored(&foreign));
@@ -149,7 +149,7 @@ proptest! {
 }
 
 #[test]
-fn damaged_places_are_refused_or_read_without_a_panic() {
+fn damaged_entries_decode_without_a_panic() {
     let valid = [LockKind::Mutex, LockKind::Read].map(|kind| entry(1, kind).value.to_vec());
     crate::testing::read_damaged(&valid, |bytes| {
         drop(decode(&Value::from(bytes)));

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn e03_a_session_never_waits_for_itself() {
+    fn claimed_name_is_rejected_until_it_is_released() {
         let claims = Arc::new(Claims::default());
         let own = mutexes(&claims, &["a"]);
         let again = mutexes(&claims, &["a"]);
@@ -89,7 +89,7 @@ mod tests {
     }
 
     #[test]
-    fn of_several_names_all_are_claimed_or_none() {
+    fn conflict_on_one_name_claims_none() {
         let claims = Arc::new(Claims::default());
         let own = mutexes(&claims, &["b"]);
         assert!(mutexes(&claims, &["a", "b"]).is_err());

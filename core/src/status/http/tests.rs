@@ -52,7 +52,7 @@ async fn start() -> (System, SocketAddr) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_path_has_its_answer_until_the_node_stops() {
+async fn every_path_is_served_until_the_node_stops() {
     let (system, address) = start().await;
     for (path, expected) in [("/ready", "ready\n"), ("/alive", "alive\n")] {
         let (head, body) = get(address, path);
@@ -86,7 +86,7 @@ async fn each_path_has_its_answer_until_the_node_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_no_operator_makes_is_refused() {
+async fn foreign_host_wrong_method_and_oversized_request_are_rejected() {
     let (system, address) = start().await;
     let code = |request: &str| {
         send_request(address, request)
@@ -144,7 +144,7 @@ async fn half_closed_requests_get_a_response() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_that_say_nothing_keep_nobody_out() {
+async fn idle_connections_do_not_block_other_clients() {
     let (system, address) = start().await;
     let connect = |_| TcpStream::connect(address).unwrap();
     let silent: Vec<_> = (0..2 * CONNECTIONS_MAX).map(connect).collect();
@@ -154,7 +154,7 @@ async fn clients_that_say_nothing_keep_nobody_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_worker_that_blocks_its_thread_leaves_the_node_alive() {
+async fn node_is_alive_while_a_worker_blocks_its_thread() {
     let system = System::builder().http("0").start().await.unwrap();
     let address = system.http_address().unwrap();
     let (begun, begin) = sync_channel(1);
@@ -177,7 +177,7 @@ async fn a_worker_that_blocks_its_thread_leaves_the_node_alive() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_taken_stops_the_start() {
+async fn start_fails_if_the_address_is_in_use() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let started = System::builder().http(address.clone()).start().await;
@@ -194,7 +194,7 @@ fn full() -> Status {
 }
 
 #[test]
-fn the_documented_metrics_are_those_that_there_are() {
+fn documented_metrics_match_the_exported_ones() {
     let metrics = crate::telemetry::Metrics::new();
     let text = exposition::write(&full(), Some(&metrics), Format::Prometheus).unwrap();
     let names = text.lines().filter_map(|line| {
@@ -235,7 +235,7 @@ fn promtool_accepts_the_metrics() {
 }
 
 #[test]
-fn the_text_of_a_label_stays_within_it() {
+fn label_values_are_escaped() {
     let mut status = full();
     status.names[0].scope = "a\"} 7\n\\".into();
     let text = exposition::write(&status, None, Format::Prometheus).unwrap();
@@ -244,7 +244,7 @@ fn the_text_of_a_label_stays_within_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_shows_the_node_and_takes_names_as_text() {
+async fn page_shows_the_node_and_escapes_names() {
     let (system, address) = start().await;
     let Some(page) = dom(&format!("http://{address}/")) else {
         return;
@@ -260,7 +260,7 @@ async fn the_page_shows_the_node_and_takes_names_as_text() {
 }
 
 #[test]
-fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
+fn page_filters_by_keyboard_and_reports_an_unresponsive_node() {
     let script = r#"
         const text = id => document.getElementById(id).innerText;
         const until = async condition => { while (!condition()) await new Promise(done => setTimeout(done, 50)); };
