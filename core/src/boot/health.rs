@@ -1,7 +1,6 @@
 //! Service health checks, and the derivation of a status from their results.
 
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
@@ -21,10 +20,10 @@ pub enum Health {
     Degraded(Label),
 }
 
-type CheckAnswer = BoxFuture<'static, Result<Health, ExitReason>>;
+type CheckFuture = BoxFuture<'static, Result<Health, ExitReason>>;
 
 /// Creates the body of a check for each run.
-pub(super) type CheckBody = Arc<dyn Fn(Context, ProcessId) -> CheckAnswer + Send + Sync>;
+pub(super) type CheckBody = Arc<dyn Fn(Context, ProcessId) -> CheckFuture + Send + Sync>;
 
 /// The numbers of consecutive results that change the status.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -70,7 +69,7 @@ impl<R: Runtime> HealthCheck<R> {
                 failures_to_unhealthy: 3,
                 successes_to_healthy: 1,
             },
-            body: Arc::new(move |context: Context, process| -> CheckAnswer {
+            body: Arc::new(move |context: Context, process| -> CheckFuture {
                 let body = body.clone();
                 Box::pin(async move { body(context.cast(), process).await.map_err(Into::into) })
             }),
@@ -101,18 +100,11 @@ impl<R: Runtime> HealthCheck<R> {
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(super) fn cast<S: Runtime>(self) -> HealthCheck<S> {
-        let Self {
-            interval,
-            limit,
-            thresholds,
-            body,
-            runtime: _,
-        } = self;
         HealthCheck {
-            interval,
-            limit,
-            thresholds,
-            body,
+            interval: self.interval,
+            limit: self.limit,
+            thresholds: self.thresholds,
+            body: self.body,
             runtime: PhantomData,
         }
     }
@@ -124,11 +116,8 @@ impl<R: Runtime> HealthCheck<R> {
         if self.limit.is_zero() {
             return Err(HealthCheckError::ZeroLimit);
         }
-        let Thresholds {
-            failures_to_unhealthy,
-            successes_to_healthy,
-        } = self.thresholds;
-        if failures_to_unhealthy == 0 || successes_to_healthy == 0 {
+        let thresholds = self.thresholds;
+        if thresholds.failures_to_unhealthy == 0 || thresholds.successes_to_healthy == 0 {
             return Err(HealthCheckError::ZeroThreshold);
         }
         Ok(())
@@ -161,7 +150,7 @@ pub(super) enum Observation {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Tracker {
     thresholds: Thresholds,
-    verdict: HealthStatus,
+    status: HealthStatus,
     detail: Label,
     failures: u32,
     successes: u32,
@@ -172,15 +161,15 @@ impl Tracker {
     pub(super) fn new(thresholds: Thresholds) -> Self {
         Self {
             thresholds,
-            verdict: HealthStatus::Healthy,
+            status: HealthStatus::Healthy,
             detail: "running".into(),
             failures: 0,
             successes: 0,
         }
     }
 
-    pub(super) const fn verdict(&self) -> HealthStatus {
-        self.verdict
+    pub(super) const fn status(&self) -> HealthStatus {
+        self.status
     }
 
     pub(super) const fn detail(&self) -> &Label {
@@ -188,24 +177,24 @@ impl Tracker {
     }
 
     pub(super) fn observe(&mut self, observation: Observation) {
-        let (verdict, detail) = match observation {
-            Observation::Failed(why) => {
+        let (status, detail) = match observation {
+            Observation::Failed(reason) => {
                 self.successes = 0;
                 self.failures = self.failures.saturating_add(1);
                 if self.failures >= self.thresholds.failures_to_unhealthy {
-                    self.verdict = HealthStatus::Unhealthy;
-                    self.detail = why;
+                    self.status = HealthStatus::Unhealthy;
+                    self.detail = reason;
                 }
                 return;
             }
             Observation::Good => (HealthStatus::Healthy, "good".into()),
-            Observation::Degraded(how) => (HealthStatus::Degraded, how),
+            Observation::Degraded(detail) => (HealthStatus::Degraded, detail),
         };
         self.failures = 0;
         self.successes = self.successes.saturating_add(1);
         let recovered = self.successes >= self.thresholds.successes_to_healthy;
-        if self.verdict != HealthStatus::Unhealthy || recovered {
-            self.verdict = verdict;
+        if self.status != HealthStatus::Unhealthy || recovered {
+            self.status = status;
             self.detail = detail;
         }
     }
@@ -215,47 +204,47 @@ impl Tracker {
 mod tests {
     use super::*;
 
-    fn verdicts(failures: u32, successes: u32, observations: &str) -> String {
+    fn statuses(failures: u32, successes: u32, observations: &str) -> String {
         let mut tracker = Tracker::new(Thresholds {
             failures_to_unhealthy: failures,
             successes_to_healthy: successes,
         });
-        let mut verdicts = String::new();
+        let mut statuses = String::new();
         for observation in observations.chars() {
             tracker.observe(match observation {
                 'g' => Observation::Good,
                 'd' => Observation::Degraded("slow".into()),
                 _ => Observation::Failed("no".into()),
             });
-            verdicts.push(match tracker.verdict() {
+            statuses.push(match tracker.status() {
                 HealthStatus::Healthy => 'H',
                 HealthStatus::Degraded => 'D',
                 HealthStatus::Unhealthy => 'U',
             });
         }
-        verdicts
+        statuses
     }
 
     #[test]
-    fn only_failures_in_a_row_make_unhealthy() {
-        assert_eq!(verdicts(3, 1, "ffgffff"), "HHHHHUU");
-        assert_eq!(verdicts(1, 1, "fgf"), "UHU");
-        assert_eq!(verdicts(2, 1, "dffd"), "DDUD");
+    fn only_consecutive_failures_make_a_service_unhealthy() {
+        assert_eq!(statuses(3, 1, "ffgffff"), "HHHHHUU");
+        assert_eq!(statuses(1, 1, "fgf"), "UHU");
+        assert_eq!(statuses(2, 1, "dffd"), "DDUD");
     }
 
     #[test]
-    fn only_successes_in_a_row_end_unhealthy() {
-        assert_eq!(verdicts(1, 3, "fggfgggg"), "UUUUUUHH");
-        assert_eq!(verdicts(1, 2, "fddg"), "UUDH");
+    fn only_consecutive_successes_restore_health() {
+        assert_eq!(statuses(1, 3, "fggfgggg"), "UUUUUUHH");
+        assert_eq!(statuses(1, 2, "fddg"), "UUDH");
     }
 
     #[test]
-    fn good_and_degraded_take_effect_at_once() {
-        assert_eq!(verdicts(3, 3, "gdgd"), "HDHD");
+    fn good_and_degraded_results_apply_immediately() {
+        assert_eq!(statuses(3, 3, "gdgd"), "HDHD");
     }
 
     #[test]
-    fn the_detail_is_that_of_the_check_that_decided() {
+    fn detail_comes_from_the_check_that_set_the_status() {
         let mut tracker = Tracker::new(Thresholds {
             failures_to_unhealthy: 2,
             successes_to_healthy: 1,

@@ -1,18 +1,18 @@
 //! State shared between a boot's processes and its handles.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use super::health::Observation;
 use super::service_table::ServiceTable;
 use super::status::{BootState, BootStatus, ServiceStatus};
 use crate::event::{BootEvent, Event, SupervisionEvent};
-use crate::label::Label;
-use crate::process::{Context, Node, ProcessId};
+use crate::process::{Context, Node};
 use crate::runtime::{Clock, Timestamp};
 use crate::supervision::{Listener, SupervisorRef};
+use crate::sync::Mutex;
 
 /// The supervisors of the current start, and their node.
-struct Parts {
+#[derive(Default)]
+struct Supervisors {
     node: Option<Node>,
     top: Option<SupervisorRef>,
     services: Option<SupervisorRef>,
@@ -21,39 +21,31 @@ struct Parts {
 /// The state of the services, and the supervisors. Kept when the boot is restarted.
 pub(super) struct SharedState {
     table: Mutex<ServiceTable>,
-    parts: Mutex<Parts>,
+    supervisors: Mutex<Supervisors>,
 }
 
 impl SharedState {
     pub(super) fn new(table: ServiceTable) -> Arc<Self> {
         Arc::new(Self {
             table: Mutex::new(table),
-            parts: Mutex::new(Parts {
-                node: None,
-                top: None,
-                services: None,
-            }),
+            supervisors: Mutex::default(),
         })
     }
 
     /// Returns the boot's top supervisor.
     pub(super) fn top(&self) -> Option<SupervisorRef> {
-        self.parts().top.clone()
+        self.supervisors.lock().top.clone()
     }
 
     /// Returns the supervisor of the services.
     pub(super) fn services(&self) -> Option<SupervisorRef> {
-        self.parts().services.clone()
-    }
-
-    pub(super) fn node(&self) -> Option<Node> {
-        self.parts().node.clone()
+        self.supervisors.lock().services.clone()
     }
 
     /// Reads the state of the services.
-    pub(super) fn with_table<T>(&self, ask: impl FnOnce(&ServiceTable) -> T) -> T {
-        self.notice_end();
-        ask(&self.table())
+    pub(super) fn with_table<T>(&self, read: impl FnOnce(&ServiceTable) -> T) -> T {
+        self.close_if_killed();
+        read(&self.table.lock())
     }
 
     pub(super) fn status(&self) -> BootStatus {
@@ -66,37 +58,30 @@ impl SharedState {
         self.with_table(|table| table.service(name, now))
     }
 
-    /// Records the result of a health check.
-    pub(super) fn record(
+    /// Updates the service table and emits the resulting events.
+    pub(super) fn update(
         &self,
         context: &Context,
-        name: &Label,
-        process: ProcessId,
-        observation: Observation,
+        change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>,
     ) {
-        self.change(context, |table| table.record(name, process, observation));
-    }
-
-    /// Updates the service table and emits the resulting events.
-    fn change(&self, context: &Context, change: impl FnOnce(&mut ServiceTable) -> Vec<BootEvent>) {
-        let mut table = self.table();
-        for fact in change(&mut table) {
+        let mut table = self.table.lock();
+        for event in change(&mut table) {
             // Emit under the lock, so that events are ordered like the updates.
-            context.announce(&Event::Boot(fact));
+            context.announce(&Event::Boot(event));
         }
     }
 
     /// Closes the table if the supervisor was killed, in which case it emitted no stop
     /// event.
-    fn notice_end(&self) {
+    fn close_if_killed(&self) {
         let (node, services) = {
-            let parts = self.parts();
-            (parts.node.clone(), parts.services.clone())
+            let supervisors = self.supervisors.lock();
+            (supervisors.node.clone(), supervisors.services.clone())
         };
         if let (Some(node), Some(services)) = (node, services)
             && !node.is_alive(services.id())
         {
-            let mut table = self.table();
+            let mut table = self.table.lock();
             if table.state() != BootState::Stopped {
                 table.close();
             }
@@ -104,46 +89,36 @@ impl SharedState {
     }
 
     fn now(&self) -> Timestamp {
-        let node = self.node();
+        let node = self.supervisors.lock().node.clone();
         node.map_or(Timestamp::ZERO, |node| node.runtime().now())
-    }
-
-    fn table(&self) -> MutexGuard<'_, ServiceTable> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn parts(&self) -> MutexGuard<'_, Parts> {
-        // Nothing that can panic runs under this lock.
-        self.parts.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
 /// A listener that records the top supervisor.
-pub(super) struct TopFollower(pub(super) Arc<SharedState>);
+pub(super) struct TopListener(pub(super) Arc<SharedState>);
 
-impl Listener for TopFollower {
+impl Listener for TopListener {
     fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
-        let mut parts = self.0.parts();
-        parts.node = Some(context.node().clone());
-        parts.top = Some(supervisor.clone());
+        let mut supervisors = self.0.supervisors.lock();
+        supervisors.node = Some(context.node().clone());
+        supervisors.top = Some(supervisor.clone());
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 /// A listener that records the supervisor of the services and handles its events.
-pub(super) struct ServicesFollower(pub(super) Arc<SharedState>);
+pub(super) struct ServicesListener(pub(super) Arc<SharedState>);
 
-impl Listener for ServicesFollower {
+impl Listener for ServicesListener {
     fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
-        self.0.parts().services = Some(supervisor.clone());
-        self.0.change(context, ServiceTable::begin);
+        self.0.supervisors.lock().services = Some(supervisor.clone());
+        self.0.update(context, ServiceTable::begin);
     }
 
     fn heard(&self, context: &Context, event: &SupervisionEvent) {
         let now = context.runtime().now();
         self.0
-            .change(context, |table| table.handle_event(event, now));
+            .update(context, |table| table.handle_event(event, now));
     }
 }

@@ -10,14 +10,12 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 
-use super::endpoint::rejection;
+use super::deadline::Deadline;
 use super::error::{Interruption, ReceiverError, Rejection, RemoteError};
-use super::frame::{Envelope, Lane, Mode};
 use super::handle::Cluster;
-use super::hub::Request;
 use super::jobs::Jobs;
 use super::message::{self, Message};
-use super::wait::Deadline;
+use super::messaging::{Envelope, Lane, Mode, Request, rejection};
 use crate::process::{ProcessId, Reply};
 use crate::registry::RegistryError;
 use crate::runtime::{Identity as _, NodeId};
@@ -67,9 +65,9 @@ struct Outgoing<M> {
 
 impl Name {
     fn resolve(&self) -> Result<Holder, Rejection> {
-        let (parts, key) = (&self.cluster.0, &self.key);
-        let directory = parts.directory.as_ref();
-        let problem = match &parts.registry {
+        let (shared, key) = (&self.cluster.0, &self.key);
+        let directory = shared.directory.as_ref();
+        let problem = match &shared.registry {
             Some(registry) => match registry.whereis(&key.scope, &key.name) {
                 Ok(Some(process)) => return Ok(Holder::Process(process)),
                 Ok(None) => return Err(Rejection::NotFound(key.clone())),

@@ -3,23 +3,18 @@
 use std::any::Any;
 use std::collections::BTreeSet;
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
 use serde::Serialize;
 
 use super::address::ClusterAddress;
-use super::endpoint::Endpoint;
+use super::deadline::Deadline;
 use super::error::{ChildError, ReceiverError, Rejection, RemoteError};
-use super::frame::Lane;
-use super::hub::{Counts, Hub, Request};
 use super::message::{self, Message};
+use super::messaging::{Counts, Endpoint, Hub, Lane, Request, Task, TaskType, run_driver};
 use super::monitor::Monitor;
-use super::supervisor::{self, ChildType, ClusterChild, Directory, Settings};
-use super::task::{Task, TaskType};
-use super::wait::Deadline;
-use super::{driver, lock};
+use super::supervisor::{self, ChildType, ClusterChild, Directory, HostSettings};
 use crate::coordination::Coordinator;
 use crate::label::Label;
 use crate::process::{Address, Context, ExitReason, Node, ProcessId};
@@ -74,7 +69,7 @@ pub(crate) struct LinkState {
     pub(crate) pending: usize,
 }
 
-pub(super) struct Parts {
+pub(super) struct Shared {
     pub(super) hub: Arc<Hub>,
     pub(super) registry: Option<Registry>,
     /// The cluster children, if the node has a store.
@@ -85,7 +80,7 @@ pub(super) struct Parts {
 ///
 /// Obtain it from [`System::cluster`](crate::System::cluster).
 #[derive(Clone)]
-pub struct Cluster(pub(super) Arc<Parts>);
+pub struct Cluster(pub(super) Arc<Shared>);
 
 impl Cluster {
     pub(crate) fn new(
@@ -95,7 +90,7 @@ impl Cluster {
         coordinator: Option<Coordinator>,
     ) -> Self {
         let directory = |coordinator| Directory::new(coordinator, spec.child_types.clone());
-        Self(Arc::new(Parts {
+        Self(Arc::new(Shared {
             hub: Hub::new(node.clone()),
             registry,
             directory: coordinator.map(directory),
@@ -113,27 +108,27 @@ impl Cluster {
         let hub = self.0.hub.clone();
         let links = ChildSpec::worker("messaging", move |context| {
             let _owner = &owner;
-            driver::run(context, hub.clone(), spec.tasks.clone())
+            run_driver(context, hub.clone(), spec.tasks.clone())
         });
         let links = links.trap_exit(true).system(true).acknowledged(stop_limit);
         let mut tree = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(5, Duration::from_secs(10))
             .child(links);
         if let Some(directory) = &self.0.directory {
-            let followed = directory.clone();
-            let follow = move |context| supervisor::follow(context, followed.clone());
-            tree = tree.child(ChildSpec::worker("directory", follow));
+            let directory = directory.clone();
+            let body = move |context| supervisor::run_directory(context, directory.clone());
+            tree = tree.child(ChildSpec::worker("directory", body));
         }
         if let Some(directory) = &self.0.directory
             && !spec.child_types.is_empty()
         {
-            let settings = Arc::new(Settings {
+            let settings = Arc::new(HostSettings {
                 hub: self.0.hub.clone(),
                 directory: directory.clone(),
                 session_ttl,
                 handover_limit: stop_limit / 2,
             });
-            let host = move |context| supervisor::host(context, settings.clone());
+            let host = move |context| supervisor::run_host(context, settings.clone());
             let host = ChildSpec::worker("children", host).trap_exit(true);
             tree = tree.child(host.shutdown(ShutdownPolicy::Timeout(stop_limit)));
         }
@@ -277,7 +272,7 @@ impl Cluster {
     #[must_use]
     pub fn children(&self) -> Vec<ClusterChild> {
         let directory = self.0.directory.as_ref();
-        directory.map_or_else(Vec::new, |directory| lock(&directory.view).list())
+        directory.map_or_else(Vec::new, |directory| directory.view.lock().list())
     }
 
     /// Returns the message counts and the established links.

@@ -1,25 +1,25 @@
 //! A node's coordinator, which opens sessions and supervises their renewal and cleanup.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
-use super::coordinator_state::CoordinatorState;
-use super::error::SessionError;
-use super::held_places::HeldPlaces;
-use super::session::{Outcome, Session, SessionOptions, Sessions};
-use super::withdrawal::Withdrawals;
-use super::{overview, session, withdrawal};
+use super::client::StoreClient;
+use super::session::{
+    CoordinatorState, HeldEntries, OpenResult, Session, SessionError, SessionOptions, Sessions,
+    Withdrawals, run_session, run_withdrawals,
+};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Context, Node};
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, Runtime};
-use crate::store::Store;
+use crate::store::{Store, Value};
 use crate::supervision::{
     ChildSpec, DynamicSupervisorSpec, Listener, Restart, ShutdownPolicy, StartChildError,
     StartError, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
 };
+use crate::sync::Mutex;
 use crate::types::Member;
 
 /// Options for a coordinator.
@@ -153,13 +153,13 @@ impl<R: Runtime> Coordinator<R> {
     /// Returns the name of the coordinator.
     #[must_use]
     pub fn name(&self) -> &Label {
-        &self.state().name
+        &self.client().name
     }
 
     /// Returns the underlying store.
     #[must_use]
     pub fn store(&self) -> &Store {
-        &self.state().store
+        &self.client().store
     }
 
     /// Returns the node that the coordinator runs on.
@@ -168,8 +168,8 @@ impl<R: Runtime> Coordinator<R> {
         &self.node
     }
 
-    pub(super) fn state(&self) -> &Arc<CoordinatorState> {
-        &self.shared.state
+    pub(super) fn client(&self) -> &Arc<StoreClient> {
+        &self.shared.state.client
     }
 
     /// Opens a session.
@@ -216,16 +216,19 @@ struct Shared {
 
 impl Shared {
     fn new(node: Node, name: Label, store: Store, options: CoordinatorOptions) -> Self {
-        let state = CoordinatorState {
+        let client = StoreClient {
             node,
             store,
             name,
             root: options.root.clone(),
+            counter_updates: AtomicU64::new(0),
+        };
+        let state = CoordinatorState {
+            client: Arc::new(client),
             withdrawals: Withdrawals::new(options.requests_max),
             sessions: Sessions::default(),
-            held_places: HeldPlaces::default(),
+            held_entries: HeldEntries::default(),
             observers: AtomicU64::new(0),
-            changes: AtomicU64::new(0),
         };
         Self {
             state: Arc::new(state),
@@ -234,16 +237,9 @@ impl Shared {
         }
     }
 
-    fn supervisor(&self) -> MutexGuard<'_, Option<SupervisorRef>> {
-        // Nothing that can panic runs under this lock.
-        self.supervisor
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn start(self: &Arc<Self>) -> BoxFuture<'_, Result<(), StartError>> {
         Box::pin(async {
-            let (node, name) = (&self.state.node, self.state.name.clone());
+            let (node, name) = (&self.state.client.node, self.state.client.name.clone());
             Supervisor::start(node, name, self.spec()).await?;
             Ok(())
         })
@@ -251,13 +247,13 @@ impl Shared {
 
     fn child_spec(self: &Arc<Self>) -> ChildSpec {
         let shared = self.clone();
-        ChildSpec::supervisor_with(&self.state.name, move || shared.spec().into())
+        ChildSpec::supervisor_with(&self.state.client.name, move || shared.spec().into())
     }
 
     fn spec(self: &Arc<Self>) -> SupervisorSpec {
         let sessions = DynamicSupervisorSpec::new().max_children(self.options.sessions_max);
         let state = self.state.clone();
-        let withdrawals = move |context| withdrawal::run(context, state.clone());
+        let withdrawals = move |context| run_withdrawals(context, state.clone());
         let withdrawals = ChildSpec::worker("withdrawals", withdrawals);
         // Sessions stop last; revoking their leases deletes any remaining queue entries.
         SupervisorSpec::new(Strategy::OneForOne)
@@ -273,24 +269,24 @@ impl Shared {
             if ttl.is_zero() || delay > ttl {
                 return Err(SessionError::Options { ttl, delay });
             }
-            let node = &self.state.node;
+            let node = &self.state.client.node;
             let member = Member {
                 node: node.runtime().node(),
                 incarnation: node.runtime().incarnation(),
             };
-            let owner = overview::owner(member, node.caller_path().as_ref());
-            let supervisor = self.supervisor().clone();
+            let owner = owner(member, node.caller_path().as_ref());
+            let supervisor = self.supervisor.lock().clone();
             let supervisor = supervisor.ok_or(SessionError::NotRunning)?;
             let sessions = supervisor.child_dynamic_supervisor(SESSIONS).await;
             let sessions = sessions.map_err(|_| SessionError::NotRunning)?;
-            let outcome = Outcome::default();
-            let (state, inside) = (self.state.clone(), outcome.clone());
+            let outcome = OpenResult::default();
+            let (state, slot) = (self.state.clone(), outcome.clone());
             let body = move |context| {
-                let (state, inside) = (state.clone(), inside.clone());
-                session::run(context, state, options, owner.clone(), inside)
+                let (state, slot) = (state.clone(), slot.clone());
+                run_session(context, state, options, owner.clone(), slot)
             };
             // Allows for a grant, a put and their retries.
-            let limit = self.state.store.limit().saturating_mul(4);
+            let limit = self.state.client.store.limit().saturating_mul(4);
             let limit = limit.saturating_add(START_LIMIT);
             let spec = ChildSpec::worker("session", body)
                 .restart(Restart::Temporary)
@@ -299,11 +295,7 @@ impl Shared {
                 .acknowledged(limit);
             let sessions = sessions.with_limit(limit.saturating_mul(2));
             let started = sessions.start_child(spec).await;
-            // Nothing that can panic runs under this lock.
-            let opened = outcome
-                .lock()
-                .unwrap_or_else(PoisonError::into_inner)
-                .take();
+            let opened = outcome.lock().take();
             match (opened, started) {
                 (Some(result), _) => result,
                 (None, Err(error)) => Err(error.into()),
@@ -315,8 +307,19 @@ impl Shared {
 
 impl Listener for Shared {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
-        *self.supervisor() = Some(supervisor.clone());
+        *self.supervisor.lock() = Some(supervisor.clone());
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+}
+
+/// The maximum stored length of a process path, in characters.
+const PATH_MAX: usize = 200;
+
+/// Returns the value of a session's key, which identifies its owner in the
+/// [overview](super::Overview).
+fn owner(member: Member, path: Option<&Label>) -> Value {
+    let path = path.map_or("", Label::as_str);
+    let path: String = path.chars().take(PATH_MAX).collect();
+    format!("{member} {path}").trim_end().into()
 }

@@ -9,7 +9,7 @@ use super::report::{
     IncidentStatus, MemberState, MemberStatus, NameStatus, ScopeStatus, Status, StoreStatus,
     TreeStatus,
 };
-use super::sources::Parts;
+use super::sources::Sources;
 use super::store::StoreHealth;
 use super::tree::tree;
 use crate::coordination::Overview;
@@ -26,10 +26,10 @@ const LIMIT: Duration = Duration::from_secs(1);
 const LISTED_MAX: usize = 10_000;
 
 /// Returns the full status. Takes at most a few seconds.
-pub(super) async fn status(parts: &Parts) -> Status {
-    let mut status = summary(parts).await;
-    status.trees = trees(parts, &mut status.missing).await;
-    if let Some(registry) = parts.registry.get() {
+pub(super) async fn status(sources: &Sources) -> Status {
+    let mut status = summary(sources).await;
+    status.trees = trees(sources, &mut status.missing).await;
+    if let Some(registry) = sources.registry.get() {
         for scope in &mut status.names {
             scope.names = names(registry, scope);
         }
@@ -38,49 +38,54 @@ pub(super) async fn status(parts: &Parts) -> Status {
 }
 
 /// Returns the status without supervision trees and names, which can be large.
-pub(super) async fn summary(parts: &Parts) -> Status {
-    let (node, runtime) = (&parts.node, parts.node.runtime());
+pub(super) async fn summary(sources: &Sources) -> Status {
+    let (node, runtime) = (&sources.node, sources.node.runtime());
     let mut missing = Vec::new();
-    let store = StoreHealth::check(parts).await;
-    let (ready, alive) = (ready_with(parts, &store), alive(parts).await);
-    let queues = queues(parts, &mut missing).await;
+    let store = StoreHealth::check(sources).await;
+    let (ready, alive) = (ready_with(sources, &store), alive(sources).await);
+    let queues = queues(sources, &mut missing).await;
     let store = store.status;
-    let (now, time) = (runtime.now(), whole(runtime.unix_time()));
+    let (now, time) = (runtime.now(), whole_millis(runtime.unix_time()));
     Status {
         node: runtime.node(),
         incarnation: runtime.incarnation(),
-        cluster: parts.asked.cluster.clone(),
+        cluster: sources.settings.cluster.clone(),
         version: env!("CARGO_PKG_VERSION").into(),
         time,
-        uptime: whole(now.since(parts.began)),
+        uptime: whole_millis(now.since(sources.started_at)),
         ready,
         alive,
         processes: node.process_count(),
-        members: members(parts, store.as_ref(), now),
+        members: members(sources, store.as_ref(), now),
         trees: Vec::new(),
-        names: parts.registry.get().map_or_else(Vec::new, scopes),
+        names: sources.registry.get().map_or_else(Vec::new, scopes),
         store,
         locks: queues.locks,
         elections: queues.elections,
         sessions: queues.sessions,
-        network: (parts.asked.network)(node),
-        messaging: parts.cluster.get().map(super::cluster::status),
-        incidents: incidents(parts, now, time),
+        network: (sources.settings.network)(node),
+        messaging: sources.cluster.get().map(super::cluster::status),
+        incidents: incidents(sources, now, time),
         missing,
     }
 }
 
 /// Truncates a duration to whole milliseconds.
-fn whole(duration: Duration) -> Duration {
+fn whole_millis(duration: Duration) -> Duration {
     Duration::from_millis(u64::try_from(duration.as_millis()).unwrap_or(u64::MAX))
 }
 
-async fn trees(parts: &Parts, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
-    let runtime = parts.node.runtime();
-    let (mut trees, mut left) = (Vec::new(), Status::PROCESSES_MAX);
-    for supervisor in parts.application.get().into_iter().chain([&parts.system]) {
+async fn trees(sources: &Sources, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
+    let runtime = sources.node.runtime();
+    let (mut trees, mut budget) = (Vec::new(), Status::PROCESSES_MAX);
+    for supervisor in sources
+        .application
+        .get()
+        .into_iter()
+        .chain([&sources.system])
+    {
         let supervisor: SupervisorRef = supervisor.clone().with_limit(LIMIT);
-        match timeout(runtime, LIMIT, tree(&supervisor, &mut left)).await {
+        match timeout(runtime, LIMIT, tree(&supervisor, &mut budget)).await {
             Ok(Ok(tree)) => trees.push(tree),
             Ok(Err(error)) => missing.push(format!("a supervision tree: {error}").into()),
             Err(_) => missing.push("a supervision tree: its supervisor is busy".into()),
@@ -89,10 +94,10 @@ async fn trees(parts: &Parts, missing: &mut Vec<Label>) -> Vec<TreeStatus> {
     trees
 }
 
-async fn queues(parts: &Parts, missing: &mut Vec<Label>) -> Queues {
-    let runtime = parts.node.runtime();
+async fn queues(sources: &Sources, missing: &mut Vec<Label>) -> Queues {
+    let runtime = sources.node.runtime();
     let mut overview = Overview::default();
-    if let Some(coordinator) = parts.coordinator.get() {
+    if let Some(coordinator) = sources.coordinator.get() {
         match timeout(runtime, LIMIT, Overview::read(coordinator)).await {
             Ok(Ok(read)) => overview = read,
             Ok(Err(error)) => missing.push(format!("locks and sessions: {error}").into()),
@@ -106,37 +111,37 @@ async fn queues(parts: &Parts, missing: &mut Vec<Label>) -> Queues {
     queues
 }
 
-fn members(parts: &Parts, store: Option<&StoreStatus>, now: Timestamp) -> Vec<MemberStatus> {
-    let runtime = parts.node.runtime();
+fn members(sources: &Sources, store: Option<&StoreStatus>, now: Timestamp) -> Vec<MemberStatus> {
+    let runtime = sources.node.runtime();
     let own = runtime.node();
-    let seen = parts.node.reporter().peers(runtime).into_iter();
-    let seen: BTreeMap<NodeId, PeerView> = seen.map(|peer| (peer.node, peer)).collect();
-    let links = (parts.asked.links)(&parts.node);
+    let peers = sources.node.reporter().peers(runtime).into_iter();
+    let peers: BTreeMap<NodeId, PeerView> = peers.map(|peer| (peer.node, peer)).collect();
+    let links = (sources.settings.links)(&sources.node);
     let mut nodes: BTreeSet<NodeId> = [own].into();
     nodes.extend(links.keys());
-    nodes.extend(parts.asked.addresses.keys());
-    nodes.extend(seen.keys());
+    nodes.extend(sources.settings.addresses.keys());
+    nodes.extend(peers.keys());
     if let Some(store) = store {
         nodes.extend(store.voters.union(&store.learners));
     }
-    let takes_part = |node: NodeId| {
+    let is_active = |node: NodeId| {
         links.get(&node).is_some_and(|link| link.connected)
             || store.is_some_and(|store| store.leader == Some(node))
     };
     let member = |node: NodeId| {
-        let peer = seen.get(&node);
+        let peer = peers.get(&node);
         let presence = peer.map_or(Presence::Unknown, |peer| peer.presence);
-        let silent = peer.and_then(|peer| peer.unreachable_since);
+        let unreachable_since = peer.and_then(|peer| peer.unreachable_since);
         let (state, incarnation) = match presence {
             Presence::Down(incarnation) => (MemberState::Down, Some(incarnation)),
             Presence::Left(incarnation) => (MemberState::Left, Some(incarnation)),
             Presence::Suspect(incarnation) => (MemberState::Suspect, Some(incarnation)),
-            Presence::Up(incarnation) if silent.is_some() => {
+            Presence::Up(incarnation) if unreachable_since.is_some() => {
                 (MemberState::Unreachable, Some(incarnation))
             }
             Presence::Up(incarnation) => (MemberState::Up, Some(incarnation)),
-            Presence::Unknown if silent.is_some() => (MemberState::Unreachable, None),
-            Presence::Unknown if takes_part(node) => (MemberState::Up, None),
+            Presence::Unknown if unreachable_since.is_some() => (MemberState::Unreachable, None),
+            Presence::Unknown if is_active(node) => (MemberState::Up, None),
             Presence::Unknown => (MemberState::Unknown, None),
         };
         let (state, incarnation) = if node == own {
@@ -148,11 +153,11 @@ fn members(parts: &Parts, store: Option<&StoreStatus>, now: Timestamp) -> Vec<Me
             node,
             address: match links.get(&node) {
                 Some(link) => Some(link.address.clone()),
-                None => parts.asked.addresses.get(&node).cloned(),
+                None => sources.settings.addresses.get(&node).cloned(),
             },
             incarnation,
             state,
-            unreachable: silent.map(|since| whole(now.since(since))),
+            unreachable: unreachable_since.map(|since| whole_millis(now.since(since))),
         }
     };
     nodes.into_iter().map(member).collect()
@@ -184,10 +189,10 @@ fn names(registry: &Registry, scope: &ScopeStatus) -> Vec<NameStatus> {
 }
 
 /// Returns the recent incidents. `time` is the Unix time that corresponds to `now`.
-fn incidents(parts: &Parts, now: Timestamp, time: Duration) -> Vec<IncidentStatus> {
-    let incidents = parts.node.reporter().incidents().into_iter();
+fn incidents(sources: &Sources, now: Timestamp, time: Duration) -> Vec<IncidentStatus> {
+    let incidents = sources.node.reporter().incidents().into_iter();
     let incidents = incidents.map(|incident| IncidentStatus {
-        time: time.saturating_sub(whole(now.since(incident.at))),
+        time: time.saturating_sub(whole_millis(now.since(incident.at))),
         severity: incident.severity,
         event: incident.event.into(),
         what: incident.what,

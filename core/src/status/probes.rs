@@ -1,15 +1,15 @@
 //! Readiness and liveness probes.
 
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::report::ProbeResult;
-use super::sources::Parts;
+use super::sources::Sources;
 use super::store::StoreHealth;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::{Node, ProcessSpec};
 use crate::runtime::{Clock as _, Timestamp, timeout};
+use crate::sync::Mutex;
 use crate::types::ProcessId;
 
 /// Time that the liveness probe waits for a process to run before reporting the node as
@@ -25,7 +25,7 @@ impl ProbeResult {
         Self { ok, reasons }
     }
 
-    fn ok_but(reason: impl Into<Label>) -> Self {
+    fn ok_with_warning(reason: impl Into<Label>) -> Self {
         Self {
             ok: true,
             reasons: vec![reason.into()],
@@ -34,34 +34,38 @@ impl ProbeResult {
 }
 
 /// Checks whether all configured components are usable.
-pub(super) async fn ready(parts: &Parts) -> ProbeResult {
-    ready_with(parts, &StoreHealth::check(parts).await)
+pub(super) async fn ready(sources: &Sources) -> ProbeResult {
+    ready_with(sources, &StoreHealth::check(sources).await)
 }
 
 /// As [`ready`], for a store that has just been checked.
-pub(super) fn ready_with(parts: &Parts, store: &StoreHealth) -> ProbeResult {
+pub(super) fn ready_with(sources: &Sources, store: &StoreHealth) -> ProbeResult {
     let mut reasons = store.failures.clone();
-    reasons.extend([registry(parts), application(parts)].into_iter().flatten());
+    reasons.extend(
+        [registry(sources), application(sources)]
+            .into_iter()
+            .flatten(),
+    );
     let mut result = ProbeResult::of(reasons);
     result.reasons.extend(store.warning.clone());
     result
 }
 
 /// Checks whether the node still schedules processes. A busy node counts as alive.
-pub(super) async fn alive(parts: &Parts) -> ProbeResult {
-    let Parts { node, pulse, .. } = parts;
-    let Some((since, process)) = pulse.begin(node) else {
-        return ProbeResult::ok_but("the node is stopping");
+pub(super) async fn alive(sources: &Sources) -> ProbeResult {
+    let Sources { node, liveness, .. } = sources;
+    let Some((since, process)) = liveness.begin(node) else {
+        return ProbeResult::ok_with_warning("the node is stopping");
     };
     let ran = timeout(node.runtime(), BUSY_AFTER, node.exited(process)).await;
     if ran.is_ok() {
         return ProbeResult::of(Vec::new());
     }
-    judge(node.runtime().now().since(since))
+    liveness_after(node.runtime().now().since(since))
 }
 
 /// Returns the liveness result for a probe process that has waited this long.
-fn judge(waited: Duration) -> ProbeResult {
+fn liveness_after(waited: Duration) -> ProbeResult {
     let reason = format!(
         "the application's threads have been busy for {:.1} s",
         waited.as_secs_f64()
@@ -72,9 +76,9 @@ fn judge(waited: Duration) -> ProbeResult {
     }
 }
 
-fn registry(parts: &Parts) -> Option<Label> {
-    let Some(registry) = parts.registry.get() else {
-        let is_missing = parts.asked.registry;
+fn registry(sources: &Sources) -> Option<Label> {
+    let Some(registry) = sources.registry.get() else {
+        let is_missing = sources.settings.registry;
         return is_missing.then(|| "the registry has not started".into());
     };
     let health = registry.health();
@@ -82,23 +86,23 @@ fn registry(parts: &Parts) -> Option<Label> {
         .then(|| format!("the registry is unhealthy: {}", health.detail).into())
 }
 
-fn application(parts: &Parts) -> Option<Label> {
-    match parts.application.get() {
+fn application(sources: &Sources) -> Option<Label> {
+    match sources.application.get() {
         None => Some("the application has not started".into()),
-        Some(application) if parts.node.is_alive(application.id()) => None,
+        Some(application) if sources.node.is_alive(application.id()) => None,
         Some(_) => Some("the application has exited".into()),
     }
 }
 
 /// The node's latest liveness probe: a process that exits as soon as it runs.
 #[derive(Default)]
-pub(super) struct Pulse(Mutex<Option<(Timestamp, ProcessId)>>);
+pub(super) struct LivenessProbe(Mutex<Option<(Timestamp, ProcessId)>>);
 
-impl Pulse {
+impl LivenessProbe {
     /// Returns the pending probe or starts a new one. Returns `None` if the node rejects
     /// new processes.
     fn begin(&self, node: &Node) -> Option<(Timestamp, ProcessId)> {
-        let mut last = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = self.0.lock();
         if let Some((_, process)) = *last
             && node.is_alive(process)
         {
@@ -116,9 +120,9 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_busy_node_is_alive_and_a_hung_one_is_not() {
-        let busy = judge(Duration::from_secs(29));
+    fn busy_node_is_alive_until_it_counts_as_hung() {
+        let busy = liveness_after(Duration::from_secs(29));
         assert!(busy.ok && busy.reasons[0].contains("29.0 s"), "{busy:?}");
-        assert!(!judge(HUNG_AFTER).ok);
+        assert!(!liveness_after(HUNG_AFTER).ok);
     }
 }

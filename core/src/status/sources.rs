@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
 
-use super::probes::Pulse;
+use super::probes::LivenessProbe;
 use super::report::{NetworkStatus, ProbeResult, Status};
 use super::{collect, probes};
 use crate::cluster::Cluster;
@@ -17,7 +17,7 @@ use crate::store::RaftStore;
 use crate::supervision::SupervisorRef;
 
 /// The node's configuration, as far as the status depends on it.
-pub(crate) struct Asked {
+pub(crate) struct NodeSettings {
     /// The name of the cluster.
     pub(crate) cluster: Label,
     /// The configured addresses of the cluster's nodes.
@@ -39,15 +39,12 @@ pub(crate) struct Link {
     pub(crate) connected: bool,
 }
 
-/// The components of a node, each set once it has started. Cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Sources(Arc<Parts>);
-
-pub(super) struct Parts {
+/// The components of a node, each set once it has started.
+pub(crate) struct Sources {
     pub(super) node: Node,
-    pub(super) asked: Asked,
-    pub(super) began: Timestamp,
-    pub(super) pulse: Pulse,
+    pub(super) settings: NodeSettings,
+    pub(super) started_at: Timestamp,
+    pub(super) liveness: LivenessProbe,
     /// The supervisor of the system components.
     pub(super) system: SupervisorRef,
     pub(super) coordinator: OnceLock<Coordinator>,
@@ -59,13 +56,13 @@ pub(super) struct Parts {
 }
 
 impl Sources {
-    pub(crate) fn new(node: &Node, system: SupervisorRef, asked: Asked) -> Self {
+    pub(crate) fn new(node: &Node, system: SupervisorRef, settings: NodeSettings) -> Arc<Self> {
         node.reporter().keep_incidents();
-        Self(Arc::new(Parts {
+        Arc::new(Self {
             node: node.clone(),
-            asked,
-            began: node.runtime().now(),
-            pulse: Pulse::default(),
+            settings,
+            started_at: node.runtime().now(),
+            liveness: LivenessProbe::default(),
             system,
             coordinator: OnceLock::new(),
             #[cfg(feature = "raft")]
@@ -73,58 +70,53 @@ impl Sources {
             registry: OnceLock::new(),
             cluster: OnceLock::new(),
             application: OnceLock::new(),
-        }))
-    }
-
-    #[cfg(feature = "http")]
-    pub(super) fn parts(&self) -> &Parts {
-        &self.0
+        })
     }
 
     /// Collects the full status.
     pub(crate) fn status(&self) -> BoxFuture<'_, Status> {
-        Box::pin(collect::status(&self.0))
+        Box::pin(collect::status(self))
     }
 
     /// Collects the status without supervision trees and names.
     #[cfg(feature = "http")]
     pub(super) fn summary(&self) -> BoxFuture<'_, Status> {
-        Box::pin(collect::summary(&self.0))
+        Box::pin(collect::summary(self))
     }
 
     /// Runs the readiness probe.
     pub(crate) fn ready(&self) -> BoxFuture<'_, ProbeResult> {
-        Box::pin(probes::ready(&self.0))
+        Box::pin(probes::ready(self))
     }
 
     /// Runs the liveness probe.
     pub(crate) fn alive(&self) -> BoxFuture<'_, ProbeResult> {
-        Box::pin(probes::alive(&self.0))
+        Box::pin(probes::alive(self))
     }
 
     /// Records that the store is usable.
-    pub(crate) fn has_coordinator(&self, coordinator: &Coordinator) {
-        self.0.coordinator.get_or_init(|| coordinator.clone());
+    pub(crate) fn set_coordinator(&self, coordinator: &Coordinator) {
+        self.coordinator.get_or_init(|| coordinator.clone());
     }
 
     /// Records that the replicated store is running, though it may still await a quorum.
     #[cfg(feature = "raft")]
-    pub(crate) fn has_raft(&self, raft: &RaftStore) {
-        self.0.raft.get_or_init(|| raft.clone());
+    pub(crate) fn set_raft(&self, raft: &RaftStore) {
+        self.raft.get_or_init(|| raft.clone());
     }
 
     /// Records that the registry is usable.
-    pub(crate) fn has_registry(&self, registry: &Registry) {
-        self.0.registry.get_or_init(|| registry.clone());
+    pub(crate) fn set_registry(&self, registry: &Registry) {
+        self.registry.get_or_init(|| registry.clone());
     }
 
     /// Records that messaging is running.
-    pub(crate) fn has_cluster(&self, cluster: &Cluster) {
-        self.0.cluster.get_or_init(|| cluster.clone());
+    pub(crate) fn set_cluster(&self, cluster: &Cluster) {
+        self.cluster.get_or_init(|| cluster.clone());
     }
 
     /// Records that the application is running.
-    pub(crate) fn has_application(&self, application: &SupervisorRef) {
-        self.0.application.get_or_init(|| application.clone());
+    pub(crate) fn set_application(&self, application: &SupervisorRef) {
+        self.application.get_or_init(|| application.clone());
     }
 }

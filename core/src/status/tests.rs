@@ -41,7 +41,7 @@ async fn status_when(system: &System, expected: impl Fn(&Status) -> bool) -> Sta
 }
 
 #[tokio::test]
-async fn a_node_says_who_holds_what_and_who_waits() {
+async fn status_lists_lock_holders_waiters_trees_and_names() {
     let builder = System::builder().names("shops").store();
     let builder = builder.worker("shop", shop).worker("waiter", waiter);
     let system = builder.start().await.unwrap();
@@ -61,7 +61,7 @@ async fn a_node_says_who_holds_what_and_who_waits() {
     assert!(lock.holders[0].token < lock.waiting[0].token);
     assert_eq!(status.sessions.len(), 2);
 
-    let [app, parts] = &status.trees[..] else {
+    let [app, components] = &status.trees[..] else {
         panic!("{:#?}", status.trees);
     };
     let children = |tree: &super::TreeStatus| -> Vec<String> {
@@ -69,7 +69,7 @@ async fn a_node_says_who_holds_what_and_who_waits() {
         children.map(|child| child.name.to_string()).collect()
     };
     assert_eq!(children(app), ["shop", "waiter"]);
-    assert_eq!(children(parts), ["store", "coordination", "names"]);
+    assert_eq!(children(components), ["store", "coordination", "names"]);
     let scope = &status.names[0];
     assert_eq!((&*scope.scope, scope.entries), ("shops", 1));
     assert_eq!(scope.names[0].process, app.children[0].process.unwrap());
@@ -80,28 +80,25 @@ async fn a_node_says_who_holds_what_and_who_waits() {
 }
 
 #[tokio::test]
-async fn a_worker_that_fails_is_an_incident_and_a_tree_that_gave_up_is_not_ready() {
+async fn failed_application_is_not_ready_and_has_incidents() {
     let fail = |_context: Context| async { Err::<(), _>("no tea") };
-    let system = System::builder()
-        .worker("shop", fail)
-        .start()
-        .await
-        .unwrap();
+    let builder = System::builder().worker("shop", fail);
+    let system = builder.start().await.unwrap();
     assert!(system.ended().await.is_err());
     let ready = system.ready().await;
     assert!(!ready.ok);
     assert_eq!(ready.reasons, ["the application has exited"]);
     let incidents = system.status().await.incidents;
-    let said = |event: &str, what: &str| {
+    let was_reported = |event: &str, what: &str| {
         let mut incidents = incidents.iter();
         incidents.any(|incident| incident.event == event && incident.what.contains(what))
     };
     assert!(
-        said("child.exited", "`shop` ended: error: no tea"),
+        was_reported("child.exited", "`shop` ended: error: no tea"),
         "{incidents:#?}"
     );
     assert!(
-        said("supervisor.intensity_exceeded", "`shop`"),
+        was_reported("supervisor.intensity_exceeded", "`shop`"),
         "{incidents:#?}"
     );
     system.stop().await;

@@ -1,18 +1,15 @@
 //! The handle to a running node and its components.
 
 use std::fmt;
-use std::future::Future;
 #[cfg(all(feature = "tokio", feature = "raft"))]
 use std::path::Path;
-use std::pin::pin;
 use std::sync::{Arc, OnceLock, Weak};
-use std::task::Poll;
 use std::time::Duration;
 
 use super::builder::{APPLICATION, SystemBuilder};
+use super::components::{Components, SYSTEM};
 use super::config::SystemConfig;
 use super::error::SystemError;
-use super::parts::{Parts, SYSTEM};
 use crate::cluster::{Cluster, ClusterSpec, Message};
 use crate::coordination::{Coordinator, LockGuard, Mutex, Session, SessionOptions};
 use crate::event::SupervisionEvent;
@@ -24,6 +21,7 @@ use crate::runtime::{Clock as _, Runtime};
 use crate::store::RaftStore;
 use crate::store::Store;
 use crate::supervision::{Listener, SupervisorRef};
+use crate::sync::{Either, either};
 use crate::telemetry;
 #[cfg(feature = "raft")]
 use crate::types::NodeId;
@@ -32,7 +30,7 @@ use crate::types::{ExitReason, Key};
 pub(super) struct Shared {
     node: Node,
     config: SystemConfig,
-    pub(super) parts: Parts,
+    pub(super) components: Components,
     cluster: Option<Cluster>,
     /// The application's top supervisor, once it is running.
     application: OnceLock<SupervisorRef>,
@@ -59,18 +57,18 @@ impl System {
     pub(super) fn new(
         node: Node,
         config: SystemConfig,
-        parts: Parts,
+        components: Components,
         cluster: Option<Cluster>,
     ) -> Self {
         let shared = Arc::new(Shared {
             node,
             config,
-            parts,
+            components,
             cluster,
             application: OnceLock::new(),
         });
-        let known: Weak<Shared> = Arc::downgrade(&shared);
-        shared.node.set_extension(known);
+        let weak: Weak<Shared> = Arc::downgrade(&shared);
+        shared.node.set_extension(weak);
         Self(shared)
     }
 
@@ -79,9 +77,9 @@ impl System {
     pub(super) async fn start_cluster(&self, spec: ClusterSpec) -> Result<(), SystemError> {
         let limits = (self.0.config.session_ttl, self.0.config.stop_limit);
         let child = self.cluster()?.child_spec(spec, limits, self.0.clone());
-        let started = self.0.parts.supervisor.start_child(child).await;
+        let started = self.0.components.supervisor.start_child(child).await;
         started.map_err(|error| SystemError::start("messaging", error))?;
-        self.0.parts.sources.has_cluster(self.cluster()?);
+        self.0.components.sources.set_cluster(self.cluster()?);
         Ok(())
     }
 
@@ -109,10 +107,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the application was never started.
     pub fn supervisor(&self) -> Result<&SupervisorRef, SystemError> {
-        self.0.application.get().ok_or(SystemError::Missing {
-            part: "supervision tree",
-            method: "worker(…)",
-        })
+        required(self.0.application.get(), "supervision tree", "worker(…)")
     }
 
     /// Returns the registry of process names and groups.
@@ -121,10 +116,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the system has no registry.
     pub fn registry(&self) -> Result<&Registry, SystemError> {
-        self.0.parts.registry.as_ref().ok_or(SystemError::Missing {
-            part: "registry",
-            method: "names(…)",
-        })
+        required(self.0.components.registry.as_ref(), "registry", "names(…)")
     }
 
     /// Returns the handle for messages, monitors, tasks and children on all nodes.
@@ -133,10 +125,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if messaging is not enabled.
     pub fn cluster(&self) -> Result<&Cluster, SystemError> {
-        self.0.cluster.as_ref().ok_or(SystemError::Missing {
-            part: "messaging",
-            method: "messaging()",
-        })
+        required(self.0.cluster.as_ref(), "messaging", "messaging()")
     }
 
     /// Returns the coordinator, which creates the sessions for locks and elections.
@@ -145,14 +134,7 @@ impl System {
     ///
     /// Returns [`SystemError::Missing`] if the system has no store.
     pub fn coordinator(&self) -> Result<&Coordinator, SystemError> {
-        self.0
-            .parts
-            .coordinator
-            .as_ref()
-            .ok_or(SystemError::Missing {
-                part: "store",
-                method: "store()",
-            })
+        required(self.0.components.coordinator.as_ref(), "store", "store()")
     }
 
     /// Returns the store that the nodes use for coordination.
@@ -171,10 +153,11 @@ impl System {
     /// Returns [`SystemError::Missing`] if the system has no replicated store.
     #[cfg(feature = "raft")]
     pub fn raft(&self) -> Result<&RaftStore, SystemError> {
-        self.0.parts.raft.as_ref().ok_or(SystemError::Missing {
-            part: "replicated store",
-            method: "store()` with `.peers(…)",
-        })
+        required(
+            self.0.components.raft.as_ref(),
+            "replicated store",
+            "store()` with `.peers(…)",
+        )
     }
 
     /// Removes a node from the replicated store's cluster. It may be this node, or the
@@ -264,19 +247,14 @@ impl System {
     ///
     /// Returns [`SystemError::GaveUp`] if a supervision tree exited abnormally.
     pub async fn ended(&self) -> Result<(), SystemError> {
-        let system_ended = self.0.parts.supervisor.ended();
+        let system_ended = self.0.components.supervisor.ended();
         let Some(application) = self.0.application.get() else {
             return ended(SYSTEM, system_ended.await);
         };
-        let (mut system_ended, mut application) = (pin!(system_ended), pin!(application.ended()));
-        std::future::poll_fn(|context| {
-            if let Poll::Ready(reason) = application.as_mut().poll(context) {
-                return Poll::Ready(ended(APPLICATION, reason));
-            }
-            let system_ended = system_ended.as_mut().poll(context);
-            system_ended.map(|reason| ended(SYSTEM, reason))
-        })
-        .await
+        match either(application.ended(), system_ended).await {
+            Either::Left(reason) => ended(APPLICATION, reason),
+            Either::Right(reason) => ended(SYSTEM, reason),
+        }
     }
 
     /// Stops all components in reverse start order: application, registry, coordination and
@@ -284,14 +262,23 @@ impl System {
     /// `true` if all stopped in time.
     pub async fn stop(&self) -> bool {
         let runtime = self.0.node.runtime();
-        let began = runtime.now();
+        let started_at = runtime.now();
         telemetry::system::stopping(runtime);
         let orderly = self.0.node.stop(self.0.config.stop_limit).await;
         #[cfg(feature = "tokio")]
         super::production::close(&self.0.node).await;
-        telemetry::system::stopped(runtime, orderly, runtime.now().since(began));
+        telemetry::system::stopped(runtime, orderly, runtime.now().since(started_at));
         orderly
     }
+}
+
+/// Returns a component, or an error that names the builder method that adds it.
+fn required<T>(
+    component: Option<T>,
+    part: &'static str,
+    method: &'static str,
+) -> Result<T, SystemError> {
+    component.ok_or(SystemError::Missing { part, method })
 }
 
 fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
@@ -307,7 +294,7 @@ fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
 impl Listener for System {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
         self.0.application.get_or_init(|| supervisor.clone());
-        self.0.parts.sources.has_application(supervisor);
+        self.0.components.sources.set_application(supervisor);
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}

@@ -18,18 +18,15 @@ async fn shop(context: Context) -> Result<(), SystemError> {
 }
 
 #[tokio::test]
-async fn a_worker_that_fails_is_restarted_until_the_tree_gives_up() {
+async fn failing_worker_is_restarted_until_the_intensity_is_exceeded() {
     let starts = Arc::new(AtomicU32::new(0));
     let counted = starts.clone();
     let fail = move |_context: Context| {
         counted.fetch_add(1, Ordering::Relaxed);
         async { Err::<(), _>("no tea") }
     };
-    let system = System::builder()
-        .worker("shop", fail)
-        .start()
-        .await
-        .unwrap();
+    let builder = System::builder().worker("shop", fail);
+    let system = builder.start().await.unwrap();
     let error = system.ended().await.unwrap_err().to_string();
     assert!(
         error.contains("`app` gave up") && error.contains("no tea"),
@@ -40,13 +37,9 @@ async fn a_worker_that_fails_is_restarted_until_the_tree_gives_up() {
 }
 
 #[tokio::test]
-async fn names_are_given_and_freed() {
-    let system = System::builder()
-        .names("shops")
-        .worker("shop", shop)
-        .start()
-        .await
-        .unwrap();
+async fn name_is_registered_until_the_node_stops() {
+    let builder = System::builder().names("shops").worker("shop", shop);
+    let system = builder.start().await.unwrap();
     let registry = system.registry().unwrap();
     let found = registry
         .await_registered("shops", "tea", LIMIT)
@@ -61,7 +54,7 @@ async fn names_are_given_and_freed() {
 }
 
 #[tokio::test]
-async fn what_was_not_asked_for_is_named() {
+async fn missing_component_error_names_the_builder_method() {
     let system = System::builder().start().await.unwrap();
     let error = system.lock("a", LIMIT).await.unwrap_err().to_string();
     assert_eq!(
@@ -77,7 +70,7 @@ async fn what_was_not_asked_for_is_named() {
 }
 
 #[tokio::test]
-async fn two_tasks_of_a_node_exclude_each_other() {
+async fn lock_excludes_tasks_of_the_same_node() {
     let system = System::builder().store().start().await.unwrap();
     let first = system.lock("archive", LIMIT).await.unwrap();
     let early = system.lock("archive", Duration::from_millis(50)).await;
@@ -89,33 +82,37 @@ async fn two_tasks_of_a_node_exclude_each_other() {
     assert!(system.stop().await);
 }
 
-/// Addresses that are free now.
+/// Returns addresses that are currently free.
 #[cfg(feature = "raft")]
 fn free_addresses() -> [String; 3] {
-    // All are taken before the first is given back.
+    // Bind all ports before releasing any, so that they differ.
     let ports = [(); 3].map(|()| TcpListener::bind("127.0.0.1:0").expect("a port is free"));
-    let address = |port: &TcpListener| port.local_addr().expect("it is bound").to_string();
+    let address = |port: &TcpListener| {
+        port.local_addr()
+            .expect("the listener is bound")
+            .to_string()
+    };
     ports.each_ref().map(address)
 }
 
 /// Waits until the store of a system has these voters.
 #[cfg(feature = "raft")]
-async fn until_vote(system: &System, voters: &[u32]) {
+async fn wait_for_voters(system: &System, voters: &[u32]) {
     let voters = voters.iter().copied().map(NodeId).collect();
     let mut seen = None;
     for _ in 0..6_000 {
-        seen = system.raft().expect("it has a store").status();
+        seen = system.raft().expect("the system has a Raft store").status();
         if seen.as_ref().is_some_and(|status| status.voters == voters) {
             return;
         }
         system.sleep(Duration::from_millis(10)).await;
     }
-    panic!("{voters:?} never vote: {seen:?}");
+    panic!("the voters never became {voters:?}: {seen:?}");
 }
 
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_cluster_is_founded_joined_reduced_and_restored() {
+async fn cluster_is_bootstrapped_joined_reduced_and_restored() {
     let files = tempfile::tempdir().unwrap();
     let addresses = free_addresses();
     let node = |id: u32, directory: &str| {
@@ -127,15 +124,15 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
         builder.data(files.path().join(directory)).join()
     };
     let cluster = node(1, "1").bootstrap().await.unwrap();
-    let refused = node(1, "1").bootstrap().await.unwrap_err().to_string();
-    assert!(refused.contains(&cluster.to_string()), "{refused}");
+    let error = node(1, "1").bootstrap().await.unwrap_err().to_string();
+    assert!(error.contains(&cluster.to_string()), "{error}");
     let (first, second, third) = tokio::try_join!(
         node(1, "1").start(),
         node(2, "2").start(),
         node(3, "3").worker("shop", shop).start()
     )
     .unwrap();
-    until_vote(&first, &[1, 2, 3]).await;
+    wait_for_voters(&first, &[1, 2, 3]).await;
     let names = second.registry().unwrap();
     let found = names.await_registered("shops", "tea", LIMIT).await.unwrap();
     assert_eq!(found.process.node, NodeId(3));
@@ -148,25 +145,26 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
     third.store().unwrap().put("shop", "tea").await.unwrap();
     second.backup(&file).await.unwrap();
     let held = first.lock("archive", LIMIT).await.unwrap();
-    let mut given = held.token();
+    let mut last_token = held.token();
     held.release().await.unwrap();
     second.remove_node(3).await.unwrap();
-    until_vote(&first, &[1, 2]).await;
+    wait_for_voters(&first, &[1, 2]).await;
     for system in [third, second, first] {
         assert!(system.stop().await);
     }
 
-    let refused = node(2, "1").start().await.unwrap_err();
+    let error = node(2, "1").start().await.unwrap_err();
     assert!(
-        format!("{refused:?}").contains("belongs to n1 of cluster"),
-        "{refused:?}"
+        format!("{error:?}").contains("belongs to n1 of cluster"),
+        "{error:?}"
     );
-    // From the backup, and from what a stopped node has.
+
     #[cfg(unix)]
     {
         let backup = std::fs::metadata(files.path().join("backup")).unwrap();
         assert_eq!(std::os::unix::fs::MetadataExt::mode(&backup) & 0o077, 0);
     }
+    // Restore from the backup, and from the data directory of a stopped node.
     for (source, directory) in [
         ("backup", "restored"),
         ("backup", "again"),
@@ -179,8 +177,12 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
         let found = system.store().unwrap().get("shop").await.unwrap();
         assert_eq!(found.unwrap().value, "tea".into());
         let held = system.lock("archive", LIMIT).await.unwrap();
-        assert!(held.token() > given, "{} after {given}", held.token());
-        given = held.token();
+        assert!(
+            held.token() > last_token,
+            "{} after {last_token}",
+            held.token()
+        );
+        last_token = held.token();
         held.release().await.unwrap();
         assert!(system.stop().await);
     }
@@ -188,7 +190,7 @@ async fn a_cluster_is_founded_joined_reduced_and_restored() {
 
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread")]
-async fn a_node_without_a_cluster_to_join_says_whom_it_asked_and_what_to_do() {
+async fn failed_join_names_the_peers_and_the_remedy() {
     let files = tempfile::tempdir().unwrap();
     let config = SystemConfig {
         start_limit: Duration::from_secs(1),
@@ -196,16 +198,16 @@ async fn a_node_without_a_cluster_to_join_says_whom_it_asked_and_what_to_do() {
     };
     let addresses = free_addresses();
     let alone = System::from_config(config).peers((1..).zip(addresses));
-    let refused = alone.data(files.path()).join().start().await.unwrap_err();
-    let told = format!("{refused:?}");
+    let error = alone.data(files.path()).join().start().await.unwrap_err();
+    let text = format!("{error:?}");
     for part in ["no response from n2, n3", "call `bootstrap` once"] {
-        assert!(told.contains(part), "{told}");
+        assert!(text.contains(part), "{text}");
     }
 }
 
 #[cfg(feature = "raft")]
 #[tokio::test(flavor = "multi_thread")]
-async fn three_nodes_share_names_and_locks_and_start_again() {
+async fn three_nodes_share_names_and_locks_across_a_restart() {
     let files = tempfile::tempdir().unwrap();
     let addresses = free_addresses();
     let peers = || (1..).zip(addresses.clone());
@@ -240,7 +242,7 @@ async fn three_nodes_share_names_and_locks_and_start_again() {
 }
 
 #[test]
-fn a_section_of_a_file_is_a_whole_node() {
+fn configuration_round_trips_through_toml() {
     let text = r#"
         id = 2
         data = "data/2"
@@ -262,8 +264,8 @@ fn a_section_of_a_file_is_a_whole_node() {
 }
 
 #[test]
-fn settings_that_do_not_go_together_are_refused_by_name() {
-    let refused = |text: &str| {
+fn invalid_settings_are_rejected_with_the_field_name() {
+    let error_of = |text: &str| {
         let config: Result<SystemConfig, _> = toml::from_str(text);
         match config {
             Ok(config) => config.validate().unwrap_err().to_string(),
@@ -303,7 +305,7 @@ fn settings_that_do_not_go_together_are_refused_by_name() {
         ("identity = 3", "unknown field `identity`"),
     ];
     for (text, expected) in cases {
-        let error = refused(text);
+        let error = error_of(text);
         assert!(error.contains(expected), "{text}: {error}");
     }
 }

@@ -3,7 +3,7 @@
 use std::any::TypeId;
 use std::collections::{BTreeMap, BTreeSet};
 use std::convert::Infallible;
-use std::sync::{Arc, Mutex};
+use std::sync::Arc;
 use std::task::Waker;
 use std::time::Duration;
 
@@ -12,7 +12,6 @@ use serde::Serialize;
 use super::child::ChildType;
 use super::record::{self, HostRecord, Phase, Record};
 use crate::cluster::error::{ChildError, Rejection};
-use crate::cluster::lock;
 use crate::coordination::Coordinator;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -22,6 +21,7 @@ use crate::runtime::audit::{ClusterEvidence, Evidence};
 use crate::store::{
     Change, Entry, KeyRange, LeaseId, Read, ReadError, Revision, Store, Value, WatchError,
 };
+use crate::sync::Mutex;
 use crate::types::Key;
 
 /// The number of records per read.
@@ -57,7 +57,7 @@ pub enum ChildLocation {
 
 /// A record and its revisions.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Stored {
+pub(super) struct StoredRecord {
     pub(super) record: Record,
     pub(super) created: Revision,
     pub(super) modified: Revision,
@@ -65,7 +65,7 @@ pub(super) struct Stored {
 
 /// The changes that this node's host has yet to consider.
 #[derive(Default)]
-pub(super) struct Changed {
+pub(super) struct PendingChanges {
     pub(super) children: BTreeSet<Key>,
     /// Whether the hosts changed, which affects every child.
     pub(super) hosts: bool,
@@ -74,14 +74,14 @@ pub(super) struct Changed {
 
 /// The supervisor's keys at one revision of the store.
 #[derive(Default)]
-pub(in crate::cluster) struct View {
-    pub(super) children: BTreeMap<Key, Stored>,
+pub(crate) struct View {
+    pub(super) children: BTreeMap<Key, StoredRecord>,
     /// A host with an unreadable record still owns its children.
     pub(super) hosts: BTreeMap<LeaseId, Option<HostRecord>>,
     /// The last revision that was applied, unless the view is not loaded.
     pub(super) revision: Option<Revision>,
     /// `None` while this node is not a host.
-    pub(super) changed: Option<Changed>,
+    pub(super) changed: Option<PendingChanges>,
 }
 
 impl View {
@@ -94,7 +94,7 @@ impl View {
         }
     }
 
-    pub(in crate::cluster) fn list(&self) -> Vec<ClusterChild> {
+    pub(crate) fn list(&self) -> Vec<ClusterChild> {
         let children = self.children.iter().map(|(key, stored)| ClusterChild {
             child_type: key.scope.clone(),
             name: key.name.clone(),
@@ -105,7 +105,7 @@ impl View {
     }
 
     /// Applies a put, or a deletion if there is no entry. Returns the child that was put.
-    fn apply(&mut self, key: &[u8], entry: Option<&Entry>) -> Option<(Key, Stored)> {
+    fn apply(&mut self, key: &[u8], entry: Option<&Entry>) -> Option<(Key, StoredRecord)> {
         if let Some(lease) = record::parse_host_key(key) {
             match entry {
                 Some(entry) => self.hosts.insert(lease, record::decode(&entry.value)),
@@ -122,7 +122,7 @@ impl View {
             self.children.remove(&key);
             return None;
         };
-        let stored = Stored {
+        let stored = StoredRecord {
             record: Record::read(&entry.value),
             created: entry.create_revision,
             modified: entry.mod_revision,
@@ -145,15 +145,15 @@ enum DirectoryError {
 }
 
 /// The cluster's children as seen by one node.
-pub(in crate::cluster) struct Directory {
+pub(crate) struct Directory {
     pub(super) coordinator: Coordinator,
     /// The types that this node can run.
     pub(super) child_types: BTreeMap<Label, ChildType>,
-    pub(in crate::cluster) view: Mutex<View>,
+    pub(crate) view: Mutex<View>,
 }
 
 impl Directory {
-    pub(in crate::cluster) fn new(coordinator: Coordinator, types: Vec<ChildType>) -> Arc<Self> {
+    pub(crate) fn new(coordinator: Coordinator, types: Vec<ChildType>) -> Arc<Self> {
         let types = types.into_iter().map(|it| (it.name().clone(), it));
         Arc::new(Self {
             coordinator,
@@ -167,8 +167,8 @@ impl Directory {
     }
 
     /// Returns the node of a child and the revision of its record.
-    pub(in crate::cluster) fn locate(&self, key: &Key) -> Result<(NodeId, Revision), Rejection> {
-        let view = lock(&self.view);
+    pub(crate) fn locate(&self, key: &Key) -> Result<(NodeId, Revision), Rejection> {
+        let view = self.view.lock();
         let stored = view.children.get(key);
         match stored.map(|it| (view.location(&it.record), it.modified)) {
             Some((ChildLocation::Node(node), revision)) => Ok((node, revision)),
@@ -178,7 +178,7 @@ impl Directory {
     }
 
     /// Validates a new child and encodes its state.
-    pub(in crate::cluster) fn initial_state<S: Serialize + 'static>(
+    pub(crate) fn initial_state<S: Serialize + 'static>(
         &self,
         key: &Key,
         state: &S,
@@ -207,8 +207,8 @@ impl Directory {
     }
 
     /// Changes the view atomically, and reports the children that cannot run.
-    fn update(&self, change: impl FnOnce(&mut View) -> Vec<(Key, Stored)>) {
-        let mut view = lock(&self.view);
+    fn update(&self, change: impl FnOnce(&mut View) -> Vec<(Key, StoredRecord)>) {
+        let mut view = self.view.lock();
         let put = change(&mut view);
         let host = view.changed.as_mut().and_then(|it| it.waker.take());
         drop(view);
@@ -283,7 +283,7 @@ impl Directory {
 }
 
 /// The body of the process that keeps the view up to date.
-pub(in crate::cluster) async fn follow(context: Context, directory: Arc<Directory>) {
+pub(crate) async fn run_directory(context: Context, directory: Arc<Directory>) {
     let (mut next, mut reported) = (None, None);
     loop {
         let Err(error) = directory.watch(&mut next).await;

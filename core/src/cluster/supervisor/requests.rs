@@ -4,13 +4,12 @@ use std::time::Duration;
 
 use super::directory::Directory;
 use super::record::{self, HostRecord, Phase, Record};
+use crate::cluster::deadline::Deadline;
 use crate::cluster::error::ChildError;
-use crate::cluster::lock;
-use crate::cluster::wait::Deadline;
 use crate::store::{Compare, KeyRange, Operation, Read, Revision, Transaction, Value};
 use crate::types::Key;
 
-pub(in crate::cluster) async fn start_child(
+pub(crate) async fn start_child(
     directory: &Directory,
     key: &Key,
     state: Value,
@@ -36,7 +35,7 @@ pub(in crate::cluster) async fn start_child(
             directory.attest(key, done.revision, true);
             // The caller's next message must not see an earlier record.
             let mut deadline = Deadline::new(directory.coordinator.node().runtime(), limit);
-            while lock(&directory.view).revision < Some(done.revision) {
+            while directory.view.lock().revision < Some(done.revision) {
                 if !deadline.back_off().await {
                     return Err(ChildError::TimedOut(limit));
                 }
@@ -53,7 +52,7 @@ pub(in crate::cluster) async fn start_child(
     }
 }
 
-pub(in crate::cluster) async fn stop_child(
+pub(crate) async fn stop_child(
     directory: &Directory,
     key: &Key,
     limit: Duration,

@@ -1,7 +1,7 @@
 //! Computation of a counter's new value.
 
+use super::error::CounterError;
 use super::record::Record;
-use crate::coordination::error::CounterError;
 use crate::coordination::excerpt::excerpt;
 use crate::label::Label;
 use crate::store::{Entry, Reading, Revision};
@@ -20,12 +20,12 @@ pub(super) enum Change {
 
 /// The result of reading a counter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Found {
+pub(super) struct Snapshot {
     pub(super) revision: Revision,
     pub(super) entry: Option<Entry>,
 }
 
-impl From<Reading> for Found {
+impl From<Reading> for Snapshot {
     fn from(reading: Reading) -> Self {
         Self {
             revision: reading.revision,
@@ -34,7 +34,7 @@ impl From<Reading> for Found {
     }
 }
 
-impl Found {
+impl Snapshot {
     /// Returns the value, or `None` if the key does not exist.
     pub(super) fn value(&self, counter: &Label) -> Result<Option<i64>, CounterError> {
         let Some(entry) = &self.entry else {
@@ -55,7 +55,7 @@ impl Change {
     pub(super) fn apply(
         self,
         counter: &Label,
-        found: &Found,
+        found: &Snapshot,
     ) -> Result<(Option<i64>, i64), CounterError> {
         let before = found.value(counter);
         if let Self::Store(value) = self {
@@ -88,54 +88,43 @@ impl Change {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::coordination::tests::samples::stored;
     use crate::store::Value;
 
-    fn found(value: impl Into<Value>) -> Found {
-        let entry = Entry {
-            key: "key".into(),
-            value: value.into(),
-            create_revision: Revision(2),
-            mod_revision: Revision(3),
-            version: 2,
-            lease: None,
-        };
-        Found {
-            revision: Revision(4),
-            entry: Some(entry),
-        }
+    fn found(value: impl Into<Value>) -> Snapshot {
+        let entry = Some(stored("key", value, 2));
+        Snapshot { entry, ..MISSING }
     }
 
-    fn number(value: i64) -> Found {
-        let operation = 7;
-        found(Record { value, operation }.encode())
+    fn number(value: i64) -> Snapshot {
+        let update_id = 7;
+        found(Record { value, update_id }.encode())
     }
 
-    const MISSING: Found = Found {
+    const fn set_to_four_if(expected: i64) -> Change {
+        Change::Set { expected, value: 4 }
+    }
+
+    const MISSING: Snapshot = Snapshot {
         revision: Revision(4),
         entry: None,
     };
 
-    fn apply(change: Change, found: &Found) -> Result<(Option<i64>, i64), CounterError> {
+    fn apply(change: Change, found: &Snapshot) -> Result<(Option<i64>, i64), CounterError> {
         change.apply(&"hits".into(), found)
     }
 
     #[test]
-    fn a_counter_that_is_missing_is_zero() {
+    fn missing_counter_is_zero() {
         assert_eq!(apply(Change::Add(-2), &MISSING), Ok((None, -2)));
         assert_eq!(apply(Change::Store(4), &MISSING), Ok((None, 4)));
-        let set = Change::Set {
-            expected: 0,
-            value: 4,
-        };
+        let set = set_to_four_if(0);
         assert_eq!(apply(set, &MISSING), Ok((None, 4)));
     }
 
     #[test]
-    fn g16_a_value_is_set_only_if_it_is_the_expected_one() {
-        let set = Change::Set {
-            expected: 3,
-            value: 4,
-        };
+    fn set_succeeds_only_with_the_expected_value() {
+        let set = set_to_four_if(3);
         assert_eq!(apply(set, &number(3)), Ok((Some(3), 4)));
         for (found, state) in [(5, number(5)), (0, MISSING)] {
             let (counter, expected) = ("hits".into(), 3);
@@ -150,7 +139,7 @@ mod tests {
     }
 
     #[test]
-    fn g17_a_sum_that_does_not_fit_is_an_error() {
+    fn overflowing_sum_is_an_error() {
         for (value, by) in [(i64::MAX, 1), (i64::MIN, -1), (2, i64::MAX)] {
             let counter = "hits".into();
             let error = CounterError::Overflow { counter, value, by };
@@ -161,13 +150,10 @@ mod tests {
     }
 
     #[test]
-    fn g17_only_a_replacement_touches_what_is_no_number() {
+    fn corrupt_value_can_only_be_overwritten() {
         let (counter, content) = ("hits".into(), "five".into());
         let error = CounterError::Corrupt { counter, content };
-        let set = Change::Set {
-            expected: 0,
-            value: 4,
-        };
+        let set = set_to_four_if(0);
         for change in [Change::Add(1), set] {
             assert_eq!(apply(change, &found("five")), Err(error.clone()));
         }

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use super::leader::{Leader, LeaderChange};
-use crate::coordination::place::Place;
+use crate::coordination::queue::QueueEntry;
 use crate::store::{Change, Changes, Key, Reading, Revision};
 use crate::types::FencingToken;
 
@@ -12,9 +12,9 @@ use crate::types::FencingToken;
 pub(super) struct View {
     revision: Revision,
     terms: BTreeMap<Key, FencingToken>,
-    candidates: BTreeMap<(FencingToken, Key), Place>,
+    candidates: BTreeMap<(FencingToken, Key), QueueEntry>,
     /// The term and value revision last reported, or `None` before the first report.
-    shown: Option<Option<(FencingToken, Revision)>>,
+    reported: Option<Option<(FencingToken, Revision)>>,
 }
 
 impl View {
@@ -32,7 +32,7 @@ impl View {
         self.terms.clear();
         self.candidates.clear();
         for entry in &reading.entries {
-            self.insert(Place::of(entry));
+            self.insert(QueueEntry::from_stored(entry));
         }
         self.revision = reading.revision;
         self.leader_change()
@@ -46,7 +46,7 @@ impl View {
         for change in &changes.changes {
             self.remove(change.key());
             match change {
-                Change::Put { entry, .. } => self.insert(Place::of(entry)),
+                Change::Put { entry, .. } => self.insert(QueueEntry::from_stored(entry)),
                 Change::Deleted { .. } => {}
             }
         }
@@ -54,10 +54,10 @@ impl View {
         self.leader_change()
     }
 
-    fn insert(&mut self, place: Place) {
-        self.terms.insert(place.key.clone(), place.token);
+    fn insert(&mut self, entry: QueueEntry) {
+        self.terms.insert(entry.key.clone(), entry.token);
         self.candidates
-            .insert((place.token, place.key.clone()), place);
+            .insert((entry.token, entry.key.clone()), entry);
     }
 
     fn remove(&mut self, key: &Key) {
@@ -69,13 +69,13 @@ impl View {
     /// Returns the current leader if it differs from the last one reported.
     fn leader_change(&mut self) -> Option<LeaderChange> {
         let first = self.candidates.values().next();
-        let seen = first.map(|place| (place.token, place.changed));
-        if self.shown == Some(seen) {
+        let seen = first.map(|entry| (entry.token, entry.changed));
+        if self.reported == Some(seen) {
             return None;
         }
-        self.shown = Some(seen);
+        self.reported = Some(seen);
         Some(LeaderChange {
-            leader: first.cloned().map(Leader::of),
+            leader: first.cloned().map(Leader::from_entry),
             revision: self.revision,
         })
     }
@@ -84,44 +84,23 @@ impl View {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::coordination::kind::PermitRequest;
-    use crate::coordination::place::encode;
-    use crate::store::{Entry, LeaseId};
+    use crate::coordination::PermitRequest;
+    use crate::coordination::queue::encode;
+    use crate::coordination::tests::samples::{deleted, put, reading, stored};
+    use crate::store::Entry;
 
     fn entry(key: &str, created: u64, changed: u64) -> Entry {
+        let value = encode(PermitRequest::ALL_OF_ONE, key.as_bytes());
         Entry {
-            key: key.into(),
-            value: encode(PermitRequest::ALL_OF_ONE, key.as_bytes()),
-            create_revision: Revision(created),
             mod_revision: Revision(changed),
-            version: 1,
-            lease: Some(LeaseId(1)),
+            ..stored(key, value, created)
         }
     }
 
-    fn reading(revision: u64, entries: Vec<Entry>) -> Reading {
-        Reading {
-            revision: Revision(revision),
-            count: entries.len(),
-            entries,
-            more: false,
-        }
-    }
-
-    fn put(revision: u64, entry: Entry) -> Changes {
-        let previous = None;
-        Changes {
-            revision: Revision(revision),
-            changes: vec![Change::Put { entry, previous }],
-        }
-    }
-
-    fn gone(revision: u64, key: &str) -> Changes {
-        let (key, previous) = (key.into(), None);
-        Changes {
-            revision: Revision(revision),
-            changes: vec![Change::Deleted { key, previous }],
-        }
+    /// Applies one change, and returns the term that the view reports.
+    fn apply(view: &mut View, revision: u64, change: Change) -> Option<Option<u64>> {
+        let (revision, changes) = (Revision(revision), vec![change]);
+        term(view.change(&Changes { revision, changes }))
     }
 
     fn term(change: Option<LeaderChange>) -> Option<Option<u64>> {
@@ -129,40 +108,35 @@ mod tests {
     }
 
     #[test]
-    fn f07_the_leader_of_now_comes_first_and_then_every_change() {
+    fn view_reports_the_current_leader_and_then_every_change() {
         let mut view = View::default();
         let first = reading(9, vec![entry("b", 8, 8), entry("a", 5, 5)]);
         assert_eq!(term(view.read(&first)), Some(Some(5)));
         // A new candidate is not a leader change; a new leader value is.
-        assert_eq!(term(view.change(&put(10, entry("c", 10, 10)))), None);
+        assert_eq!(apply(&mut view, 10, put(entry("c", 10, 10))), None);
+        assert_eq!(apply(&mut view, 11, put(entry("a", 5, 11))), Some(Some(5)));
+        assert_eq!(apply(&mut view, 12, deleted("a")), Some(Some(8)));
+        assert_eq!(apply(&mut view, 13, deleted("c")), None);
+        assert_eq!(apply(&mut view, 14, deleted("b")), Some(None));
         assert_eq!(
-            term(view.change(&put(11, entry("a", 5, 11)))),
-            Some(Some(5))
-        );
-        assert_eq!(term(view.change(&gone(12, "a"))), Some(Some(8)));
-        assert_eq!(term(view.change(&gone(13, "c"))), None);
-        assert_eq!(term(view.change(&gone(14, "b"))), Some(None));
-        assert_eq!(
-            term(view.change(&put(15, entry("a", 15, 15)))),
+            apply(&mut view, 15, put(entry("a", 15, 15))),
             Some(Some(15))
         );
     }
 
     #[test]
-    fn f07_nothing_older_is_shown_after_something_newer() {
+    fn stale_reads_and_changes_are_ignored() {
         let mut view = View::default();
-        assert_eq!(
-            term(view.read(&reading(9, vec![entry("a", 5, 5)]))),
-            Some(Some(5))
-        );
-        assert_eq!(term(view.change(&gone(9, "a"))), None);
+        let current = reading(9, vec![entry("a", 5, 5)]);
+        assert_eq!(term(view.read(&current)), Some(Some(5)));
+        assert_eq!(apply(&mut view, 9, deleted("a")), None);
         assert_eq!(term(view.read(&reading(8, Vec::new()))), None);
-        assert_eq!(term(view.read(&reading(9, vec![entry("a", 5, 5)]))), None);
+        assert_eq!(term(view.read(&current)), None);
         assert_eq!(view.revision(), Revision(9));
     }
 
     #[test]
-    fn that_nobody_leads_is_shown_too() {
+    fn absence_of_a_leader_is_reported_once() {
         let mut view = View::default();
         assert_eq!(term(view.read(&reading(3, Vec::new()))), Some(None));
         assert_eq!(term(view.read(&reading(4, Vec::new()))), None);

@@ -2,73 +2,56 @@
 //! self-deadlock.
 
 use std::collections::BTreeMap;
-use std::collections::btree_map::Entry;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
-use crate::coordination::kind::LockKind;
 use crate::label::Label;
+use crate::sync::Mutex;
+use crate::types::LockKind;
 
 /// The recipe and the name.
 type Name = (&'static str, Label);
 
 /// The names of one session.
 #[derive(Default)]
-pub(in crate::coordination) struct Claims(Mutex<BTreeMap<Name, LockKind>>);
+pub(crate) struct Claims(Mutex<BTreeMap<Name, LockKind>>);
 
 impl Claims {
-    /// Claims all of the names, or none if one of them is claimed already.
-    pub(in crate::coordination) fn claim(
+    /// Claims all of the names, which must be distinct, or none if one is already claimed.
+    pub(crate) fn claim(
         self: &Arc<Self>,
         recipe: &'static str,
         names: &[Label],
         kind: LockKind,
-    ) -> Result<Claim, Claimed> {
-        let mut claims = self.lock();
-        let mut own = Vec::new();
-        for name in names {
-            match claims.entry((recipe, name.clone())) {
-                Entry::Vacant(free) => {
-                    free.insert(kind);
-                    own.push((recipe, name.clone()));
-                }
-                Entry::Occupied(taken) => {
-                    let kind = *taken.get();
-                    let name = name.clone();
-                    for name in &own {
-                        claims.remove(name);
-                    }
-                    return Err(Claimed { name, kind });
-                }
-            }
+    ) -> Result<Claim, AlreadyClaimed> {
+        let mut claims = self.0.lock();
+        let names: Vec<_> = names.iter().map(|name| (recipe, name.clone())).collect();
+        if let Some(((_, name), kind)) = names.iter().find_map(|name| claims.get_key_value(name)) {
+            let (name, kind) = (name.clone(), *kind);
+            return Err(AlreadyClaimed { name, kind });
         }
-        drop(claims);
+        claims.extend(names.iter().map(|name| (name.clone(), kind)));
         let claims = self.clone();
-        Ok(Claim { claims, names: own })
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<Name, LockKind>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        Ok(Claim { claims, names })
     }
 }
 
 /// A name that the session holds or waits for already.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::coordination) struct Claimed {
-    pub(in crate::coordination) name: Label,
-    pub(in crate::coordination) kind: LockKind,
+pub(crate) struct AlreadyClaimed {
+    pub(crate) name: Label,
+    pub(crate) kind: LockKind,
 }
 
 /// A guard for claimed names. Dropping it releases them.
-pub(in crate::coordination) struct Claim {
+pub(crate) struct Claim {
     claims: Arc<Claims>,
     names: Vec<Name>,
 }
 
 impl Claim {
     /// Changes the kind of the claimed locks.
-    pub(in crate::coordination) fn set_kind(&self, kind: LockKind) {
-        let mut claims = self.claims.lock();
+    pub(crate) fn set_kind(&self, kind: LockKind) {
+        let mut claims = self.claims.0.lock();
         for name in &self.names {
             claims.insert(name.clone(), kind);
         }
@@ -77,7 +60,7 @@ impl Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        let mut claims = self.claims.lock();
+        let mut claims = self.claims.0.lock();
         for name in &self.names {
             claims.remove(name);
         }
@@ -88,36 +71,29 @@ impl Drop for Claim {
 mod tests {
     use super::*;
 
-    fn names(names: &[&str]) -> Vec<Label> {
-        names.iter().map(|name| (*name).into()).collect()
+    fn mutexes(claims: &Arc<Claims>, names: &[&str]) -> Result<Claim, AlreadyClaimed> {
+        let names: Vec<_> = names.iter().map(|name| Label::from(*name)).collect();
+        claims.claim("mutex", &names, LockKind::Mutex)
     }
 
     #[test]
-    fn e03_a_session_never_waits_for_itself() {
+    fn claimed_name_is_rejected_until_it_is_released() {
         let claims = Arc::new(Claims::default());
-        let own = claims.claim("mutex", &names(&["a"]), LockKind::Mutex);
-        let again = claims.claim("mutex", &names(&["a"]), LockKind::Mutex);
+        let own = mutexes(&claims, &["a"]);
+        let again = mutexes(&claims, &["a"]);
         let (name, kind) = ("a".into(), LockKind::Mutex);
-        assert_eq!(again.err(), Some(Claimed { name, kind }));
-        assert!(claims.claim("rw", &names(&["a"]), LockKind::Read).is_ok());
+        assert_eq!(again.err(), Some(AlreadyClaimed { name, kind }));
+        assert!(claims.claim("rw", &["a".into()], LockKind::Read).is_ok());
         drop(own);
-        assert!(
-            claims
-                .claim("mutex", &names(&["a"]), LockKind::Mutex)
-                .is_ok()
-        );
+        assert!(mutexes(&claims, &["a"]).is_ok());
     }
 
     #[test]
-    fn of_several_names_all_are_claimed_or_none() {
+    fn conflict_on_one_name_claims_none() {
         let claims = Arc::new(Claims::default());
-        let own = claims.claim("mutex", &names(&["b"]), LockKind::Mutex);
-        assert!(
-            claims
-                .claim("mutex", &names(&["a", "b"]), LockKind::Mutex)
-                .is_err()
-        );
-        let other = claims.claim("mutex", &names(&["a", "c"]), LockKind::Mutex);
+        let own = mutexes(&claims, &["b"]);
+        assert!(mutexes(&claims, &["a", "b"]).is_err());
+        let other = mutexes(&claims, &["a", "c"]);
         assert!(own.is_ok() && other.is_ok());
     }
 }

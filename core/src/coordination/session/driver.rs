@@ -1,25 +1,23 @@
 //! The process that renews and closes a session.
 
-use std::future::Future;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 
-use super::handle::Session;
-use super::options::SessionOptions;
+use super::coordinator_state::CoordinatorState;
+use super::error::SessionError;
+use super::handle::{Session, SessionOptions};
 use super::state::{CloseRequest, SessionState};
-use crate::coordination::coordinator_state::CoordinatorState;
-use crate::coordination::error::SessionError;
-use crate::coordination::patience::Patience;
-use crate::event::SessionEvent;
+use crate::event::{CoordinationEvent, SessionEvent};
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::audit::{Evidence, WorkEvidence};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp, timeout};
 use crate::store::{KeepAlive, LeaseError, Operation, TransactError, Transaction, Unknown, Value};
+use crate::sync::{Either, Mutex, either, first};
 use crate::types::SessionEnd;
 
 /// The slot in which the process stores the opened session or the error.
-pub(in crate::coordination) type Outcome = Arc<Mutex<Option<Result<Session, SessionError>>>>;
+pub(crate) type OpenResult = Arc<Mutex<Option<Result<Session, SessionError>>>>;
 
 /// A guard that ends the session when the process exits for any reason.
 struct EndOnDrop(Arc<SessionState>);
@@ -34,37 +32,27 @@ impl Drop for EndOnDrop {
 }
 
 /// The body of the process.
-pub(in crate::coordination) async fn run(
+pub(crate) async fn run_session(
     context: Context,
     coordinator: Arc<CoordinatorState>,
     options: SessionOptions,
     owner: Value,
-    outcome: Outcome,
+    outcome: OpenResult,
 ) -> ExitReason {
-    let opened = {
-        let mut opening = pin!(open(&context, &coordinator, options, owner));
-        let mut exit = pin!(context.exit_requested());
-        std::future::poll_fn(|task| {
-            if let Poll::Ready(reason) = exit.as_mut().poll(task) {
-                return Poll::Ready(Err(reason));
-            }
-            opening.as_mut().poll(task).map(Ok)
-        })
-        .await
-    };
-    let (session, keep_alive) = match opened {
-        Err(reason) => return reason,
-        Ok(Err(error)) => {
-            put(&outcome, Err(error));
+    let opening = open(&context, &coordinator, options, owner);
+    let (session, keep_alive) = match either(context.exit_requested(), opening).await {
+        Either::Left(reason) => return reason,
+        Either::Right(Err(error)) => {
+            *outcome.lock() = Some(Err(error));
             // The caller receives the error through `outcome`; the supervisor does not need
             // it.
             return context.ignore();
         }
-        Ok(Ok(opened)) => opened,
+        Either::Right(Ok(opened)) => opened,
     };
     coordinator.sessions.add(&session);
     let end_on_drop = EndOnDrop(session.clone());
-    put(&outcome, Ok(Session::new(session.clone(), context.id())));
+    *outcome.lock() = Some(Ok(Session::new(session.clone(), context.id())));
     drop(outcome);
     context.ready();
     let ended = renew(&context, &session, keep_alive).await;
@@ -79,15 +67,6 @@ pub(in crate::coordination) async fn run(
     ended.exit.unwrap_or(ExitReason::Normal)
 }
 
-fn put(outcome: &Outcome, result: Result<Session, SessionError>) {
-    // Nothing that can panic runs under this lock.
-    let before = outcome
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .replace(result);
-    drop(before);
-}
-
 /// Grants a lease and writes the fence key that all requests of the session compare.
 async fn open(
     context: &Context,
@@ -97,16 +76,16 @@ async fn open(
 ) -> Result<(Arc<SessionState>, KeepAlive<AnyRuntime>), SessionError> {
     let clock = context.runtime().clone();
     let SessionOptions { ttl, delay } = options;
-    let keep_alive = KeepAlive::grant_beyond(&coordinator.store, clock, ttl, delay).await?;
+    let keep_alive = KeepAlive::grant_beyond(&coordinator.client.store, clock, ttl, delay).await?;
     let lease = keep_alive.handle();
     let id = lease.lease();
-    let key = format!("{}/session/{:016x}", coordinator.root, id.0);
+    let key = format!("{}/session/{:016x}", coordinator.client.root, id.0);
     let put = Operation::put_leased(key.as_str(), &owner, id);
     let put = Transaction::of([put]);
     let mut attempts = 0;
     let revision = loop {
         attempts += 1;
-        match coordinator.store.transact(put.clone()).await {
+        match coordinator.client.store.transact(put.clone()).await {
             Ok(done) => break done.revision,
             // The put is idempotent.
             Err(TransactError::Unknown(_)) if attempts < 3 => {}
@@ -124,17 +103,17 @@ async fn open(
         (key.into(), owner),
         revision,
     );
-    session.announce(SessionEvent::Opened {
+    session.emit(CoordinationEvent::Session(SessionEvent::Opened {
         session: id,
         process: context.id(),
-        coordinator: coordinator.name.clone(),
+        coordinator: coordinator.client.name.clone(),
         ttl,
-    });
+    }));
     Ok((Arc::new(session), keep_alive))
 }
 
 /// How a session ended for its process.
-struct Ended {
+struct Termination {
     end: SessionEnd,
     /// The exit reason, if the process received an exit signal.
     exit: Option<ExitReason>,
@@ -147,7 +126,7 @@ async fn renew(
     context: &Context,
     session: &Arc<SessionState>,
     keep_alive: KeepAlive<AnyRuntime>,
-) -> Ended {
+) -> Termination {
     let mut renewals = Box::pin(keep_alive.run());
     let mut close = pin!(session.close_request.wait());
     let mut ended = pin!(session.ended().wait());
@@ -196,7 +175,7 @@ async fn renew(
         };
         // Must be read before dropping the renewals, which track the lease's deadline.
         let deadline = session.expiry();
-        return Ended {
+        return Termination {
             end,
             exit,
             deadline,
@@ -209,18 +188,18 @@ async fn renew(
 async fn revoke(
     context: &Context,
     session: &SessionState,
-    ended: &Ended,
+    ended: &Termination,
 ) -> Result<(), LeaseError> {
-    let (runtime, began) = (session.runtime(), session.runtime().now());
-    let mut patience = Patience::new();
+    let (runtime, started_at) = (session.runtime(), session.runtime().now());
+    let mut backoff = session.backoff();
     let mut last = None;
     let revoking = async {
         loop {
             match session.store().revoke(session.id()).await {
-                Ok(_) | Err(LeaseError::NotFound { .. }) => return,
+                Ok(_) | Err(LeaseError::NotFound { .. }) => return true,
                 Err(error) => {
                     last = Some(error.clone());
-                    patience.pause(session, "closing a session", error).await;
+                    backoff.sleep("closing a session", error).await;
                 }
             }
         }
@@ -231,23 +210,16 @@ async fn revoke(
             drop(context.exit_requested().await);
         }
         runtime.sleep(session.delay()).await;
+        false
     };
-    let first = async {
-        let (mut revoking, mut exiting) = (pin!(revoking), pin!(exiting));
-        std::future::poll_fn(|task| {
-            if revoking.as_mut().poll(task).is_ready() {
-                return Poll::Ready(true);
-            }
-            exiting.as_mut().poll(task).map(|()| false)
-        })
-        .await
-    };
-    let rest = ended.deadline.since(began);
-    if timeout(runtime, rest, first).await == Ok(true) {
+    let rest = ended.deadline.since(started_at);
+    if timeout(runtime, rest, first(revoking, exiting)).await == Ok(true) {
         let id = session.id();
-        session.announce(SessionEvent::Removed { session: id });
+        session.emit(CoordinationEvent::Session(SessionEvent::Removed {
+            session: id,
+        }));
         return Ok(());
     }
-    let limit = runtime.now().since(began);
+    let limit = runtime.now().since(started_at);
     Err(last.unwrap_or(Unknown::TimedOut { limit }.into()))
 }

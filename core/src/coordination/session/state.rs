@@ -2,24 +2,20 @@
 
 use std::any::Any;
 use std::collections::BTreeMap;
-use std::error::Error;
-use std::future::Future;
 use std::pin::pin;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
-use std::task::Poll;
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use super::claims::Claims;
+use super::coordinator_state::CoordinatorState;
+use super::error::CloseError;
 use super::hold::{Hold, HoldEnd};
-use crate::coordination::coordinator_state::CoordinatorState;
-use crate::coordination::error::CloseError;
+use super::withdrawal::Withdrawals;
+use crate::coordination::client::StoreClient;
 use crate::coordination::keyspace::Keyspace;
-use crate::coordination::latch::Latch;
-use crate::coordination::patience::Patience;
-use crate::coordination::withdrawal::Withdrawals;
+use crate::coordination::retry::Backoff;
 use crate::event::{CoordinationEvent, SessionEvent};
-use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, Timestamp};
@@ -27,6 +23,7 @@ use crate::store::{
     Compare, Key, KeyRange, LeaseEnd, LeaseError, LeaseHandle, LeaseId, LeaseState, Operand,
     Operation, Relation, Revision, Store, TransactError, Transaction, Value,
 };
+use crate::sync::{Either, Latch, Mutex, either};
 use crate::types::{LossCause, SessionEnd};
 
 /// The requested way to end a session.
@@ -42,7 +39,7 @@ pub(super) enum CloseRequest {
 type SharedValues = BTreeMap<(&'static str, Label), Weak<dyn Any + Send + Sync>>;
 
 /// One session.
-pub(in crate::coordination) struct SessionState {
+pub(crate) struct SessionState {
     coordinator: Arc<CoordinatorState>,
     /// The identity of the store that granted the lease, if the runtime is audited.
     store_id: Option<u128>,
@@ -72,7 +69,7 @@ impl SessionState {
         fence_revision: Revision,
     ) -> Self {
         Self {
-            store_id: coordinator.store.audited_id(),
+            store_id: coordinator.client.store.audited_id(),
             coordinator,
             lease,
             delay,
@@ -89,42 +86,51 @@ impl SessionState {
         }
     }
 
-    pub(in crate::coordination) const fn id(&self) -> LeaseId {
+    pub(crate) const fn id(&self) -> LeaseId {
         self.lease.lease()
     }
 
-    pub(in crate::coordination) fn coordinator(&self) -> &CoordinatorState {
+    pub(crate) fn coordinator(&self) -> &CoordinatorState {
         &self.coordinator
     }
 
-    pub(in crate::coordination) fn runtime(&self) -> &AnyRuntime {
-        self.coordinator.node.runtime()
+    pub(crate) fn client(&self) -> &StoreClient {
+        &self.coordinator.client
     }
 
-    pub(in crate::coordination) fn store(&self) -> &Store {
-        &self.coordinator.store
+    pub(crate) fn runtime(&self) -> &AnyRuntime {
+        self.client().runtime()
     }
 
-    pub(in crate::coordination) fn withdrawals(&self) -> &Arc<Withdrawals> {
+    pub(crate) fn store(&self) -> &Store {
+        &self.client().store
+    }
+
+    /// Returns a new backoff for the store requests of one call.
+    pub(crate) fn backoff(&self) -> Backoff<'_> {
+        Backoff::new(self.client())
+    }
+
+    pub(crate) fn withdrawals(&self) -> &Arc<Withdrawals> {
         &self.coordinator.withdrawals
     }
 
-    pub(in crate::coordination) const fn claims(&self) -> &Arc<Claims> {
+    pub(crate) const fn claims(&self) -> &Arc<Claims> {
         &self.claims
     }
 
     /// Returns the keyspace of a recipe and name.
-    pub(in crate::coordination) fn keyspace(&self, recipe: &str, name: &Label) -> Keyspace {
-        Keyspace::new(&self.coordinator.root, recipe, name)
+    pub(crate) fn keyspace(&self, recipe: &str, name: &Label) -> Keyspace {
+        self.client().keyspace(recipe, name)
     }
 
     /// Returns a number that is unique among this session's attempts.
-    pub(in crate::coordination) fn next_attempt(&self) -> u64 {
+    pub(crate) fn next_attempt(&self) -> u64 {
         self.attempts.fetch_add(1, Ordering::Relaxed) + 1
     }
 
     /// Returns a number that is unique among the coordinator's observers.
-    pub(in crate::coordination) fn next_observer(&self) -> u64 {
+    pub(crate) fn next_observer(&self) -> u64 {
         self.coordinator.observers.fetch_add(1, Ordering::Relaxed) + 1
     }
 
@@ -151,7 +157,7 @@ impl SessionState {
     }
 
     /// Checks that the session is still valid, and ends it if its deadline has passed.
-    pub(in crate::coordination) fn check(&self) -> Result<(), SessionEnd> {
+    pub(crate) fn check(&self) -> Result<(), SessionEnd> {
         if self.ended.get().is_none() {
             match (self.until(), self.lease.state()) {
                 (Some(until), _) if self.runtime().now() < until => return Ok(()),
@@ -164,12 +170,12 @@ impl SessionState {
     }
 
     /// Ends the session if its deadline has passed.
-    pub(in crate::coordination) fn end_if_due(&self) {
+    pub(crate) fn end_if_due(&self) {
         self.check().unwrap_or(());
     }
 
     /// Returns the latch that is set when the session ends.
-    pub(in crate::coordination) const fn ended(&self) -> &Latch<SessionEnd> {
+    pub(crate) const fn ended(&self) -> &Latch<SessionEnd> {
         &self.ended
     }
 
@@ -189,22 +195,22 @@ impl SessionState {
 
     /// Records that the lease no longer exists in the store. Returns the reason why the
     /// session ended, which may be an earlier one.
-    pub(in crate::coordination) fn gone(&self) -> SessionEnd {
+    pub(crate) fn mark_gone(&self) -> SessionEnd {
         self.end(SessionEnd::Gone);
         self.check().err().unwrap_or(SessionEnd::Gone)
     }
 
     /// Ends the session, unless it has already ended. Its holds are reported as lost before
     /// any task is notified.
-    pub(in crate::coordination) fn end(&self, end: SessionEnd) {
+    pub(crate) fn end(&self, end: SessionEnd) {
         let holds = {
-            let mut holds = self.holds();
+            let mut holds = self.holds.lock();
             if self.ended.get().is_some() {
                 return;
             }
             // No hold can be added from here on: `hold` checks under the same lock.
             let held = std::mem::take(&mut *holds);
-            self.announce_ending(&held, end);
+            self.emit_end(&held, end);
             self.ended.set(end);
             held
         };
@@ -214,28 +220,31 @@ impl SessionState {
         }
     }
 
-    fn announce_ending(&self, held: &BTreeMap<u64, Arc<Hold>>, end: SessionEnd) {
+    fn emit_end(&self, held: &BTreeMap<u64, Arc<Hold>>, end: SessionEnd) {
         let (session, now) = (self.id(), self.runtime().now());
         let cause = LossCause::Session(end);
         for hold in held.values() {
             let resource = hold.resource();
-            self.announce_all(resource.lost(session, hold.token(), hold.held(now), cause));
+            self.emit_all(resource.lost(session, hold.token(), hold.held(now), cause));
         }
-        self.announce(SessionEvent::Ended { session, end });
+        self.emit(CoordinationEvent::Session(SessionEvent::Ended {
+            session,
+            end,
+        }));
     }
 
     /// Adds a hold, unless the session has ended. Emits the `granted` events first.
-    pub(in crate::coordination) fn hold(
+    pub(crate) fn hold(
         &self,
         hold: Hold,
         granted: Vec<CoordinationEvent>,
     ) -> Result<Arc<Hold>, SessionEnd> {
         self.check()?;
-        let mut holds = self.holds();
+        let mut holds = self.holds.lock();
         if let Some(end) = self.ended.get() {
             return Err(end);
         }
-        self.announce_all(granted);
+        self.emit_all(granted);
         let hold = Arc::new(hold);
         hold.begin(self.id());
         holds.insert(hold.key(), hold.clone());
@@ -243,12 +252,8 @@ impl SessionState {
     }
 
     /// Ends one hold. If it has already ended, returns that earlier end as the error.
-    pub(in crate::coordination) fn end_hold(
-        &self,
-        hold: &Arc<Hold>,
-        end: HoldEnd,
-    ) -> Result<(), HoldEnd> {
-        let mut holds = self.holds();
+    pub(crate) fn end_hold(&self, hold: &Arc<Hold>, end: HoldEnd) -> Result<(), HoldEnd> {
+        let mut holds = self.holds.lock();
         if holds.remove(&hold.key()).is_none() {
             drop(holds);
             // The task that removed the hold may not have set its end yet.
@@ -259,7 +264,7 @@ impl SessionState {
         let (session, token) = (self.id(), hold.token());
         let held = hold.held(self.runtime().now());
         let resource = hold.resource();
-        self.announce_all(match end {
+        self.emit_all(match end {
             HoldEnd::Released => resource.released(session, token, held),
             HoldEnd::Lost(cause) => resource.lost(session, token, held, cause),
         });
@@ -268,70 +273,44 @@ impl SessionState {
         Ok(())
     }
 
-    fn holds(&self) -> MutexGuard<'_, BTreeMap<u64, Arc<Hold>>> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.holds.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Shares a value among the handles of a recipe and name, replacing any earlier one.
-    pub(in crate::coordination) fn share<T>(
-        &self,
-        recipe: &'static str,
-        name: &Label,
-        value: &Arc<T>,
-    ) where
+    pub(crate) fn share<T>(&self, recipe: &'static str, name: &Label, value: &Arc<T>)
+    where
         T: Send + Sync + 'static,
     {
         let value: Weak<T> = Arc::downgrade(value);
-        let mut shared = self.lock_shared();
+        let mut shared = self.shared.lock();
         shared.retain(|_, value| value.strong_count() > 0);
         shared.insert((recipe, name.clone()), value);
     }
 
     /// Returns the last shared value, if it is still referenced.
-    pub(in crate::coordination) fn shared<T>(
-        &self,
-        recipe: &'static str,
-        name: &Label,
-    ) -> Option<Arc<T>>
+    pub(crate) fn shared<T>(&self, recipe: &'static str, name: &Label) -> Option<Arc<T>>
     where
         T: Send + Sync + 'static,
     {
         let key = (recipe, name.clone());
-        let value = self.lock_shared().get(&key)?.upgrade()?;
+        let value = self.shared.lock().get(&key)?.upgrade()?;
         value.downcast().ok()
     }
 
-    fn lock_shared(&self) -> MutexGuard<'_, SharedValues> {
-        // Nothing that can panic runs under this lock.
-        self.shared.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns the output of `work`, or an error if the session ends first.
-    pub(in crate::coordination) async fn unless_ended<F: Future>(
-        &self,
-        work: F,
-    ) -> Result<F::Output, SessionEnd> {
-        let mut work = pin!(work);
-        let mut ended = pin!(self.ended.wait());
-        std::future::poll_fn(|context| {
-            if let Poll::Ready(end) = ended.as_mut().poll(context) {
-                return Poll::Ready(Err(end));
-            }
-            work.as_mut().poll(context).map(Ok)
-        })
-        .await
+    pub(crate) async fn unless_ended<F: Future>(&self, work: F) -> Result<F::Output, SessionEnd> {
+        match either(self.ended.wait(), pin!(work)).await {
+            Either::Left(end) => Err(end),
+            Either::Right(output) => Ok(output),
+        }
     }
 
     /// Returns the fence comparison that every request of the session includes.
-    pub(in crate::coordination) fn fence(&self) -> Compare {
+    pub(crate) fn fence(&self) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::mod_revision(&self.fence, revision)
     }
 
     /// Returns a comparison that succeeds if a key was last changed before the fence was
     /// raised.
-    pub(in crate::coordination) fn unchanged_since_fence(&self, key: &Key) -> Compare {
+    pub(crate) fn unchanged_since_fence(&self, key: &Key) -> Compare {
         let revision = Revision(self.fence_revision.load(Ordering::Acquire));
         Compare::new(
             KeyRange::key(key),
@@ -341,64 +320,48 @@ impl SessionState {
     }
 
     /// Returns the fence key.
-    pub(in crate::coordination) const fn fence_key(&self) -> &Key {
+    pub(crate) const fn fence_key(&self) -> &Key {
         &self.fence
     }
 
     /// Records the observed revision of the fence key, which later requests compare.
-    pub(in crate::coordination) fn fence_found(&self, revision: Revision) {
+    pub(crate) fn observe_fence(&self, revision: Revision) {
         self.fence_revision.fetch_max(revision.0, Ordering::AcqRel);
     }
 
     /// Ensures that no earlier request of this session can still take effect. Never
     /// completes if the session has ended.
-    pub(in crate::coordination) async fn fence_late_requests(&self) {
-        let mut patience = Patience::new();
+    pub(crate) async fn fence_late_requests(&self) {
+        let mut backoff = self.backoff();
         let raise = Operation::put_leased(&self.fence, &self.owner, self.id());
         let raise = Transaction::when([Compare::exists(&self.fence)]).then([raise]);
         loop {
             match self.store().transact(raise.clone()).await {
-                Ok(done) if done.succeeded => return self.fence_found(done.revision),
+                Ok(done) if done.succeeded => return self.observe_fence(done.revision),
                 Ok(_) | Err(TransactError::LeaseNotFound { .. }) => {
                     self.end(SessionEnd::Gone);
                     return std::future::pending().await;
                 }
-                Err(error) => patience.pause(self, "fencing late requests", error).await,
+                Err(error) => backoff.sleep("fencing late requests", error).await,
             }
         }
     }
 
-    pub(in crate::coordination) fn announce(&self, event: SessionEvent) {
-        self.announce_in_namespace(CoordinationEvent::Session(event));
-    }
-
-    pub(in crate::coordination) fn announce_all(&self, events: Vec<CoordinationEvent>) {
+    pub(crate) fn emit_all(&self, events: Vec<CoordinationEvent>) {
         for event in events {
-            self.announce_in_namespace(event);
+            self.emit(event);
         }
     }
 
-    fn announce_in_namespace(&self, event: CoordinationEvent) {
+    pub(crate) fn emit(&self, event: CoordinationEvent) {
         self.runtime().attest(|| {
             Evidence::Coordination(CoordinationEvidence::Namespace(Namespace {
                 kind: self.store().kind(),
                 store: self.store_id,
-                root: self.coordinator.root.clone(),
+                root: self.client().root.clone(),
             }))
         });
-        self.coordinator.announce(event);
-    }
-
-    /// Reports an error of the store as an incident.
-    pub(in crate::coordination) fn report<E>(
-        &self,
-        severity: Severity,
-        doing: &'static str,
-        source: E,
-    ) where
-        E: Error + Send + 'static,
-    {
-        self.coordinator.report(severity, doing, source);
+        self.client().emit(event);
     }
 }
 

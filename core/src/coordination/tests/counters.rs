@@ -4,9 +4,9 @@ use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_store::{Fault, FaultyStore};
-use super::fixture::{Fixture, LONG, for_all_seeds};
+use super::fixture::{Fixture, LONG, SECOND, for_all_seeds};
 use crate::coordination::{Counter, CounterError};
-use crate::event::{CoordinationEvent, CounterEvent, Event, FailureEvent};
+use crate::event::{CounterEvent, Event, FailureEvent};
 use crate::failure::Severity;
 use crate::runtime::{Clock as _, timeout};
 use crate::testing::TestRuntime;
@@ -15,24 +15,10 @@ fn counter(fixture: &Fixture) -> Counter<TestRuntime> {
     Counter::new(&fixture.coordinator, "hits")
 }
 
-fn events(fixture: &Fixture) -> Vec<CounterEvent> {
-    let events = fixture.events().into_iter();
-    events
-        .filter_map(|event| match event {
-            CoordinationEvent::Counter(event) => Some(event),
-            CoordinationEvent::Session(_)
-            | CoordinationEvent::Lock(_)
-            | CoordinationEvent::Election(_)
-            | CoordinationEvent::Barrier(_)
-            | CoordinationEvent::Consensus(_) => None,
-        })
-        .collect()
-}
-
 /// Returns the sums of the confirmed and of the indeterminate additions.
 fn added(fixture: &Fixture) -> (i64, i64) {
     let mut sums = (0, 0);
-    for event in events(fixture) {
+    for event in events!(fixture, Counter) {
         match event {
             CounterEvent::Added { by, .. } => sums.0 += by,
             CounterEvent::Unknown { by, .. } => sums.1 += by,
@@ -67,18 +53,18 @@ fn warnings(fixture: &Fixture) -> usize {
 fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
     for_all_seeds(async |fixture| {
         let mut stores = Vec::new();
-        let answered = Arc::new(Mutex::new((0, 0)));
+        let results = Arc::new(Mutex::new((0, 0)));
         for client in 0..4 {
             let faulty = FaultyStore::random(&fixture, &format!("faults of {client}"));
-            let (counter, answered) = (over(&faulty), answered.clone());
+            let (counter, results) = (over(&faulty), results.clone());
             stores.push(faulty);
             fixture.spawn(async move {
                 for _ in 0..8 {
                     let result = counter.add(1, Duration::from_millis(400)).await;
-                    let mut answered = answered.lock().unwrap();
+                    let mut results = results.lock().unwrap();
                     match result {
-                        Ok(_) => answered.0 += 1,
-                        Err(CounterError::Unknown { .. }) => answered.1 += 1,
+                        Ok(_) => results.0 += 1,
+                        Err(CounterError::Unknown { .. }) => results.1 += 1,
                         Err(CounterError::TimedOut { .. } | CounterError::Refused { .. }) => {}
                         Err(error) => panic!("{error}"),
                     }
@@ -92,7 +78,7 @@ fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
         }
         let total = counter(&fixture).load(LONG).await.unwrap();
         let (certain, unknown) = added(&fixture);
-        assert_eq!((certain, unknown), *answered.lock().unwrap());
+        assert_eq!((certain, unknown), *results.lock().unwrap());
         assert!(certain > 0);
         assert!(
             (certain..=certain + unknown).contains(&total),
@@ -104,22 +90,20 @@ fn total_under_faults_is_bounded_by_confirmed_and_indeterminate_additions() {
 
 #[test]
 fn addition_with_a_lost_response_is_applied_once() {
-    for rivals in [0, 2] {
+    for competitors in [0, 2] {
         for_all_seeds(async |fixture| {
             let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-            let (slow, rival) = (over(&faulty), counter(&fixture));
-            rival.add(10, LONG).await.unwrap();
-            let clock = fixture.node.runtime().clone();
-            fixture.spawn(async move {
-                clock.sleep(Duration::from_secs(1)).await;
-                for _ in 0..rivals {
-                    rival.add(100, LONG).await.unwrap();
+            let (slow, competitor) = (over(&faulty), counter(&fixture));
+            competitor.add(10, LONG).await.unwrap();
+            fixture.spawn_after(SECOND, async move {
+                for _ in 0..competitors {
+                    competitor.add(100, LONG).await.unwrap();
                 }
             });
             assert_eq!(slow.add(1, WITHIN).await, Ok(11));
             let total = counter(&fixture).load(LONG).await;
-            assert_eq!(total, Ok(11 + 100 * rivals));
-            assert_eq!(added(&fixture), (11 + 100 * rivals, 0));
+            assert_eq!(total, Ok(11 + 100 * competitors));
+            assert_eq!(added(&fixture), (11 + 100 * competitors, 0));
             assert_eq!(warnings(&fixture), 1);
             fixture.finish().await;
         });
@@ -130,11 +114,9 @@ fn addition_with_a_lost_response_is_applied_once() {
 fn lost_addition_is_retried_after_a_concurrent_one() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::Late]);
-        let (slow, rival) = (over(&faulty), counter(&fixture));
-        let clock = fixture.node.runtime().clone();
-        fixture.spawn(async move {
-            clock.sleep(Duration::from_secs(1)).await;
-            rival.add(100, LONG).await.unwrap();
+        let (slow, competitor) = (over(&faulty), counter(&fixture));
+        fixture.spawn_after(SECOND, async move {
+            competitor.add(100, LONG).await.unwrap();
         });
         assert_eq!(slow.add(1, WITHIN).await, Ok(101));
         assert_eq!(added(&fixture), (101, 0));
@@ -161,12 +143,14 @@ fn lost_requests_return_unknown_at_the_timeout() {
         let slow = over(&faulty);
         let started_at = fixture.node.runtime().now();
         let result = slow.add(7, WITHIN).await;
-        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
-        assert!(unknown, "{result:?}");
+        assert_matches!(result, Err(CounterError::Unknown { .. }));
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN);
         let counter = "hits".into();
         let by = 7;
-        assert_eq!(events(&fixture), [CounterEvent::Unknown { counter, by }]);
+        assert_eq!(
+            events!(fixture, Counter),
+            [CounterEvent::Unknown { counter, by }]
+        );
         fixture.finish().await;
     });
 }
@@ -175,17 +159,15 @@ fn lost_requests_return_unknown_at_the_timeout() {
 fn compacted_history_makes_the_outcome_unknown() {
     for_all_seeds(async |fixture| {
         let faulty = FaultyStore::scripted(&fixture, &[Fault::ResponseLost]);
-        let (slow, rival) = (over(&faulty), counter(&fixture));
-        let (store, clock) = (fixture.store.clone(), fixture.node.runtime().clone());
-        fixture.spawn(async move {
-            clock.sleep(Duration::from_secs(1)).await;
-            rival.add(100, LONG).await.unwrap();
+        let (slow, competitor) = (over(&faulty), counter(&fixture));
+        let store = fixture.store.clone();
+        fixture.spawn_after(SECOND, async move {
+            competitor.add(100, LONG).await.unwrap();
             let last = store.put("another", "").await.unwrap();
             store.compact(last).await.unwrap();
         });
         let result = slow.add(1, WITHIN).await;
-        let unknown = matches!(result, Err(CounterError::Unknown { .. }));
-        assert!(unknown, "{result:?}");
+        assert_matches!(result, Err(CounterError::Unknown { .. }));
         assert_eq!(added(&fixture), (100, 1));
         assert_eq!(counter(&fixture).load(LONG).await, Ok(101));
         fixture.finish().await;
@@ -212,18 +194,15 @@ fn rejected_addition_has_no_effect_and_is_reported() {
         let faulty = FaultyStore::always(&fixture, Fault::Rejected);
         let started_at = fixture.node.runtime().now();
         let result = over(&faulty).add(1, WITHIN).await;
-        let rejected = matches!(result, Err(CounterError::Refused { .. }));
-        assert!(rejected, "{result:?}");
+        assert_matches!(result, Err(CounterError::Refused { .. }));
         faulty.isolate();
         let result = over(&faulty).load(WITHIN).await;
-        let unreadable = matches!(result, Err(CounterError::Unreadable { .. }));
-        assert!(unreadable, "{result:?}");
+        assert_matches!(result, Err(CounterError::Unreadable { .. }));
         assert_eq!(fixture.node.runtime().now().since(started_at), WITHIN * 2);
-        let events = events(&fixture);
-        let rejected = |event: &CounterEvent| matches!(event, CounterEvent::Refused { .. });
-        assert!(
-            events.len() == 2 && events.iter().all(rejected),
-            "{events:?}"
+        let events = events!(fixture, Counter);
+        assert_matches!(
+            events[..],
+            [CounterEvent::Refused { .. }, CounterEvent::Refused { .. }]
         );
         assert_eq!(warnings(&fixture), 2);
         assert_eq!(counter(&fixture).load(LONG).await, Ok(0));

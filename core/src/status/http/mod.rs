@@ -40,7 +40,7 @@ const HEAD_LEN_MAX: usize = 16 * 1024;
 const START_LIMIT: Duration = Duration::from_secs(10);
 
 /// Backoff after a failed accept.
-const PAUSE: Duration = Duration::from_secs(1);
+const ACCEPT_BACKOFF: Duration = Duration::from_secs(1);
 
 /// The server could not bind its address. Retryable once the address is free.
 #[derive(Debug, thiserror::Error)]
@@ -64,10 +64,10 @@ impl HttpAddress {
 
 /// Returns the server's child spec. `address` is `host:port`, or a port on the loopback
 /// interface.
-pub(crate) fn child_spec(sources: Sources, address: Label) -> (ChildSpec, HttpAddress) {
+pub(crate) fn child_spec(sources: Arc<Sources>, address: Label) -> (ChildSpec, HttpAddress) {
     let bound = HttpAddress::default();
     let known = bound.clone();
-    sources.parts().node.reporter().count_events();
+    sources.node.reporter().count_events();
     let body = move |context: Context| {
         let (sources, address, bound) = (sources.clone(), address.clone(), bound.clone());
         serve(context, sources, address, bound)
@@ -81,7 +81,7 @@ pub(crate) fn child_spec(sources: Sources, address: Label) -> (ChildSpec, HttpAd
 
 async fn serve(
     context: Context,
-    sources: Sources,
+    sources: Arc<Sources>,
     address: Label,
     bound: HttpAddress,
 ) -> Result<(), HttpError> {
@@ -100,9 +100,9 @@ async fn serve(
         while let Poll::Ready(accepted) = listener.poll_accept(task) {
             let is_accepted = accepted.is_ok();
             let mut connection = match accepted {
-                Ok((stream, _)) => answer(stream, runtime.clone(), responder.clone()),
+                Ok((stream, _)) => serve_connection(stream, runtime.clone(), responder.clone()),
                 // For example, the file descriptors are exhausted.
-                Err(_) => Box::pin(runtime.sleep(PAUSE)),
+                Err(_) => Box::pin(runtime.sleep(ACCEPT_BACKOFF)),
             };
             if connection.as_mut().poll(task).is_pending() {
                 if connections.len() == CONNECTIONS_MAX {
@@ -130,7 +130,7 @@ async fn listen(address: &str, bound: &HttpAddress) -> io::Result<TcpListener> {
 }
 
 /// Serves the request of one connection.
-fn answer(
+fn serve_connection(
     stream: TcpStream,
     runtime: AnyRuntime,
     responder: Arc<Responder>,

@@ -16,21 +16,21 @@ use crate::system::{System, SystemError};
 const LIMIT: Duration = Duration::from_secs(20);
 
 /// Sends a request as a simple client does. Blocks this thread; the server runs on another.
-fn ask(address: SocketAddr, request: &str) -> String {
+fn send_request(address: SocketAddr, request: &str) -> String {
     let mut stream = TcpStream::connect(address).unwrap();
     stream.set_read_timeout(Some(LIMIT)).unwrap();
     stream.write_all(request.as_bytes()).unwrap();
-    let mut answer = String::new();
-    stream.read_to_string(&mut answer).unwrap();
-    answer
+    let mut response = String::new();
+    stream.read_to_string(&mut response).unwrap();
+    response
 }
 
 fn get(address: SocketAddr, path: &str) -> (String, String) {
-    let answer = ask(
+    let response = send_request(
         address,
         &format!("GET {path} HTTP/1.1\r\nHost: {address}\r\n\r\n"),
     );
-    let (head, body) = answer.split_once("\r\n\r\n").unwrap();
+    let (head, body) = response.split_once("\r\n\r\n").unwrap();
     (head.to_owned(), body.to_owned())
 }
 
@@ -52,7 +52,7 @@ async fn start() -> (System, SocketAddr) {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn each_path_has_its_answer_until_the_node_stops() {
+async fn every_path_is_served_until_the_node_stops() {
     let (system, address) = start().await;
     for (path, expected) in [("/ready", "ready\n"), ("/alive", "alive\n")] {
         let (head, body) = get(address, path);
@@ -71,7 +71,7 @@ async fn each_path_has_its_answer_until_the_node_stops() {
         assert!(metrics.lines().any(|it| it == line), "{line}: {metrics}");
     }
     let accept = "Accept: application/openmetrics-text;version=1.0.0,text/plain;q=0.5";
-    let response = ask(
+    let response = send_request(
         address,
         &format!("GET /metrics HTTP/1.1\r\n{accept}\r\n\r\n"),
     );
@@ -86,9 +86,14 @@ async fn each_path_has_its_answer_until_the_node_stops() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_request_that_no_operator_makes_is_refused() {
+async fn foreign_host_wrong_method_and_oversized_request_are_rejected() {
     let (system, address) = start().await;
-    let code = |request: &str| ask(address, request).split(' ').nth(1).map(str::to_owned);
+    let code = |request: &str| {
+        send_request(address, request)
+            .split(' ')
+            .nth(1)
+            .map(str::to_owned)
+    };
     let with_host = |host: &str| code(&format!("GET /status HTTP/1.1\r\nHost: {host}\r\n\r\n"));
     for own in [
         "localhost",
@@ -116,9 +121,9 @@ async fn a_request_that_no_operator_makes_is_refused() {
     let mut stream = TcpStream::connect(address).unwrap();
     // The server may reject the request before it is fully sent.
     drop(stream.write_all(long.as_bytes()));
-    let mut answer = String::new();
-    drop(stream.read_to_string(&mut answer));
-    assert!(!answer.starts_with("HTTP/1.1 2"), "{answer}");
+    let mut response = String::new();
+    drop(stream.read_to_string(&mut response));
+    assert!(!response.starts_with("HTTP/1.1 2"), "{response}");
     system.stop().await;
 }
 
@@ -139,7 +144,7 @@ async fn half_closed_requests_get_a_response() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn clients_that_say_nothing_keep_nobody_out() {
+async fn idle_connections_do_not_block_other_clients() {
     let (system, address) = start().await;
     let connect = |_| TcpStream::connect(address).unwrap();
     let silent: Vec<_> = (0..2 * CONNECTIONS_MAX).map(connect).collect();
@@ -149,7 +154,7 @@ async fn clients_that_say_nothing_keep_nobody_out() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 1)]
-async fn a_worker_that_blocks_its_thread_leaves_the_node_alive() {
+async fn node_is_alive_while_a_worker_blocks_its_thread() {
     let system = System::builder().http("0").start().await.unwrap();
     let address = system.http_address().unwrap();
     let (begun, begin) = sync_channel(1);
@@ -172,7 +177,7 @@ async fn a_worker_that_blocks_its_thread_leaves_the_node_alive() {
 }
 
 #[tokio::test]
-async fn an_address_that_is_taken_stops_the_start() {
+async fn start_fails_if_the_address_is_in_use() {
     let taken = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
     let address = taken.local_addr().unwrap().to_string();
     let started = System::builder().http(address.clone()).start().await;
@@ -189,7 +194,7 @@ fn full() -> Status {
 }
 
 #[test]
-fn the_documented_metrics_are_those_that_there_are() {
+fn documented_metrics_match_the_exported_ones() {
     let metrics = crate::telemetry::Metrics::new();
     let text = exposition::write(&full(), Some(&metrics), Format::Prometheus).unwrap();
     let names = text.lines().filter_map(|line| {
@@ -230,7 +235,7 @@ fn promtool_accepts_the_metrics() {
 }
 
 #[test]
-fn the_text_of_a_label_stays_within_it() {
+fn label_values_are_escaped() {
     let mut status = full();
     status.names[0].scope = "a\"} 7\n\\".into();
     let text = exposition::write(&status, None, Format::Prometheus).unwrap();
@@ -239,7 +244,7 @@ fn the_text_of_a_label_stays_within_it() {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn the_page_shows_the_node_and_takes_names_as_text() {
+async fn page_shows_the_node_and_escapes_names() {
     let (system, address) = start().await;
     let Some(page) = dom(&format!("http://{address}/")) else {
         return;
@@ -255,7 +260,7 @@ async fn the_page_shows_the_node_and_takes_names_as_text() {
 }
 
 #[test]
-fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
+fn page_filters_by_keyboard_and_reports_an_unresponsive_node() {
     let script = r#"
         const text = id => document.getElementById(id).innerText;
         const until = async condition => { while (!condition()) await new Promise(done => setTimeout(done, 50)); };
@@ -268,29 +273,29 @@ fn the_page_can_be_filtered_by_key_and_says_when_the_node_is_silent() {
         const filtered = text('locks');
         filter.dispatchEvent(new KeyboardEvent('keydown', { key: 'Escape', bubbles: true }));
         const after = text('locks');
-        answers = false;
+        responds = false;
         await until(() => !document.getElementById('silent').hidden);
         const silent = [text('silent'), text('ready')];
-        answers = true;
+        responds = true;
         await until(() => document.getElementById('silent').hidden);
         result = { details, before, filtered, after, silent, narrow: document.documentElement.scrollWidth <= innerWidth };
     "#;
     let mut status = full();
     status.store.as_mut().unwrap().problem = Some("repairing <b>files".into());
-    let Some(seen) = run(&status, script) else {
+    let Some(observed) = run(&status, script) else {
         return;
     };
-    for fact in ["repairing <b>files", "46 MiB of 1 GiB"] {
-        assert!(seen.details.contains(fact), "{}", seen.details);
+    for text in ["repairing <b>files", "46 MiB of 1 GiB"] {
+        assert!(observed.details.contains(text), "{}", observed.details);
     }
-    assert!(seen.before.contains("archive") && seen.before.contains("journal"));
-    assert!(!seen.filtered.contains("archive") && seen.filtered.contains("journal"));
-    assert_eq!(seen.before, seen.after);
+    assert!(observed.before.contains("archive") && observed.before.contains("journal"));
+    assert!(!observed.filtered.contains("archive") && observed.filtered.contains("journal"));
+    assert_eq!(observed.before, observed.after);
     assert!(
-        seen.silent[0].contains("n1 is not responding."),
+        observed.silent[0].contains("n1 is not responding."),
         "{:?}",
-        seen.silent
+        observed.silent
     );
-    assert_eq!(seen.silent[1], "Not responding");
-    assert!(seen.narrow);
+    assert_eq!(observed.silent[1], "Not responding");
+    assert!(observed.narrow);
 }

@@ -1,0 +1,67 @@
+//! State shared by the sessions of one coordinator, and detection of revoked sessions.
+
+use std::collections::BTreeMap;
+use std::convert::Infallible;
+use std::sync::atomic::AtomicU64;
+use std::sync::{Arc, Weak};
+use std::time::Duration;
+
+use super::held_entries::HeldEntries;
+use super::state::SessionState;
+use super::withdrawal::Withdrawals;
+use crate::coordination::client::StoreClient;
+use crate::runtime::Clock as _;
+use crate::store::{Change, Key, KeyRange};
+use crate::sync::Mutex;
+
+pub(crate) struct CoordinatorState {
+    pub(crate) client: Arc<StoreClient>,
+    pub(crate) withdrawals: Arc<Withdrawals>,
+    pub(crate) sessions: Sessions,
+    pub(crate) held_entries: HeldEntries,
+    /// The number of election observers created so far.
+    pub(crate) observers: AtomicU64,
+}
+
+/// The live sessions of a coordinator, by their keys in the store.
+#[derive(Default)]
+pub(crate) struct Sessions(Mutex<BTreeMap<Key, Weak<SessionState>>>);
+
+impl Sessions {
+    pub(super) fn add(&self, session: &Arc<SessionState>) {
+        let key = session.fence_key().clone();
+        self.0.lock().insert(key, Arc::downgrade(session));
+    }
+
+    pub(super) fn remove(&self, session: &SessionState) {
+        self.0.lock().remove(session.fence_key());
+    }
+
+    fn get(&self, key: &Key) -> Option<Arc<SessionState>> {
+        self.0.lock().get(key)?.upgrade()
+    }
+}
+
+/// The delay before restarting a failed watch.
+const WATCH_RETRY_DELAY: Duration = Duration::from_millis(500);
+
+/// Ends each of a coordinator's sessions whose key is deleted from the store, directly or
+/// by lease revocation. Store errors are not reported here, because the next renewal is a
+/// slower fallback.
+pub(super) async fn watch_sessions(coordinator: &CoordinatorState) -> Infallible {
+    let range = KeyRange::prefix(format!("{}/session/", coordinator.client.root));
+    loop {
+        if let Ok(mut watch) = coordinator.client.store.watch(range.clone()).await {
+            while let Ok(changes) = watch.next().await {
+                let revoked = changes.changes.iter().filter_map(|change| match change {
+                    Change::Deleted { key, .. } => coordinator.sessions.get(key),
+                    Change::Put { .. } => None,
+                });
+                for session in revoked {
+                    session.mark_gone();
+                }
+            }
+        }
+        coordinator.client.runtime().sleep(WATCH_RETRY_DELAY).await;
+    }
+}

@@ -1,0 +1,343 @@
+//! The system components that support the application: store, coordination and registry.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
+use super::config::{StartMode, StoreSettings, SystemConfig};
+use super::error::SystemError;
+#[cfg(feature = "raft")]
+use super::identity;
+use super::status;
+use crate::coordination::{Coordinator, CoordinatorOptions};
+use crate::membership::MembershipConfig;
+use crate::process::Node;
+use crate::registry::consistent::Consistent;
+use crate::registry::replicated::ReplicatedConfig;
+use crate::registry::{BackendConfig, Registry, RegistryConfig};
+use crate::runtime::Clock as _;
+use crate::status::Sources;
+#[cfg(feature = "http")]
+use crate::status::http::{self, HttpAddress};
+use crate::store::{LocalOptions, LocalStore, Store};
+#[cfg(feature = "raft")]
+use crate::store::{RaftOptions, RaftStore};
+use crate::supervision::{ChildSpec, Supervisor, SupervisorRef, SupervisorSpec};
+use crate::types::{NodeId, Strategy};
+
+/// The name of the components' supervisor.
+pub(super) const SYSTEM: &str = "system";
+
+/// The restart intensity. It is generous because a full disk can make the store fail
+/// repeatedly.
+const RESTARTS_MAX: u32 = 10;
+const RESTART_PERIOD: Duration = Duration::from_secs(60);
+
+/// Interval for checking why the store is not yet available.
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) struct Components {
+    pub(super) supervisor: SupervisorRef,
+    pub(super) coordinator: Option<Coordinator>,
+    #[cfg(feature = "raft")]
+    pub(super) raft: Option<RaftStore>,
+    pub(super) registry: Option<Registry>,
+    /// The sources of the node's status.
+    pub(super) sources: Arc<Sources>,
+    #[cfg(feature = "http")]
+    pub(super) http: Option<HttpAddress>,
+}
+
+impl Components {
+    /// Starts the configured components and waits until they are ready.
+    pub(super) async fn start(
+        node: &Node,
+        config: &SystemConfig,
+        cluster: &BTreeSet<NodeId>,
+        store: Option<Store>,
+        guard: &mut StartGuard,
+    ) -> Result<Self, SystemError> {
+        let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(RESTARTS_MAX, RESTART_PERIOD);
+        let supervisor = Supervisor::start(node, SYSTEM, spec).await;
+        let supervisor = supervisor.map_err(|error| SystemError::start("system", error))?;
+        guard.supervisor = Some(supervisor.clone());
+        let has_store = store.is_some() || config.store.is_some();
+        let sources = status::sources(node, config, has_store, supervisor.clone());
+        let mut components = Self {
+            supervisor,
+            coordinator: None,
+            #[cfg(feature = "raft")]
+            raft: None,
+            registry: None,
+            sources,
+            #[cfg(feature = "http")]
+            http: None,
+        };
+        // Start the HTTP server first, so that it can report what startup is waiting for.
+        components.start_http(node, config).await?;
+        let store = match (store, &config.store) {
+            (Some(store), _) => Some(store),
+            (None, Some(settings)) => {
+                let started = components.start_store(node, config, settings, cluster);
+                Some(started.await?)
+            }
+            (None, None) => None,
+        };
+        if let Some(store) = store {
+            components
+                .wait_for_store(node, &store, config.start_limit)
+                .await?;
+            let options = CoordinatorOptions::default();
+            let coordinator = Coordinator::new(node, "coordination", store, options);
+            components
+                .start_child("coordination", coordinator.child_spec())
+                .await?;
+            components.sources.set_coordinator(&coordinator);
+            components.coordinator = Some(coordinator);
+        }
+        let seeds = components.seeds(cluster, config.start);
+        components.start_registry(node, config, &seeds).await?;
+        Ok(components)
+    }
+
+    /// Returns the seed nodes. A joining node may have only one configured peer, which may
+    /// be gone, so the store's members are added.
+    #[cfg_attr(
+        not(feature = "raft"),
+        expect(
+            unused_mut,
+            unused_variables,
+            reason = "only the Raft store has members"
+        )
+    )]
+    fn seeds(&self, cluster: &BTreeSet<NodeId>, start: StartMode) -> BTreeSet<NodeId> {
+        let mut seeds = cluster.clone();
+        #[cfg(feature = "raft")]
+        if start == StartMode::Join
+            && let Some(status) = self.raft.as_ref().and_then(RaftStore::status)
+        {
+            let members = status.voters.into_iter().chain(status.learners);
+            let free = MembershipConfig::SEEDS_MAX.saturating_sub(seeds.len());
+            seeds.extend(members.take(free));
+        }
+        seeds
+    }
+
+    #[cfg(feature = "http")]
+    async fn start_http(&mut self, node: &Node, config: &SystemConfig) -> Result<(), SystemError> {
+        let address = config.http.as_ref().filter(|_| status::has_sockets(node));
+        if let Some(address) = address {
+            let (child, bound) = http::child_spec(self.sources.clone(), address.as_str().into());
+            self.start_child("HTTP server", child).await?;
+            self.http = Some(bound);
+        }
+        Ok(())
+    }
+
+    #[cfg(not(feature = "http"))]
+    #[expect(clippy::unused_async, reason = "it awaits if the feature is enabled")]
+    async fn start_http(&mut self, _: &Node, config: &SystemConfig) -> Result<(), SystemError> {
+        match config.http {
+            None => Ok(()),
+            Some(_) => Err(SystemError::Config {
+                field: "http",
+                problem: "needs the feature `http` of the package `steadfast`".into(),
+            }),
+        }
+    }
+
+    async fn start_child(&self, part: &'static str, child: ChildSpec) -> Result<(), SystemError> {
+        let started = self.supervisor.start_child(child).await;
+        started.map_err(|error| SystemError::start(part, error))?;
+        Ok(())
+    }
+
+    /// Waits until the store is available. The error names the obstacle if it is known.
+    async fn wait_for_store(
+        &self,
+        node: &Node,
+        store: &Store,
+        limit: Duration,
+    ) -> Result<(), SystemError> {
+        #[cfg_attr(
+            not(feature = "raft"),
+            expect(unused_mut, reason = "only the Raft store extends it")
+        )]
+        let mut deadline = node.runtime().now() + limit;
+        #[cfg(feature = "raft")]
+        let mut received = None;
+        loop {
+            let interval = deadline.since(node.runtime().now()).min(PROBE_INTERVAL);
+            let end = node.runtime().now() + interval;
+            // The read returns as soon as the store is available.
+            let Err(error) = store.within(interval).get(SYSTEM).await else {
+                return Ok(());
+            };
+            let now = node.runtime().now();
+            // A snapshot may take any time, as long as its transfer makes progress.
+            #[cfg(feature = "raft")]
+            {
+                let progress = self.raft.as_ref().and_then(RaftStore::snapshot_received);
+                if std::mem::replace(&mut received, progress) != progress {
+                    deadline = now + limit;
+                }
+            }
+            // An error before the timeout is a real failure.
+            let is_last = now >= deadline || now < end;
+            #[cfg(feature = "raft")]
+            if let Some(obstacle) = self.raft.as_ref().and_then(RaftStore::obstacle)
+                && (is_last || obstacle.remains)
+            {
+                let source = obstacle.reason;
+                let part = "store";
+                return Err(SystemError::Start { part, source });
+            }
+            if is_last {
+                return Err(SystemError::start("store", error));
+            }
+        }
+    }
+
+    #[cfg_attr(
+        not(feature = "raft"),
+        expect(unused_variables, reason = "only the Raft store has voters")
+    )]
+    async fn start_store(
+        &mut self,
+        node: &Node,
+        config: &SystemConfig,
+        settings: &StoreSettings,
+        cluster: &BTreeSet<NodeId>,
+    ) -> Result<Store, SystemError> {
+        match settings {
+            StoreSettings::Memory {} => {
+                let mut options = LocalOptions::default();
+                options.limits.bytes_max = config.quota_bytes.unwrap_or(options.limits.bytes_max);
+                let (child, store) = LocalStore::child_spec(node.runtime(), "store", options);
+                self.start_child("store", child).await?;
+                Ok(store)
+            }
+            #[cfg(feature = "raft")]
+            StoreSettings::Raft { voters, election } => {
+                let claimed = identity::claim(node.runtime(), config).await;
+                if let Some(repaired) =
+                    claimed.map_err(|error| SystemError::start("store", error))?
+                {
+                    node.failure(repaired)
+                        .report(crate::failure::Severity::Warning);
+                }
+                let mut options = match config.start {
+                    StartMode::Found if voters.is_empty() => {
+                        RaftOptions::new(cluster.iter().copied())
+                    }
+                    StartMode::Found => RaftOptions::new(voters.iter().copied()),
+                    StartMode::Join => RaftOptions::join(cluster.iter().copied()),
+                };
+                if config.start == StartMode::Join {
+                    options.voters.clone_from(voters);
+                }
+                options.election = *election;
+                options.heartbeat = *election / 4;
+                options.start_limit = config.start_limit;
+                options.quota = config.quota_bytes;
+                options.snapshot_after = config.snapshot_entries.unwrap_or(options.snapshot_after);
+                options.snapshot_bytes = config.snapshot_bytes.unwrap_or(options.snapshot_bytes);
+                let (child, raft) = RaftStore::child_spec(node.runtime(), "store", options);
+                self.start_child("store", child).await?;
+                let store = raft.store();
+                self.sources.set_raft(&raft);
+                self.raft = Some(raft);
+                Ok(store)
+            }
+            #[cfg(feature = "etcd")]
+            StoreSettings::Etcd { endpoints } => {
+                use crate::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
+
+                let members = EtcdCluster::new(endpoints.iter().cloned());
+                let clock = node.runtime().clone();
+                Ok(EtcdStore::connect(clock, members, EtcdOptions::default()))
+            }
+            #[cfg(not(feature = "raft"))]
+            StoreSettings::Raft { .. } => Err(missing("raft")),
+            #[cfg(not(feature = "etcd"))]
+            StoreSettings::Etcd { .. } => Err(missing("etcd")),
+        }
+    }
+
+    async fn start_registry(
+        &mut self,
+        node: &Node,
+        config: &SystemConfig,
+        cluster: &BTreeSet<NodeId>,
+    ) -> Result<(), SystemError> {
+        if config.registry.is_none() && config.scopes.is_empty() {
+            return Ok(());
+        }
+        // Nodes that are not yet known may join later.
+        let shared = cluster.len() > 1 || config.start == StartMode::Join;
+        let registry = registry_config(config, cluster, shared);
+        let started = if let BackendConfig::Consistent { session, .. } = &registry.backend
+            && shared
+        {
+            let store = self.coordinator.as_ref().map(Coordinator::store);
+            let store = store.ok_or_else(|| SystemError::Config {
+                field: "registry",
+                problem: "has the backend `consistent`, but there is no `store`".into(),
+            })?;
+            let backend = Consistent::spec(registry.consistent(session), store.clone());
+            let backend = backend.map_err(|error| SystemError::start("registry", error))?;
+            Registry::new_on(node, "names", backend, registry).await
+        } else {
+            Registry::new(node, "names", registry).await
+        };
+        let started = started.map_err(|error| SystemError::start("registry", error))?;
+        self.start_child("registry", started.child_spec()).await?;
+        self.sources.set_registry(&started);
+        self.registry = Some(started);
+        Ok(())
+    }
+}
+
+/// Returns the error for a store whose feature is not enabled.
+#[cfg(not(all(feature = "raft", feature = "etcd")))]
+fn missing(feature: &str) -> SystemError {
+    let problem = format!("needs the feature `{feature}` of the package `steadfast`");
+    SystemError::Config {
+        field: "store",
+        problem: problem.into(),
+    }
+}
+
+/// Returns the effective registry configuration. In a cluster, the default `memory` backend
+/// is replaced by `replicated`.
+fn registry_config(
+    config: &SystemConfig,
+    cluster: &BTreeSet<NodeId>,
+    shared: bool,
+) -> RegistryConfig {
+    let mut registry = config.registry.clone().unwrap_or_default();
+    if shared && registry.backend == BackendConfig::memory() {
+        let members = MembershipConfig::lan(config.cluster.clone());
+        let members = members.seeds(cluster.iter().copied());
+        registry.backend = BackendConfig::replicated(members, ReplicatedConfig::default());
+    }
+    let scopes = config.scopes.iter();
+    registry
+        .scopes
+        .extend(scopes.map(|(scope, keys)| (scope.clone(), *keys)));
+    registry
+}
+
+/// A guard that kills the system supervisor if the start is cancelled.
+pub(super) struct StartGuard {
+    pub(super) node: Node,
+    pub(super) supervisor: Option<SupervisorRef>,
+}
+
+impl Drop for StartGuard {
+    fn drop(&mut self) {
+        if let Some(supervisor) = &self.supervisor {
+            self.node.kill(supervisor.id());
+        }
+    }
+}
