@@ -1,22 +1,18 @@
 //! Exclusive claims on a node's named resources.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use crate::label::Label;
+use crate::sync::Mutex;
 
 /// The resource names that are claimed on one node.
 #[derive(Clone, Default)]
 pub(super) struct Claims(Arc<Mutex<BTreeSet<Label>>>);
 
 impl Claims {
-    fn lock(&self) -> MutexGuard<'_, BTreeSet<Label>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn take(&self, name: Label) -> Option<Claim> {
-        let taken = self.lock().insert(name.clone());
+        let taken = self.0.lock().insert(name.clone());
         taken.then(|| Claim {
             claims: self.clone(),
             name,
@@ -32,6 +28,6 @@ pub(crate) struct Claim {
 
 impl Drop for Claim {
     fn drop(&mut self) {
-        self.claims.lock().remove(&self.name);
+        self.claims.0.lock().remove(&self.name);
     }
 }

@@ -5,7 +5,7 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 
 use super::reply::ReplySender;
@@ -13,8 +13,8 @@ use super::signal::{MonitorRef, Signal};
 use crate::failure::EndedFlag;
 use crate::runtime::AnyRuntime;
 use crate::runtime::audit::FailureEvidence;
-use crate::types::ExitReason;
-use crate::types::ProcessId;
+use crate::sync::Mutex;
+use crate::types::{ExitReason, ProcessId};
 
 /// A value that a child passes to its starter with the start acknowledgement.
 #[derive(Clone)]
@@ -106,15 +106,10 @@ impl Control {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns whether the process may continue, and registers `waker` for changes. A kill
     /// takes precedence over any other exit reason.
     pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match &state.task {
             Some(known) if known.will_wake(waker) => {}
             _ => state.task = Some(waker.clone()),
@@ -127,7 +122,7 @@ impl Control {
     }
 
     pub(super) fn kill(&self) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.kill = true;
         state.task.take()
     }
@@ -138,7 +133,7 @@ impl Control {
         reason: &ExitReason,
         linked: bool,
     ) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.trap {
             let signal = Signal::Exit {
                 from,
@@ -167,20 +162,21 @@ impl Control {
         if let Signal::ChildExited { process, reason } = &signal {
             self.attest(Some(*process), true, reason);
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.signals.push_back(signal);
         state.receiver.take()
     }
 
     pub(super) fn forget_monitor(&self, gone: MonitorRef) {
-        self.lock()
+        self.state
+            .lock()
             .signals
             .retain(|signal| !matches!(signal, Signal::Down { monitor, .. } if *monitor == gone));
     }
 
     /// Removes the queued signal for the normal exit of a linked process.
     pub(super) fn forget_normal_end(&self, of: ProcessId) {
-        self.lock().signals.retain(|signal| {
+        self.state.lock().signals.retain(|signal| {
             let Signal::Exit {
                 from,
                 reason,
@@ -194,11 +190,11 @@ impl Control {
     }
 
     pub(super) fn set_trap(&self, trap: bool) -> bool {
-        std::mem::replace(&mut self.lock().trap, trap)
+        std::mem::replace(&mut self.state.lock().trap, trap)
     }
 
     pub(super) fn poll_signal(&self, waker: &Waker) -> Poll<Signal> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(signal) = state.signals.pop_front() {
             return Poll::Ready(signal);
         }
@@ -212,7 +208,7 @@ impl Control {
     /// Like `poll_signal`, but gives priority to exit requests.
     pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
         let request = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let is_request = |signal: &Signal| matches!(signal, Signal::Exit { linked: false, .. });
             let position = state.signals.iter().position(is_request);
             position.and_then(|position| state.signals.remove(position))
@@ -222,28 +218,28 @@ impl Control {
 
     /// Returns `true` if the process is about to be terminated, regardless of its body.
     pub(super) fn is_ending(&self) -> bool {
-        let state = self.lock();
+        let state = self.state.lock();
         state.kill || state.exit.is_some()
     }
 
     pub(super) fn try_signal(&self) -> Option<Signal> {
-        self.lock().signals.pop_front()
+        self.state.lock().signals.pop_front()
     }
 
     /// Returns `true` if a start acknowledgement is expected and has not been sent.
     pub(super) fn is_start_awaited(&self) -> bool {
-        self.lock().start.is_some()
+        self.state.lock().start.is_some()
     }
 
     /// Returns `true` if exit signals are delivered as [`Signal`]s.
     pub(super) fn traps_exits(&self) -> bool {
-        self.lock().trap
+        self.state.lock().trap
     }
 
     /// Sends the start acknowledgement, unless one was already sent. Returns `true` if it
     /// was delivered; the supervisor may have stopped waiting.
     pub(super) fn answer_start(&self, start: Start) -> bool {
-        let reply = self.lock().start.take();
+        let reply = self.state.lock().start.take();
         reply.is_some_and(|reply| reply.send(start).is_ok())
     }
 }

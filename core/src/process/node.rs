@@ -2,11 +2,10 @@
 
 use std::any::Any;
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, Location};
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, RwLock, Weak};
+use std::sync::{Arc, MutexGuard, Weak};
 use std::task::Waker;
 use std::time::Duration;
 
@@ -28,9 +27,9 @@ use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{
     AnyRuntime, BoxFuture, Identity, NodeId, Observer, Runtime, Spawner, timeout,
 };
+use crate::sync::{Mutex, RwLock};
 use crate::telemetry::{Reporter, spans};
-use crate::types::ProcessId;
-use crate::types::{ExitReason, IntoExit};
+use crate::types::{ExitReason, IntoExit, ProcessId};
 
 struct Shared {
     runtime: AnyRuntime,
@@ -233,17 +232,11 @@ impl<R: Runtime> Node<R> {
 
     /// Attaches state from a higher layer, so that the node's processes can access it.
     pub(crate) fn set_extension(&self, extension: Weak<dyn Any + Send + Sync>) {
-        *self.lock_extension() = Some(extension);
+        *self.0.extension.lock() = Some(extension);
     }
 
     pub(crate) fn extension(&self) -> Option<Arc<dyn Any + Send + Sync>> {
-        self.lock_extension().as_ref()?.upgrade()
-    }
-
-    fn lock_extension(&self) -> MutexGuard<'_, Option<Weak<dyn Any + Send + Sync>>> {
-        // Nothing that can panic runs under this lock.
-        let extension = self.0.extension.lock();
-        extension.unwrap_or_else(PoisonError::into_inner)
+        self.0.extension.lock().as_ref()?.upgrade()
     }
 
     /// Records contact from a peer, which ends its outage if one was reported.
@@ -380,11 +373,7 @@ impl<R: Runtime> Node<R> {
     /// Registers a hook that is called for every later process exit, until the hook is
     /// dropped.
     pub(crate) fn on_exit(&self, hook: Weak<dyn ExitHook>) {
-        let mut hooks = self
-            .0
-            .exit_hooks
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let mut hooks = self.0.exit_hooks.write();
         hooks.retain(|hook| hook.strong_count() > 0);
         hooks.push(hook);
     }
@@ -403,11 +392,7 @@ impl<R: Runtime> Node<R> {
     }
 
     fn call_exit_hooks(&self, process: ProcessId) {
-        let hooks = self
-            .0
-            .exit_hooks
-            .read()
-            .unwrap_or_else(PoisonError::into_inner);
+        let hooks = self.0.exit_hooks.read();
         for hook in hooks.iter().filter_map(Weak::upgrade) {
             hook.process_exited(process);
         }
@@ -493,9 +478,9 @@ impl<R: Runtime> Node<R> {
         drop(published.task);
     }
 
+    /// Locks the process table. Observers are called under this lock, and must not panic.
     pub(super) fn lock(&self) -> MutexGuard<'_, Table> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.0.table.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.table.lock()
     }
 
     pub(super) fn with_table<T>(&self, change: impl FnOnce(&mut Table, &mut Wakers) -> T) -> T {

@@ -1,11 +1,11 @@
 //! A oneshot channel for replies, exit reasons and acknowledgements.
 
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::failure::Unread;
+use crate::sync::Mutex;
 
 enum State<T> {
     Waiting(Option<Waker>),
@@ -13,14 +13,7 @@ enum State<T> {
     Over,
 }
 
-struct Shared<T>(Mutex<State<T>>);
-
-impl<T> Shared<T> {
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
+type Shared<T> = Mutex<State<T>>;
 
 /// The sending half. Dropping it resolves the receiver with `None`.
 pub(crate) struct ReplySender<T>(Option<Arc<Shared<T>>>);
@@ -30,7 +23,7 @@ pub(crate) struct ReplyReceiver<T>(Arc<Shared<T>>);
 
 /// Creates a oneshot channel.
 pub(crate) fn reply<T>() -> (ReplySender<T>, ReplyReceiver<T>) {
-    let shared = Arc::new(Shared(Mutex::new(State::Waiting(None))));
+    let shared = Arc::new(Mutex::new(State::Waiting(None)));
     (ReplySender(Some(shared.clone())), ReplyReceiver(shared))
 }
 

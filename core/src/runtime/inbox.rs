@@ -2,27 +2,17 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::network::Message;
+use crate::sync::Mutex;
 
 struct Shared {
     messages: VecDeque<Message>,
     capacity: usize,
     open: bool,
     receiver: Option<Waker>,
-}
-
-#[derive(Clone)]
-struct Queue(Arc<Mutex<Shared>>);
-
-impl Queue {
-    #[inline]
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 /// The result of offering a message to an inbox.
@@ -38,7 +28,7 @@ pub enum Offer {
 
 /// The adapter's end of an inbox.
 #[derive(Clone)]
-pub struct InboxSender(Queue);
+pub struct InboxSender(Arc<Mutex<Shared>>);
 
 impl InboxSender {
     /// Enqueues a message without waiting.
@@ -90,18 +80,18 @@ impl fmt::Debug for InboxSender {
 }
 
 /// The receiver of one port. Dropping it closes the port and discards the queued messages.
-pub struct Inbox(Queue);
+pub struct Inbox(Arc<Mutex<Shared>>);
 
 impl Inbox {
     /// Creates an inbox that holds up to `capacity` messages, and its sender.
     #[must_use]
     pub fn new(capacity: usize) -> (InboxSender, Self) {
-        let queue = Queue(Arc::new(Mutex::new(Shared {
+        let queue = Arc::new(Mutex::new(Shared {
             messages: VecDeque::new(),
             capacity,
             open: true,
             receiver: None,
-        })));
+        }));
         (InboxSender(queue.clone()), Self(queue))
     }
 

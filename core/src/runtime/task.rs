@@ -2,14 +2,14 @@
 
 use std::any::Any;
 use std::fmt;
-use std::future::Future;
 use std::panic::{AssertUnwindSafe, RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Waker};
 
 use super::any::BoxFuture;
+use crate::sync::Mutex;
 
 /// The outcome of a task.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -47,26 +47,17 @@ struct Ends {
     shared: Mutex<Shared>,
 }
 
-#[derive(Clone)]
-struct Link(Arc<Ends>);
-
-impl Link {
-    #[inline]
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        // Nothing that can panic runs under this lock.
-        self.0.shared.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+impl Ends {
     /// Call after registering the waker, so that an abort that is not yet visible wakes the
     /// task.
     #[inline]
     fn is_abort_requested(&self) -> bool {
-        self.0.abort_requested.load(Ordering::Acquire)
+        self.abort_requested.load(Ordering::Acquire)
     }
 
     fn finish(&self, end: TaskEnd) {
         let watchers = {
-            let mut shared = self.lock();
+            let mut shared = self.shared.lock();
             if shared.end.is_some() {
                 return;
             }
@@ -82,7 +73,7 @@ impl Link {
 /// A handle to a task. Dropping it aborts the task.
 #[must_use = "dropping the handle aborts the task"]
 pub struct TaskHandle(
-    Link,
+    Arc<Ends>,
     Option<Box<dyn Send + Sync + RefUnwindSafe + UnwindSafe>>,
 );
 
@@ -101,8 +92,8 @@ impl TaskHandle {
     /// is reported. Idempotent, and has no effect on a finished task.
     pub fn abort(&self) {
         let waker = {
-            let mut shared = self.0.lock();
-            self.0.0.abort_requested.store(true, Ordering::Release);
+            let mut shared = self.0.shared.lock();
+            self.0.abort_requested.store(true, Ordering::Release);
             shared.task.take()
         };
         if let Some(waker) = waker {
@@ -113,7 +104,7 @@ impl TaskHandle {
     /// Returns the task's outcome, if it has finished.
     #[must_use]
     pub fn end(&self) -> Option<TaskEnd> {
-        let mut shared = self.0.lock();
+        let mut shared = self.0.shared.lock();
         shared.seen |= shared.end.is_some();
         shared.end.clone()
     }
@@ -122,7 +113,7 @@ impl TaskHandle {
     /// handle. For adapters that report unobserved panics.
     pub fn end_is_seen(&self) -> impl Fn() -> bool + Send + use<> {
         let link = self.0.clone();
-        move || link.lock().seen
+        move || link.shared.lock().seen
     }
 
     /// Waits for the task to finish and returns its outcome.
@@ -132,7 +123,7 @@ impl TaskHandle {
     /// This method is cancel safe, and can be called repeatedly.
     pub async fn ended(&self) -> TaskEnd {
         std::future::poll_fn(|context| {
-            let mut shared = self.0.lock();
+            let mut shared = self.0.shared.lock();
             if let Some(end) = shared.end.clone() {
                 shared.seen = true;
                 return Poll::Ready(end);
@@ -185,7 +176,7 @@ fn supervise<F>(task: Pin<Box<F>>) -> (SupervisedTask<F>, TaskHandle)
 where
     F: Future<Output = ()> + Send + ?Sized + 'static,
 {
-    let link = Link(Arc::default());
+    let link = Arc::<Ends>::default();
     let wrapped = SupervisedTask {
         task: Some(task),
         known: None,
@@ -198,7 +189,7 @@ struct SupervisedTask<F: ?Sized> {
     task: Option<Pin<Box<F>>>,
     /// The waker registered with the handle, cached to avoid registering it on every poll.
     known: Option<Waker>,
-    link: Link,
+    link: Arc<Ends>,
 }
 
 impl<F: ?Sized> SupervisedTask<F> {
@@ -220,7 +211,7 @@ where
         match &this.known {
             Some(known) if known.will_wake(context.waker()) => {}
             _ => {
-                this.link.lock().task = Some(context.waker().clone());
+                this.link.shared.lock().task = Some(context.waker().clone());
                 this.known = Some(context.waker().clone());
             }
         }

@@ -1,13 +1,13 @@
 //! The set of start acknowledgements that a supervisor is waiting for.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use crate::process::reply::ReplyReceiver;
 use crate::process::{ProcessId, Start};
+use crate::sync::Mutex;
 
 #[derive(Default)]
 struct Woken {
@@ -15,21 +15,11 @@ struct Woken {
     supervisor: Option<Waker>,
 }
 
-#[derive(Default)]
-struct Shared(Mutex<Woken>);
-
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Woken> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// A waker that records which child responded and wakes the supervisor, so that the cost of
 /// an acknowledgement is independent of the number outstanding.
 struct Mark {
     process: ProcessId,
-    shared: Arc<Shared>,
+    shared: Arc<Mutex<Woken>>,
 }
 
 impl Wake for Mark {
@@ -51,7 +41,7 @@ pub(super) struct Acknowledgements {
     receivers: BTreeMap<ProcessId, ReplyReceiver<Start>>,
     /// Acknowledgements that arrived before [`expect`](Self::expect).
     early: VecDeque<(ProcessId, Start)>,
-    shared: Arc<Shared>,
+    shared: Arc<Mutex<Woken>>,
 }
 
 impl Acknowledgements {

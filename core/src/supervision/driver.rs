@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::future::{Future, poll_fn};
+use std::future::poll_fn;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{self, Poll};
 
 use super::acknowledgement::Acknowledgements;
@@ -24,6 +24,7 @@ use crate::process::{
 };
 use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{BoxFuture, Clock, Entropy, Timestamp};
+use crate::sync::Mutex;
 
 /// The slot through which a supervisor passes a start error to its caller.
 pub(super) type StartErrorSlot = Arc<Mutex<Option<StartError>>>;
@@ -284,8 +285,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             }
             Effect::End(reason, error) => {
                 if let (Some(slot), Some(error)) = (&self.error, error) {
-                    // Nothing that can panic runs under this lock.
-                    *slot.lock().unwrap_or_else(PoisonError::into_inner) = Some(error);
+                    *slot.lock() = Some(error);
                 }
                 self.ended = Some(reason);
             }

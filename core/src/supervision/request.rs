@@ -1,11 +1,12 @@
 //! The bounded queue of calls to one supervisor.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Waker;
 
 use crate::label::Label;
 use crate::process::ExitReason;
+use crate::sync::Mutex;
 
 struct Shared<T> {
     requests: VecDeque<T>,
@@ -54,16 +55,11 @@ pub(super) fn requests<T>() -> (RequestSender<T>, RequestReceiver<T>) {
     (RequestSender(shared.clone()), RequestReceiver(shared))
 }
 
-fn lock<T>(shared: &Mutex<Shared<T>>) -> MutexGuard<'_, Shared<T>> {
-    // Nothing that can panic runs under this lock.
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 impl<T> RequestSender<T> {
     /// Enqueues a request.
     pub(super) fn send(&self, request: T) -> Result<(), Refused> {
         let waker = {
-            let mut shared = lock(&self.0);
+            let mut shared = self.0.lock();
             if !shared.open {
                 return Err(Refused::Closed);
             }
@@ -81,13 +77,13 @@ impl<T> RequestSender<T> {
 
     /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
-        lock(&self.0).gave_up.clone()
+        self.0.lock().gave_up.clone()
     }
 
     /// Returns the supervisor's exit reason. `told` is the result of watching its process,
     /// if that still existed.
     pub(super) fn end_reason(&self, told: Option<ExitReason>) -> ExitReason {
-        let shared = lock(&self.0);
+        let shared = self.0.lock();
         let reason = told.or_else(|| shared.ended.clone());
         match (reason.unwrap_or(ExitReason::NoProcess), &shared.gave_up) {
             (ExitReason::Shutdown(None), Some(why)) => ExitReason::Shutdown(Some(why.clone())),
@@ -99,17 +95,17 @@ impl<T> RequestSender<T> {
 impl<T> RequestReceiver<T> {
     /// Records why the supervisor exceeded its restart limit.
     pub(super) fn give_up(&self, why: Label) {
-        lock(&self.0).gave_up = Some(why);
+        self.0.lock().gave_up = Some(why);
     }
 
     /// Records the exit reason.
     pub(super) fn end(&self, reason: &ExitReason) {
-        lock(&self.0).ended = Some(reason.clone());
+        self.0.lock().ended = Some(reason.clone());
     }
 
     /// Returns the next request, or registers `waker` if there is none.
     pub(super) fn next(&self, waker: &Waker) -> Option<T> {
-        let mut shared = lock(&self.0);
+        let mut shared = self.0.lock();
         let next = shared.requests.pop_front();
         if next.is_none() {
             match &shared.receiver {
@@ -124,7 +120,7 @@ impl<T> RequestReceiver<T> {
 impl<T> Drop for RequestReceiver<T> {
     fn drop(&mut self) {
         let unread = {
-            let mut shared = lock(&self.0);
+            let mut shared = self.0.lock();
             shared.open = false;
             shared.receiver = None;
             std::mem::take(&mut shared.requests)

@@ -1,7 +1,5 @@
 //! Starting static supervisors.
 
-use std::sync::PoisonError;
-
 use super::client::Client;
 use super::driver::{Driver, StartErrorSlot};
 use super::error::StartError;
@@ -99,8 +97,7 @@ pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSl
         let invalid = StartError::Invalid(invalid);
         let reason = ExitReason::error(&invalid);
         if let Some(error) = error {
-            // Nothing that can panic runs under this lock.
-            *error.lock().unwrap_or_else(PoisonError::into_inner) = Some(invalid);
+            *error.lock() = Some(invalid);
         }
         return reason;
     }
@@ -160,7 +157,7 @@ where
             Err(StartError::Ignored)
         }
         Some(Start::Exited(reason)) => {
-            let error = error.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let error = error.lock().take();
             Err(error.unwrap_or(StartError::Exited(reason)))
         }
         // Not expected: a supervisor always acknowledges with its handle, and a process

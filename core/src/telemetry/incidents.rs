@@ -1,7 +1,6 @@
 //! A history of recent incidents for operators.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, HealthStatus, LockEvent,
@@ -10,6 +9,7 @@ use crate::event::{
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Timestamp;
+use crate::sync::Mutex;
 
 /// The number of incidents retained.
 const KEPT: usize = 100;
@@ -30,7 +30,7 @@ pub(super) struct Incidents(Mutex<VecDeque<Incident>>);
 
 impl Incidents {
     pub(super) fn add(&self, incident: Incident) {
-        let mut kept = self.lock();
+        let mut kept = self.0.lock();
         if kept.len() == KEPT {
             kept.pop_front();
         }
@@ -38,12 +38,7 @@ impl Incidents {
     }
 
     pub(super) fn list(&self) -> Vec<Incident> {
-        self.lock().iter().cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Incident>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().iter().cloned().collect()
     }
 }
 

@@ -6,11 +6,11 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use crate::event::MembershipEvent;
 use crate::runtime::{Incarnation, NodeId, Timestamp};
+use crate::sync::Mutex;
 
 /// The time without incidents after which the next one counts as a new outage, because the
 /// peer may have recovered unnoticed.
@@ -170,7 +170,7 @@ impl Peers {
             M::MemberDown { member } => (member, Presence::Down(member.incarnation)),
             M::MemberLeft { member } => (member, Presence::Left(member.incarnation)),
             M::Departed { .. } => {
-                self.lock().clear();
+                self.known.lock().clear();
                 self.any.store(false, Ordering::Relaxed);
                 return None;
             }
@@ -201,7 +201,7 @@ impl Peers {
 
     /// Returns all known peers, ordered by node id.
     pub(super) fn view(&self, now: Timestamp) -> Vec<PeerView> {
-        let known = self.lock();
+        let known = self.known.lock();
         let view = known.iter().map(|(node, peer)| {
             let outage = peer.outage.filter(|_| !peer.is_forgotten(now));
             PeerView {
@@ -214,7 +214,7 @@ impl Peers {
     }
 
     fn change<T>(&self, node: NodeId, change: impl FnOnce(&mut Peer) -> T) -> T {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let peer = known.entry(node).or_insert(Peer {
             presence: Presence::Unknown,
             outage: None,
@@ -223,11 +223,6 @@ impl Peers {
         let any = known.values().any(Peer::ends_when_heard_of);
         self.any.store(any, Ordering::Relaxed);
         answer
-    }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Peer>> {
-        // Nothing that can panic runs under this lock.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

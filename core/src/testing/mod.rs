@@ -7,21 +7,20 @@
 mod fuzz;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use crate::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{Node, ProcessId};
-use crate::runtime::FileName;
 use crate::runtime::{
-    BindError, Clock, Entropy, EntropyStream, Identity, Inbox, InboxSender, Incarnation, Message,
-    Network, NodeId, Observer, Offer, Port, SendError, Spawner, Storage, StorageError, TaskHandle,
-    Timestamp, supervised_task,
+    BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, InboxSender, Incarnation,
+    Message, Network, NodeId, Observer, Offer, Port, SendError, Spawner, Storage, StorageError,
+    TaskHandle, Timestamp, supervised_task,
 };
+use crate::sync::Mutex;
 
 pub(crate) use fuzz::read_damaged;
 
@@ -59,12 +58,8 @@ struct JobWaker {
 
 impl Wake for JobWaker {
     fn wake(self: Arc<Self>) {
-        lock(&self.shared).ready.insert(self.job);
+        self.shared.lock().ready.insert(self.job);
     }
-}
-
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs `body` on a fresh node for each seed, stops the node within `limit`, and checks the
@@ -113,7 +108,7 @@ where
     let mut order = runtime.stream("order of tasks");
     let mut main = pin!(body(Node::new(runtime.clone())));
     let waker = runtime.waker(MAIN);
-    lock(&runtime.shared).ready.insert(MAIN);
+    runtime.shared.lock().ready.insert(MAIN);
     for _ in 0..STEPS_MAX {
         let Some(job) = runtime.next_ready(&mut order) else {
             runtime.advance();
@@ -191,13 +186,13 @@ impl TestRuntime {
 
     /// Advances time without running other tasks, as code that blocks its thread does.
     pub(crate) fn block(&self, time: Duration) {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.now = shared.now + time;
     }
 
     /// Returns the events emitted so far.
     pub(crate) fn events(&self) -> Vec<Event> {
-        lock(&self.shared).events.clone()
+        self.shared.lock().events.clone()
     }
 
     /// Calls [`assert_books_balance`] on the events emitted so far.
@@ -216,7 +211,7 @@ impl TestRuntime {
     }
 
     fn next_ready(&self, order: &mut EntropyStream) -> Option<u64> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let chosen = order.below(shared.ready.len() as u64);
         let job = shared
             .ready
@@ -228,7 +223,9 @@ impl TestRuntime {
     }
 
     fn poll_job(&self, number: u64) {
-        let Some(mut job) = lock(&self.shared)
+        let Some(mut job) = self
+            .shared
+            .lock()
             .jobs
             .get_mut(&number)
             .and_then(Option::take)
@@ -237,7 +234,7 @@ impl TestRuntime {
         };
         let waker = self.waker(number);
         let polled = job.as_mut().poll(&mut Context::from_waker(&waker));
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         if polled.is_ready() {
             shared.jobs.remove(&number);
             drop(shared);
@@ -249,7 +246,7 @@ impl TestRuntime {
 
     fn advance(&self) {
         let waker = {
-            let mut shared = lock(&self.shared);
+            let mut shared = self.shared.lock();
             let Some(((due, _), waker)) = shared.timers.pop_first() else {
                 drop(shared);
                 panic!("seed {}: nothing can make progress any more", self.seed);
@@ -263,7 +260,7 @@ impl TestRuntime {
     fn drop_jobs(&self) {
         // Drop jobs one at a time, because dropping one can abort others.
         loop {
-            let job = lock(&self.shared).jobs.pop_first();
+            let job = self.shared.lock().jobs.pop_first();
             if job.is_none() {
                 return;
             }
@@ -283,7 +280,7 @@ impl Identity for TestRuntime {
 
 impl Observer for TestRuntime {
     fn observe(&self, event: &Event) {
-        lock(&self.shared).events.push(event.clone());
+        self.shared.lock().events.push(event.clone());
     }
 }
 
@@ -293,7 +290,7 @@ impl Spawner for TestRuntime {
         F: Future<Output = ()> + Send + 'static,
     {
         let (task, handle) = supervised_task(task);
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.jobs_started += 1;
         let number = shared.jobs_started;
         let job: Job = Box::pin(async move { drop(task.await) });
@@ -314,7 +311,7 @@ impl Future for Sleep {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let mut shared = lock(&this.shared);
+        let mut shared = this.shared.lock();
         if shared.now >= this.deadline {
             return Poll::Ready(());
         }
@@ -332,7 +329,7 @@ impl Future for Sleep {
 impl Drop for Sleep {
     fn drop(&mut self) {
         if let Some(timer) = self.timer {
-            let waker = lock(&self.shared).timers.remove(&(self.deadline, timer));
+            let waker = self.shared.lock().timers.remove(&(self.deadline, timer));
             drop(waker);
         }
     }
@@ -340,7 +337,7 @@ impl Drop for Sleep {
 
 impl Clock for TestRuntime {
     fn now(&self) -> Timestamp {
-        lock(&self.shared).now
+        self.shared.lock().now
     }
 
     fn unix_time(&self) -> Duration {
@@ -378,7 +375,7 @@ impl Network for TestRuntime {
         if capacity == 0 {
             return Err(BindError::NoCapacity);
         }
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         if shared.ports.get(&port).is_some_and(InboxSender::is_open) {
             let node = NodeId(1);
             return Err(BindError::InUse { node, port });
@@ -392,7 +389,7 @@ impl Network for TestRuntime {
         if to != self.node() {
             return Err(SendError::Unreachable { peer: to });
         }
-        let sender = lock(&self.shared).ports.get(&port).cloned();
+        let sender = self.shared.lock().ports.get(&port).cloned();
         if let Some(sender) = sender {
             let from = self.node();
             match sender.offer(Message { from, payload }) {
@@ -406,19 +403,19 @@ impl Network for TestRuntime {
 
 impl Storage for TestRuntime {
     async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
-        let content = lock(&self.shared).files.get(file).cloned();
+        let content = self.shared.lock().files.get(file).cloned();
         content.ok_or_else(|| StorageError::NotFound { file: file.clone() })
     }
 
     async fn append(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let content = shared.files.entry(file.clone()).or_default();
         content.extend_from_slice(data);
         Ok(())
     }
 
     async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.files.insert(file.clone(), data.to_vec());
         Ok(())
     }
@@ -428,13 +425,13 @@ impl Storage for TestRuntime {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
-        let shared = lock(&self.shared);
+        let shared = self.shared.lock();
         let named = |file: &&FileName| file.as_str().starts_with(prefix);
         Ok(shared.files.keys().filter(named).cloned().collect())
     }
 
     async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
-        lock(&self.shared).files.remove(file);
+        self.shared.lock().files.remove(file);
         Ok(())
     }
 }

@@ -5,14 +5,15 @@
 //! same queue.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::error::{DeliveryError, LendError};
 use super::policy::FullPolicy;
+use crate::sync::Mutex;
 
 /// A callback that reports the total number of discarded messages. Called with the queue
-/// locked, so that the counts are in order.
+/// locked, so that the counts are in order. Must not panic.
 pub(super) type DiscardNotice = Box<dyn Fn(u64) + Send>;
 
 /// A callback that receives the undelivered messages.
@@ -233,15 +234,10 @@ impl<M> Queue<M> {
         })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, State<M>> {
-        // Notices must not panic, and nothing else under this lock can.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Submits a message without waiting.
     pub(super) fn offer(&self, message: M) -> Result<(), DeliveryError<M>> {
         let (result, _discarded, receiver) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let (result, discarded) = state.offer(message);
             let receiver = state.receiver.take_if(|_| result.is_ok());
             (result, discarded, receiver)
@@ -255,7 +251,7 @@ impl<M> Queue<M> {
     /// Submits a message, which waits for capacity under the `Wait` policy.
     pub(super) fn admit(&self, message: M) -> Admission<M> {
         let (admission, _discarded, receiver) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let (admission, discarded) = state.admit(message);
             let receiver = state
                 .receiver
@@ -274,7 +270,7 @@ impl<M> Queue<M> {
         ticket: u64,
         waker: &Waker,
     ) -> Poll<Result<(), DeliveryError<M>>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let Some(position) = state.position(ticket) else {
             return Poll::Ready(Ok(()));
         };
@@ -295,7 +291,7 @@ impl<M> Queue<M> {
 
     /// Removes a waiting message. Returns `None` if it was already delivered.
     pub(super) fn withdraw(&self, ticket: u64) -> Option<M> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let position = state.position(ticket)?;
         let waiter = state.waiting.remove(position)?;
         Some(waiter.message)
@@ -304,7 +300,7 @@ impl<M> Queue<M> {
     /// Polls for the next message. Yields `None` once no more can arrive.
     pub(super) fn poll_take(&self, waker: &Waker) -> Poll<Option<M>> {
         let (message, sender) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let (message, sender) = state.take();
             if message.is_none() {
                 if !state.accepting || state.addresses == 0 {
@@ -326,7 +322,7 @@ impl<M> Queue<M> {
 
     /// Returns the next message, if one is queued.
     pub(super) fn try_take(&self) -> Option<M> {
-        let (message, sender) = self.lock().take();
+        let (message, sender) = self.0.lock().take();
         if let Some(sender) = sender {
             sender.wake();
         }
@@ -334,29 +330,29 @@ impl<M> Queue<M> {
     }
 
     pub(super) fn close(&self) {
-        let wakers = self.lock().close();
+        let wakers = self.0.lock().close();
         wakers.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn len(&self) -> usize {
-        self.lock().messages.len()
+        self.0.lock().messages.len()
     }
 
     pub(super) fn discarded(&self) -> u64 {
-        self.lock().discarded
+        self.0.lock().discarded
     }
 
     pub(super) fn is_accepting(&self) -> bool {
-        self.lock().accepting
+        self.0.lock().accepting
     }
 
     pub(super) fn add_address(&self) {
-        self.lock().addresses += 1;
+        self.0.lock().addresses += 1;
     }
 
     pub(super) fn remove_address(&self) {
         let receiver = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             state.addresses -= 1;
             let last = state.addresses == 0;
             state.receiver.take_if(|_| last)
@@ -367,14 +363,14 @@ impl<M> Queue<M> {
     }
 
     pub(super) fn set_hook(&self, new: UndeliveredHook<M>) {
-        if let Ownership::Durable { hook, .. } = &mut self.lock().ownership {
+        if let Ownership::Durable { hook, .. } = &mut self.0.lock().ownership {
             *hook = Some(new);
         }
     }
 
     /// Lends the queue to a receiver.
     pub(super) fn lend(&self, notice: Option<DiscardNotice>) -> Result<(), LendError> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         match &mut state.ownership {
             Ownership::Durable { lent, .. } if !*lent => *lent = true,
             Ownership::Durable { .. } | Ownership::Receiver => return Err(LendError::AlreadyLent),
@@ -387,7 +383,7 @@ impl<M> Queue<M> {
     /// Called when the receiver is dropped.
     pub(super) fn release(&self) {
         let (leftovers, _receiver, _notice) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let receiver = state.receiver.take();
             let notice = state.notice.take();
             let leftovers = match &mut state.ownership {
@@ -406,7 +402,7 @@ impl<M> Queue<M> {
     /// queue.
     pub(super) fn give_up(&self) {
         let leftovers = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let receiving = match &mut state.ownership {
                 Ownership::Durable { lent, given_up, .. } => {
                     *given_up = true;

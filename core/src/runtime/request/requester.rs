@@ -1,9 +1,8 @@
 //! The client side of requests.
 
 use std::fmt;
-use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
@@ -13,6 +12,7 @@ use super::pending::{Outcome, Pending};
 use crate::runtime::{
     BindError, Clock, Identity, Inbox, Incarnation, Network, NodeId, Port, timeout,
 };
+use crate::sync::Mutex;
 
 /// The minimum probe interval, which prevents a busy loop.
 const PROBE_INTERVAL_MIN: Duration = Duration::from_millis(1);
@@ -145,13 +145,13 @@ where
     /// Returns the number of requests in flight.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.desk.lock().pending.len()
+        self.desk.state.lock().pending.len()
     }
 
     /// Returns the counts of dropped messages.
     #[must_use]
     pub fn counts(&self) -> RequestCounts {
-        let state = self.desk.lock();
+        let state = self.desk.state.lock();
         RequestCounts {
             late: state.pending.late,
             garbage: state.pending.garbage,
@@ -159,7 +159,7 @@ where
     }
 
     fn begin(&self, peer: NodeId) -> Result<Ticket<'_>, RequestError> {
-        let mut state = self.desk.lock();
+        let mut state = self.desk.state.lock();
         if state.pending.len() >= self.limits.in_flight_max {
             let limit = self.limits.in_flight_max;
             return Err(RequestError::TooManyInFlight { limit });
@@ -204,7 +204,7 @@ impl<N> fmt::Debug for Requester<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Requester")
             .field("port", &self.port)
-            .field("in_flight", &self.desk.lock().pending.len())
+            .field("in_flight", &self.desk.state.lock().pending.len())
             .finish_non_exhaustive()
     }
 }
@@ -219,7 +219,7 @@ impl Future for Ticket<'_> {
     type Output = Outcome;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Outcome> {
-        let mut state = self.desk.lock();
+        let mut state = self.desk.state.lock();
         let outcome = state.pending.outcome(self.number, context.waker());
         outcome.map_or(Poll::Pending, Poll::Ready)
     }
@@ -227,7 +227,7 @@ impl Future for Ticket<'_> {
 
 impl Drop for Ticket<'_> {
     fn drop(&mut self) {
-        self.desk.lock().pending.withdraw(self.number);
+        self.desk.state.lock().pending.withdraw(self.number);
     }
 }
 
@@ -253,17 +253,12 @@ impl Desk {
         desk
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Dispatches all received messages, and registers the waker for the next one.
     fn sort(&self) {
         let mut context = Context::from_waker(&self.bell);
         let mut wakers = Vec::new();
         {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let State { inbox, pending } = &mut *state;
             loop {
                 match pin!(inbox.receive()).poll(&mut context) {

@@ -13,8 +13,10 @@ use std::fs::{File, OpenOptions, TryLockError};
 use std::io::{self, Read as _, Seek as _, Write as _};
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
+
+use crate::sync::Mutex;
 
 /// The lock file, which records the last holder. Its name is not a valid
 /// [`FileName`](crate::runtime::FileName), so it cannot collide.
@@ -115,7 +117,7 @@ impl Claim {
     /// Returns the lock that a file operation must hold while it runs. May block on disk
     /// I/O.
     pub(super) fn enter(&self) -> io::Result<Arc<Lock>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let shared = match &state.held {
             Held::Kept(lock) => return Ok(lock.clone()),
             Held::Shared(lock) => lock.upgrade(),
@@ -156,7 +158,7 @@ impl Claim {
 
     /// Permanently releases the directory once the running operations have finished.
     pub(super) fn close(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.closed = true;
         Self::let_go(&mut state);
     }
@@ -165,11 +167,6 @@ impl Claim {
         if let Held::Kept(lock) = &state.held {
             state.held = Held::Shared(Arc::downgrade(lock));
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -189,7 +186,7 @@ impl Drop for AtWork {
         if self.0.running.fetch_sub(1, Ordering::AcqRel) > 1 {
             return;
         }
-        let mut state = self.0.lock();
+        let mut state = self.0.state.lock();
         // New activity may have started since the check above.
         if self.0.running.load(Ordering::Acquire) == 0 {
             Claim::let_go(&mut state);

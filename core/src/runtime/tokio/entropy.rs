@@ -1,8 +1,7 @@
 //! Randomness from the operating system.
 
-use std::sync::{Mutex, PoisonError};
-
 use crate::runtime::EntropyStream;
+use crate::sync::Mutex;
 
 /// A source of distinct streams, seeded once from the operating system.
 pub(super) struct Root(Mutex<EntropyStream>);
@@ -15,8 +14,7 @@ impl Root {
     }
 
     pub(super) fn stream(&self) -> EntropyStream {
-        // Nothing that can panic runs under this lock.
-        let mut root = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut root = self.0.lock();
         let mut seed = [0; 32];
         for chunk in seed.chunks_exact_mut(8) {
             chunk.copy_from_slice(&root.next_u64().to_le_bytes());

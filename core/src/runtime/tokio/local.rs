@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use super::ports::Ports;
 use crate::runtime::{Incarnation, Message, NodeId, Port, SendError};
+use crate::sync::Mutex;
 
 /// An in-process network. Cheap to clone. Nodes built with clones of the same value can
 /// reach each other.
@@ -38,7 +39,7 @@ impl LocalNetwork {
 
     /// Adds a node. Returns `false` and does nothing if an open node has the same id.
     pub(super) fn attach(&self, ports: &Arc<Ports>, incarnation: Incarnation) -> bool {
-        let mut nodes = self.lock();
+        let mut nodes = self.0.lock();
         if nodes.get(&ports.node()).and_then(Place::open).is_some() {
             return false;
         }
@@ -56,6 +57,7 @@ impl LocalNetwork {
     /// Returns the incarnation after the latest one seen for `node`.
     pub(super) fn next_start(&self, node: NodeId) -> Incarnation {
         let last = self
+            .0
             .lock()
             .get(&node)
             .map_or(0, |place| place.incarnation.0);
@@ -69,7 +71,7 @@ impl LocalNetwork {
         port: Port,
         payload: Vec<u8>,
     ) -> Result<(), SendError> {
-        let peer = self.lock().get(&to).and_then(Place::open);
+        let peer = self.0.lock().get(&to).and_then(Place::open);
         match peer {
             Some(peer) => {
                 peer.deliver(port, Message { from, payload });
@@ -78,15 +80,10 @@ impl LocalNetwork {
             None => Err(SendError::Unreachable { peer: to }),
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Place>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for LocalNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.lock().keys()).finish()
+        f.debug_set().entries(self.0.lock().keys()).finish()
     }
 }

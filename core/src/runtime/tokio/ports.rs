@@ -2,9 +2,9 @@
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::runtime::{BindError, Inbox, InboxSender, Message, NodeId, Offer, Port};
+use crate::sync::Mutex;
 
 /// Message counters of one node since it was built.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -54,7 +54,7 @@ impl Ports {
         if capacity == 0 {
             return Err(BindError::NoCapacity);
         }
-        let mut table = self.lock();
+        let mut table = self.table.lock();
         if table.closed {
             return Err(BindError::Closed { node: self.node });
         }
@@ -71,7 +71,7 @@ impl Ports {
 
     /// Delivers a received message to its inbox, or drops it. Both outcomes are counted.
     pub(super) fn deliver(&self, port: Port, message: Message) {
-        let inbox = self.lock().inboxes.get(&port).cloned();
+        let inbox = self.table.lock().inboxes.get(&port).cloned();
         let count = match inbox.map_or(Offer::Closed, |inbox| inbox.offer(message)) {
             Offer::Taken => &self.delivered,
             Offer::Full => &self.inbox_full,
@@ -85,13 +85,13 @@ impl Ports {
     }
 
     pub(super) fn is_closed(&self) -> bool {
-        self.lock().closed
+        self.table.lock().closed
     }
 
     /// Closes all inboxes. Later binds and deliveries fail.
     pub(super) fn close(&self) {
         let inboxes = {
-            let mut table = self.lock();
+            let mut table = self.table.lock();
             table.closed = true;
             std::mem::take(&mut table.inboxes)
         };
@@ -106,11 +106,6 @@ impl Ports {
             unbound: read(&self.unbound),
             link_lost: read(&self.link_lost),
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        // Nothing that can panic runs under this lock.
-        self.table.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

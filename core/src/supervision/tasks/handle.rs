@@ -1,9 +1,8 @@
 //! The handle of a task supervisor.
 
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use super::error::{StartTaskError, StreamOptionsError};
 use super::options::{StreamOptions, TaskSpec};
@@ -13,6 +12,7 @@ use super::task::Task;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit, ProcessId};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::sync::Mutex;
 
 /// A handle to a task supervisor, for starting tasks. Cheap to clone.
 ///
@@ -213,11 +213,7 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     }
 
     pub(super) fn serve(&self, shared: Arc<SharedState>) {
-        let before = self
-            .current
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .replace(shared);
+        let before = self.current.lock().replace(shared);
         // Drop outside the lock: this may be the last reference to a node.
         drop(before);
     }
@@ -227,7 +223,7 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     }
 
     fn current(&self) -> Option<Arc<SharedState>> {
-        let shared = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = self.current.lock();
         shared.clone()
     }
 }

@@ -4,7 +4,7 @@
 //! exits. The lock is never held while user code runs or user values are dropped.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::error::{StartTaskError, TaskError};
@@ -16,6 +16,7 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, Link, Node, ProcessId, ProcessSpec};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, Timestamp};
 use crate::supervision::{Restart, ShutdownPolicy};
+use crate::sync::Mutex;
 
 /// The outcome of a task, delivered to its handle.
 pub(super) enum End {
@@ -123,7 +124,7 @@ impl SharedState {
     /// Sends a request to the driver.
     pub(super) fn request(&self, request: Request) {
         let waker = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.requests.push_back(request);
             state.driver.take()
         };
@@ -134,7 +135,7 @@ impl SharedState {
 
     /// Polls for the next request.
     pub(super) fn poll_request(&self, waker: &Waker) -> Poll<Request> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(request) = state.requests.pop_front() {
             return Poll::Ready(request);
         }
@@ -152,7 +153,7 @@ impl SharedState {
     }
 
     pub(super) fn with_table<T>(&self, change: impl FnOnce(&mut TaskTable<TaskRecord>) -> T) -> T {
-        change(&mut self.lock().table)
+        change(&mut self.state.lock().table)
     }
 
     pub(super) fn now(&self) -> Timestamp {
@@ -176,7 +177,7 @@ impl SharedState {
     /// Completes all pending waits after the driver has exited.
     pub(super) fn close(&self) {
         let left = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.requests.clear();
             state.table.close()
         };
@@ -221,11 +222,6 @@ impl SharedState {
             let unsettled = answer(End::SupervisorEnded);
             debug_assert!(unsettled.is_none(), "no failure was passed to the callback");
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

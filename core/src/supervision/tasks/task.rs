@@ -1,10 +1,9 @@
 //! The handle of a task.
 
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context as PollContext, Poll};
 use std::time::Duration;
 
@@ -18,6 +17,7 @@ use crate::process::{Context, ExitReason, Link, ProcessId};
 use crate::runtime::audit::{FailureEvidence, Owner};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime, timeout};
 use crate::supervision::ShutdownPolicy;
+use crate::sync::Mutex;
 
 /// The outcome that the handle receives after the task's process exits.
 enum Conclusion<T> {
@@ -73,7 +73,7 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
                 let given = work(context.cast()).await;
                 let returned = FailureEvidence::ValueReturned(process);
                 node.runtime().attest_failure(returned);
-                *value.lock().unwrap_or_else(PoisonError::into_inner) = Some(given);
+                *value.lock() = Some(given);
                 ExitReason::Normal
             })
         };
@@ -354,7 +354,7 @@ fn answer_with<T: Send + 'static>(
     handle: ReplySender<Conclusion<T>>,
 ) -> Answer {
     Box::new(move |end| {
-        let given = value.lock().unwrap_or_else(PoisonError::into_inner).take();
+        let given = value.lock().take();
         let (conclusion, left) = match (given, end) {
             (Some(value), End::Exited { failure, .. }) => (Conclusion::Value(value), failure),
             (Some(value), End::SupervisorEnded) => (Conclusion::Value(value), None),

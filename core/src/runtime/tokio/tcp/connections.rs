@@ -2,10 +2,11 @@
 
 use std::net::IpAddr;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::time::Duration;
 
 use crate::runtime::{NodeId, TaskHandle, Timestamp};
+use crate::sync::Mutex;
 
 /// The maximum number of inbound connections. At the limit, a new connection evicts the one
 /// that has been silent longest, or is closed if none is silent.
@@ -86,13 +87,13 @@ pub(super) struct Connections(Arc<Mutex<State>>);
 impl Connections {
     /// Removes all connections and returns their tasks.
     pub(super) fn take(&self) -> Vec<TaskHandle> {
-        let connections = std::mem::take(&mut lock(&self.0).connections);
+        let connections = std::mem::take(&mut self.0.lock().connections);
         connections.into_iter().map(|it| it.task).collect()
     }
 
     /// Removes finished connections and closes idle ones.
     pub(super) fn tidy(&self, now: Timestamp) {
-        lock(&self.0).connections.retain(|it| !it.is_over(now));
+        self.0.lock().connections.retain(|it| !it.is_over(now));
     }
 
     /// Adds a connection, whose task `start` spawns. Returns `false` if the table is full
@@ -105,7 +106,7 @@ impl Connections {
         start: impl FnOnce(OwnConnection) -> TaskHandle,
     ) -> bool {
         self.tidy(now);
-        let mut state = lock(&self.0);
+        let mut state = self.0.lock();
         let connections = &mut state.connections;
         let strangers = connections.iter().filter(|it| it.visitor.is_none());
         if strangers.count() >= STRANGERS_MAX {
@@ -202,12 +203,7 @@ impl OwnConnection {
 
     fn with<T>(&self, work: impl FnOnce(&mut State, u64) -> T) -> Option<T> {
         let state = self.state.upgrade()?;
-        let answer = work(&mut lock(&state), self.number);
+        let answer = work(&mut state.lock(), self.number);
         Some(answer)
     }
-}
-
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    // Nothing that can panic runs under this lock.
-    state.lock().unwrap_or_else(PoisonError::into_inner)
 }

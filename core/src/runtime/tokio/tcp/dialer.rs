@@ -1,11 +1,10 @@
 //! The task that connects to one peer and writes.
 
-use std::future::Future;
 use std::io;
 use std::net::SocketAddr;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -23,6 +22,7 @@ use super::{Stream, frame};
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{Clock, Elapsed, NodeId, timeout};
+use crate::sync::Mutex;
 
 /// The connect timeout, after which the peer is considered down.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
@@ -313,7 +313,7 @@ impl Dialer {
 
     /// Logs a connection problem, unless it repeats the last one logged.
     fn tell(&self, problem: String) {
-        let mut known = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.problem.lock();
         if known.as_ref() != Some(&problem) {
             tracing::warn!(target: "steadfast::tokio", event = "link.unusable", peer = %self.peer, reason = %crate::runtime::OneLine(&problem), "no connection to this peer");
             *known = Some(problem);
@@ -321,7 +321,7 @@ impl Dialer {
     }
 
     fn accepted(&self) {
-        let mut known = self.problem.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.problem.lock();
         if known.take().is_some() {
             tracing::info!(target: "steadfast::tokio", event = "link.accepted", peer = %self.peer, "connected to this peer");
         }

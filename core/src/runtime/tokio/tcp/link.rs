@@ -1,9 +1,8 @@
 //! The running TCP network of one node.
 
-use std::future::Future;
 use std::io;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
@@ -25,6 +24,7 @@ use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{
     Clock, Incarnation, Message, NodeId, Port, SendError, TaskHandle, supervised_task,
 };
+use crate::sync::Mutex;
 
 /// The interval between reloads of the certificate files.
 const RELOAD_PAUSE: Duration = if cfg!(test) {
@@ -130,7 +130,7 @@ impl TcpLink {
             self.connections.clone(),
             self.handle.clone(),
         );
-        let mut tasks = lock(&self.tasks);
+        let mut tasks = self.tasks.lock();
         tasks.push(spawn(&self.handle, accepting));
         if let Some(tls) = &self.tls {
             let (peers, clock) = (self.peers.clone(), self.clock.clone());
@@ -171,17 +171,17 @@ impl TcpLink {
 
     /// Aborts all tasks and waits for them to finish. The ports must already be closed.
     pub(in crate::runtime::tokio) async fn close(&self) {
-        let tasks = std::mem::take(&mut *lock(&self.tasks));
+        let tasks = std::mem::take(&mut *self.tasks.lock());
         // Stop the accept task first, so that no connection is added afterwards.
         end(tasks).await;
         end(self.connections.take()).await;
-        let dialers = std::mem::take(&mut *lock(&self.dialers));
+        let dialers = std::mem::take(&mut *self.dialers.lock());
         end(dialers).await;
     }
 
     /// Spawns the dialer for a peer, on the first message to it.
     fn dial(&self, peer: NodeId, outbox: &Arc<Outbox>) -> Result<(), SendError> {
-        let mut dialers = lock(&self.dialers);
+        let mut dialers = self.dialers.lock();
         // Check under the lock, which `close` acquires later to take the dialers.
         if self.ports.is_closed() {
             let node = self.ports.node();
@@ -232,11 +232,6 @@ async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) 
         }
         told = problem;
     }
-}
-
-fn lock(tasks: &Mutex<Vec<TaskHandle>>) -> MutexGuard<'_, Vec<TaskHandle>> {
-    // Nothing that can panic runs under this lock.
-    tasks.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 fn spawn(handle: &Handle, task: impl Future<Output = ()> + Send + 'static) -> TaskHandle {

@@ -4,12 +4,12 @@
 
 use std::collections::VecDeque;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::frame;
 use crate::runtime::{Port, Timestamp};
+use crate::sync::Mutex;
 
 /// The maximum number of queued messages per peer.
 pub(super) const QUEUE_MAX: usize = 1_024;
@@ -82,7 +82,7 @@ impl Outbox {
     /// a new connection attempt if the retry delay has elapsed.
     pub(super) fn post(&self, now: Timestamp, port: Port, payload: Vec<u8>) -> Post {
         let (post, dialer) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let full = state.queue.len() >= QUEUE_MAX
                 || (state.queued_bytes + payload.len() > QUEUE_BYTES_MAX
                     && !state.queue.is_empty());
@@ -109,7 +109,7 @@ impl Outbox {
 
     /// Polls for a reason to connect. Yields `false` if the outbox is closed.
     pub(super) fn poll_wanted(&self, waker: &Waker) -> Poll<bool> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.closed {
             return Poll::Ready(false);
         }
@@ -124,7 +124,7 @@ impl Outbox {
 
     /// Polls for the next action, taking up to one batch of messages.
     pub(super) fn poll_work(&self, waker: &Waker) -> Poll<Work> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.renew || state.closed {
             return Poll::Ready(Work::Renew);
         }
@@ -147,7 +147,7 @@ impl Outbox {
     /// Requests that the current connection, if any, be re-established.
     pub(super) fn renew(&self) {
         let dialer = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.renew = true;
             state.dialer.take()
         };
@@ -158,49 +158,49 @@ impl Outbox {
 
     /// Permanently closes the connection and stops its dialer.
     pub(super) fn close(&self) {
-        self.lock().closed = true;
+        self.state.lock().closed = true;
         self.renew();
     }
 
     /// Records a successful connection.
     pub(super) fn connected(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.down_until = None;
         state.connected = true;
     }
 
     /// Records the end of the connection.
     pub(super) fn disconnected(&self) {
-        self.lock().connected = false;
+        self.state.lock().connected = false;
     }
 
     pub(super) fn is_connected(&self) -> bool {
-        self.lock().connected
+        self.state.lock().connected
     }
 
     /// Marks the peer as up because it contacted this node. The reply to its first message
     /// must not be dropped because it was down earlier.
     pub(super) fn heard(&self) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.down_until = None;
         state.heard = true;
     }
 
     /// Records whether the peer ignores heartbeats.
     pub(super) fn set_mute(&self, mute: bool) {
-        self.lock().mute = mute;
+        self.state.lock().mute = mute;
     }
 
     /// Returns `true` if the peer is known to ignore heartbeats.
     pub(super) fn is_mute(&self) -> bool {
-        self.lock().mute
+        self.state.lock().mute
     }
 
     /// Handles a failed connection attempt by dropping the queue, unless the peer has since
     /// contacted this node. Returns the number of messages dropped.
     pub(super) fn refused(&self, now: Timestamp) -> usize {
         let lost = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if state.heard {
                 return 0;
             }
@@ -212,13 +212,8 @@ impl Outbox {
     /// Handles a rejection by the peer by dropping the queue. Returns the number of
     /// messages dropped.
     pub(super) fn rejected(&self, now: Timestamp) -> usize {
-        let lost = self.lock().give_up(now + REFUSED_PAUSE);
+        let lost = self.state.lock().give_up(now + REFUSED_PAUSE);
         lost.len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -2,12 +2,13 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::address::{Address, AddressError};
 use super::notes::{ADDRESSES_MAX, KnownAddress};
 use super::outbox::Outbox;
 use crate::runtime::{Incarnation, NodeId};
+use crate::sync::Mutex;
 
 /// The entry of one peer.
 #[derive(Default)]
@@ -86,7 +87,7 @@ impl Peers {
     /// `host:port`.
     pub fn set(&self, node: NodeId, address: &str) -> Result<(), AddressError> {
         let address = Address::parse(address)?;
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let peer = state.peers.entry(node).or_default();
         if peer.configured.as_ref() != Some(&address) {
             peer.configured = Some(address);
@@ -100,7 +101,7 @@ impl Peers {
     /// unreachable until its address is set again or it restarts. Messages from it are
     /// still received.
     pub fn remove(&self, node: NodeId) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let Some(peer) = state.peers.get_mut(&node) else {
             return false;
         };
@@ -116,7 +117,7 @@ impl Peers {
     /// Returns the state of each peer that has an address.
     #[must_use]
     pub fn list(&self) -> BTreeMap<NodeId, PeerState> {
-        let state = self.lock();
+        let state = self.state.lock();
         let peers = state.peers.iter();
         let listed = peers.filter_map(|(node, peer)| {
             let state = PeerState {
@@ -130,14 +131,14 @@ impl Peers {
 
     /// Returns the send queue of `node`, if it has an address.
     pub(super) fn outbox(&self, node: NodeId) -> Option<Arc<Outbox>> {
-        let state = self.lock();
+        let state = self.state.lock();
         let peer = state.peers.get(&node)?;
         peer.addresses().next()?;
         Some(peer.outbox.clone())
     }
 
     pub(super) fn addresses(&self, node: NodeId) -> Vec<Address> {
-        let state = self.lock();
+        let state = self.state.lock();
         let peer = state.peers.get(&node);
         peer.map(|peer| peer.addresses().cloned().collect())
             .unwrap_or_default()
@@ -152,7 +153,7 @@ impl Peers {
         let Some(address) = address.filter(|it| node != self.own && it.is_specified()) else {
             return;
         };
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.peers.len() >= ADDRESSES_MAX && !state.peers.contains_key(&node) {
             if !std::mem::replace(&mut state.is_full, true) {
                 tracing::warn!(target: "steadfast::tokio", event = "link.too_many_peers", limit = ADDRESSES_MAX);
@@ -171,7 +172,7 @@ impl Peers {
     /// Returns the current revision and all learned addresses, if they changed since
     /// revision `told`.
     pub(super) fn news(&self, told: u64) -> Option<(u64, Vec<KnownAddress>)> {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.revision == told {
             return None;
         }
@@ -188,13 +189,8 @@ impl Peers {
 
     /// Re-establishes all outbound connections.
     pub(super) fn renew(&self) {
-        let state = self.lock();
+        let state = self.state.lock();
         state.peers.values().for_each(|peer| peer.outbox.renew());
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

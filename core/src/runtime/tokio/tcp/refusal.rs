@@ -3,11 +3,11 @@
 use std::collections::BTreeMap;
 use std::io;
 use std::net::IpAddr;
-use std::sync::{Mutex, PoisonError};
 use std::time::Duration;
 
 use super::notes::VERSIONS;
 use crate::runtime::{NodeId, Timestamp};
+use crate::sync::Mutex;
 
 /// The reason a node rejects a connection, with the remedy. Both ends log it.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -83,8 +83,7 @@ pub(super) struct Refusals(Mutex<BTreeMap<(IpAddr, String), Timestamp>>);
 impl Refusals {
     /// Records a rejection, and returns `true` if it should be logged.
     pub(super) fn is_news(&self, now: Timestamp, from: IpAddr, text: &str) -> bool {
-        // Nothing that can panic runs under this lock.
-        let mut known = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut known = self.0.lock();
         if let Some(last) = known.get_mut(&(from, text.to_owned())) {
             let quiet = now.since(*last);
             *last = now;
