@@ -13,7 +13,7 @@ use super::signal::{MonitorRef, Signal};
 use crate::failure::EndedFlag;
 use crate::runtime::AnyRuntime;
 use crate::runtime::audit::FailureEvidence;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 use crate::types::{ExitReason, ProcessId};
 
 /// A value that a child passes to its starter with the start acknowledgement.
@@ -110,10 +110,7 @@ impl Control {
     /// takes precedence over any other exit reason.
     pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
         let mut state = self.state.lock();
-        match &state.task {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.task = Some(waker.clone()),
-        }
+        register_waker(&mut state.task, waker);
         if state.kill {
             Verdict::End(ExitReason::Killed)
         } else {
@@ -198,10 +195,7 @@ impl Control {
         if let Some(signal) = state.signals.pop_front() {
             return Poll::Ready(signal);
         }
-        match &state.receiver {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.receiver = Some(waker.clone()),
-        }
+        register_waker(&mut state.receiver, waker);
         Poll::Pending
     }
 

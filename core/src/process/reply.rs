@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::failure::Unread;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 enum State<T> {
     Waiting(Option<Waker>),
@@ -107,10 +107,7 @@ impl<T> Future for ReplyReceiver<T> {
         let mut state = self.0.lock();
         match &mut *state {
             State::Waiting(waker) => {
-                match waker {
-                    Some(known) if known.will_wake(context.waker()) => {}
-                    _ => *waker = Some(context.waker().clone()),
-                }
+                register_waker(waker, context.waker());
                 Poll::Pending
             }
             State::Sent(_) | State::Over => match std::mem::replace(&mut *state, State::Over) {

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::network::Message;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 struct Shared {
     messages: VecDeque<Message>,
@@ -110,10 +110,7 @@ impl Inbox {
             if !shared.open {
                 return Poll::Ready(None);
             }
-            match &shared.receiver {
-                Some(known) if known.will_wake(context.waker()) => {}
-                _ => shared.receiver = Some(context.waker().clone()),
-            }
+            register_waker(&mut shared.receiver, context.waker());
             Poll::Pending
         })
         .await

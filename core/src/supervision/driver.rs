@@ -24,7 +24,7 @@ use crate::process::{
 };
 use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{BoxFuture, Clock, Entropy, Timestamp};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, yield_now};
 
 /// The slot through which a supervisor passes a start error to its caller.
 pub(super) type StartErrorSlot = Arc<Mutex<Option<StartError>>>;
@@ -104,15 +104,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
                 poll_fn(|task| self.take_turn(task)).await;
             }
             // Under load the loop never waits: yield, so that other tasks can run.
-            let mut yielded = false;
-            poll_fn(|task| {
-                if std::mem::replace(&mut yielded, true) {
-                    return Poll::Ready(());
-                }
-                task.waker().wake_by_ref();
-                Poll::Pending
-            })
-            .await;
+            yield_now().await;
         }
     }
 

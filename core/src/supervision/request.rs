@@ -6,7 +6,7 @@ use std::task::Waker;
 
 use crate::label::Label;
 use crate::process::ExitReason;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 struct Shared<T> {
     requests: VecDeque<T>,
@@ -108,10 +108,7 @@ impl<T> RequestReceiver<T> {
         let mut shared = self.0.lock();
         let next = shared.requests.pop_front();
         if next.is_none() {
-            match &shared.receiver {
-                Some(known) if known.will_wake(waker) => {}
-                _ => shared.receiver = Some(waker.clone()),
-            }
+            register_waker(&mut shared.receiver, waker);
         }
         next
     }

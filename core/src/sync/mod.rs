@@ -6,7 +6,9 @@
 mod lock;
 mod notify;
 
+use std::future::poll_fn;
 use std::pin::pin;
+use std::task::{Poll, Waker};
 
 pub(crate) use futures_util::future::{Either, join};
 pub(crate) use futures_util::task::AtomicWaker;
@@ -27,4 +29,26 @@ pub(crate) async fn either<L: Future, R: Future>(
 /// Like [`either`], for futures with the same output.
 pub(crate) async fn first<T>(left: impl Future<Output = T>, right: impl Future<Output = T>) -> T {
     either(left, right).await.into_inner()
+}
+
+/// Yields to the executor once, so that other tasks can run.
+pub(crate) async fn yield_now() {
+    let mut yielded = false;
+    poll_fn(|task| {
+        if std::mem::replace(&mut yielded, true) {
+            return Poll::Ready(());
+        }
+        task.waker().wake_by_ref();
+        Poll::Pending
+    })
+    .await;
+}
+
+/// Stores `waker` in `slot`, without cloning it if `slot` already wakes the same task. For a
+/// single waiter whose waker is kept under the same lock as the state that it waits for.
+#[inline]
+pub(crate) fn register_waker(slot: &mut Option<Waker>, waker: &Waker) {
+    if !slot.as_ref().is_some_and(|stored| stored.will_wake(waker)) {
+        *slot = Some(waker.clone());
+    }
 }

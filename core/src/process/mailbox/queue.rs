@@ -10,7 +10,7 @@ use std::task::{Poll, Waker};
 
 use super::error::{DeliveryError, LendError};
 use super::policy::FullPolicy;
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 /// A callback that reports the total number of discarded messages. Called with the queue
 /// locked, so that the counts are in order. Must not panic.
@@ -281,10 +281,7 @@ impl<M> Queue<M> {
             };
         }
         if let Some(waiter) = state.waiting.get_mut(position) {
-            match &waiter.sender {
-                Some(known) if known.will_wake(waker) => {}
-                _ => waiter.sender = Some(waker.clone()),
-            }
+            register_waker(&mut waiter.sender, waker);
         }
         Poll::Pending
     }
@@ -306,10 +303,7 @@ impl<M> Queue<M> {
                 if !state.accepting || state.addresses == 0 {
                     return Poll::Ready(None);
                 }
-                match &state.receiver {
-                    Some(known) if known.will_wake(waker) => {}
-                    _ => state.receiver = Some(waker.clone()),
-                }
+                register_waker(&mut state.receiver, waker);
                 return Poll::Pending;
             }
             (message, sender)

@@ -1,14 +1,13 @@
 //! Contract test cases and their runner, for runtimes and other components with a contract.
 
 use std::fmt;
-use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
 use super::report::{CaseReport, Report};
 use super::verdict::{Broken, Verdict};
+use crate::sync::{Either, either};
 
 /// The future of one case.
 pub(crate) type CaseRun = Pin<Box<dyn Future<Output = Verdict> + Send>>;
@@ -87,17 +86,12 @@ pub(crate) async fn before(
     over: impl Future<Output = ()>,
     case: impl Future<Output = Verdict>,
 ) -> Verdict {
-    let (mut over, mut case) = (pin!(over), pin!(case));
-    poll_fn(|context| {
-        if let Poll::Ready(verdict) = case.as_mut().poll(context) {
-            return Poll::Ready(verdict);
-        }
-        let what = || format!("the case timed out after {CASE_LIMIT:?}");
-        over.as_mut()
-            .poll(context)
-            .map(|()| Err(Broken { what: what() }))
-    })
-    .await
+    match either(case, over).await {
+        Either::Left(verdict) => verdict,
+        Either::Right(()) => Err(Broken {
+            what: format!("the case timed out after {CASE_LIMIT:?}"),
+        }),
+    }
 }
 
 /// Runs the cases sequentially, each on a fresh harness.

@@ -1,7 +1,6 @@
 //! Timeouts that do not depend on the adapter's clock.
 
 use std::fmt::Display;
-use std::future::Future;
 use std::pin::pin;
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
@@ -9,6 +8,7 @@ use std::time::Duration;
 use super::harness::Harness;
 use super::verdict::Broken;
 use crate::runtime::{Inbox, Message, Network, NodeId, Port};
+use crate::sync::{Either, either};
 
 /// The timeout for expected events. Far longer than any adapter needs, so that only a
 /// violation reaches it.
@@ -50,15 +50,10 @@ pub(super) async fn race<H: Harness, F: Future>(
     limit: Duration,
     work: F,
 ) -> Option<F::Output> {
-    let mut work = pin!(work);
-    let mut over = pin!(harness.pass(limit));
-    std::future::poll_fn(|context| {
-        if let Poll::Ready(output) = work.as_mut().poll(context) {
-            return Poll::Ready(Some(output));
-        }
-        over.as_mut().poll(context).map(|()| None)
-    })
-    .await
+    match either(work, harness.pass(limit)).await {
+        Either::Left(output) => Some(output),
+        Either::Right(()) => None,
+    }
 }
 
 /// Polls once with a no-op waker.

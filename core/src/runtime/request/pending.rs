@@ -5,6 +5,7 @@ use std::task::Waker;
 
 use super::envelope::{Header, Kind};
 use crate::runtime::{Incarnation, Message, NodeId};
+use crate::sync::register_waker;
 
 /// The outcome of a request.
 #[derive(Debug, PartialEq, Eq)]
@@ -71,10 +72,7 @@ impl Pending {
     pub(super) fn outcome(&mut self, number: u64, waker: &Waker) -> Option<Outcome> {
         let slot = self.slots.get_mut(&number)?;
         if slot.outcome.is_none() {
-            match &slot.waker {
-                Some(known) if known.will_wake(waker) => {}
-                _ => slot.waker = Some(waker.clone()),
-            }
+            register_waker(&mut slot.waker, waker);
         }
         slot.outcome.take()
     }

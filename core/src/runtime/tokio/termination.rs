@@ -10,22 +10,12 @@ use std::io;
 /// Returns an error if the signal handlers cannot be installed.
 #[cfg(unix)]
 pub async fn termination_requested() -> io::Result<()> {
-    use std::future::poll_fn;
-    use std::task::Poll;
-
     use tokio::signal::unix::{SignalKind, signal};
 
     let mut interrupt = signal(SignalKind::interrupt())?;
     let mut terminate = signal(SignalKind::terminate())?;
-    poll_fn(|context| {
-        let asked = interrupt.poll_recv(context).is_ready();
-        if terminate.poll_recv(context).is_ready() || asked {
-            Poll::Ready(Ok(()))
-        } else {
-            Poll::Pending
-        }
-    })
-    .await
+    crate::sync::first(interrupt.recv(), terminate.recv()).await;
+    Ok(())
 }
 
 /// Waits for Ctrl-C. After the first poll, it does not terminate the program by default.

@@ -5,18 +5,14 @@
 //! here: connections and their timers, system processes, and file I/O.
 
 use std::convert::Infallible;
-use std::future::Future;
-use std::io;
-use std::pin::pin;
-use std::sync::Arc;
-use std::sync::mpsc;
-use std::task::Poll;
-use std::thread;
+use std::sync::{Arc, mpsc};
+use std::{io, thread};
 
 use tokio::runtime::{Builder, Handle};
 use tokio::sync::oneshot;
 
 use crate::runtime::NodeId;
+use crate::sync::either;
 
 /// A handle that keeps the thread running. The thread and its tasks stop when the last
 /// handle is dropped, or when the executor that the node was built on shuts down.
@@ -55,14 +51,4 @@ impl OwnThread {
     pub(super) const fn handle(&self) -> &Handle {
         &self.handle
     }
-}
-
-/// Waits for either future to complete.
-async fn either(one: impl Future, other: impl Future) {
-    let (mut one, mut other) = (pin!(one), pin!(other));
-    std::future::poll_fn(|context| {
-        let done = one.as_mut().poll(context).is_ready() || other.as_mut().poll(context).is_ready();
-        if done { Poll::Ready(()) } else { Poll::Pending }
-    })
-    .await;
 }

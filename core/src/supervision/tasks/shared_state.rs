@@ -16,7 +16,7 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, Link, Node, ProcessId, ProcessSpec};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, Timestamp};
 use crate::supervision::{Restart, ShutdownPolicy};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 /// The outcome of a task, delivered to its handle.
 pub(super) enum End {
@@ -139,10 +139,7 @@ impl SharedState {
         if let Some(request) = state.requests.pop_front() {
             return Poll::Ready(request);
         }
-        match &state.driver {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.driver = Some(waker.clone()),
-        }
+        register_waker(&mut state.driver, waker);
         Poll::Pending
     }
 

@@ -7,6 +7,7 @@ use crate::supervision::{
     Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec,
     RestartChildError, StartChildError, Strategy, SupervisorFlags, SupervisorSpec, WhichChildError,
 };
+use crate::sync::join;
 
 fn one_for_one() -> SupervisorSpec<Rt> {
     SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
@@ -161,12 +162,12 @@ fn due_restarts_are_interleaved_with_calls() {
             let (supervisor, child) = (supervisor.clone(), starts.child(id, &control));
             async move { supervisor.start_child(child).await.unwrap() }
         };
-        let calls = both(slow("b"), both(slow("c"), slow("d")));
+        let calls = join(slow("b"), join(slow("c"), slow("d")));
         let check = async {
             sleep(&node, millis(1500)).await;
             assert_eq!(status(&supervisor, "a").await, ChildStatus::Running);
         };
-        Box::pin(both(calls, check)).await;
+        Box::pin(join(calls, check)).await;
     });
 }
 

@@ -8,6 +8,7 @@ use crate::supervision::error::CallError;
 use crate::supervision::{
     Backoff, ChildSpec, Restart, RestartGroupError, SpecError, Strategy, SupervisorSpec,
 };
+use crate::sync::join;
 
 /// `d` needs `b`, which needs `a`; `c` stands between them and needs nothing.
 fn four(control: &ChildControl) -> SupervisorSpec<Rt> {
@@ -256,7 +257,7 @@ fn restart_group_fails_when_the_supervisor_stops() {
             sleep(&node, seconds(1)).await;
             supervisor.stop(seconds(10)).await
         };
-        let (restarted, stopped) = both(supervisor.restart_group("b"), stop).await;
+        let (restarted, stopped) = join(supervisor.restart_group("b"), stop).await;
         assert_eq!(restarted, Err(CallError::Stopping.into()));
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     });

@@ -9,6 +9,7 @@ use crate::supervision::{
     Backoff, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
     StartChildError,
 };
+use crate::sync::join;
 
 async fn pool(node: &Node<Rt>, spec: DynamicSupervisorSpec<Rt>) -> DynamicSupervisorRef<Rt> {
     DynamicSupervisor::start(node, "pool", spec).await.unwrap()
@@ -78,7 +79,7 @@ fn max_children_counts_starting_and_restarting_children() {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("c")).await.unwrap_err()
         };
-        let (slow, rejected) = both(slow, rejected).await;
+        let (slow, rejected) = join(slow, rejected).await;
         assert_eq!(rejected, StartChildError::MaxChildren { limit: 2 });
         pool.terminate_child(slow.unwrap().process).await.unwrap();
         pool.start_child(idle("c")).await.unwrap();
@@ -99,7 +100,7 @@ fn slow_start_does_not_block_other_starts() {
             pool.start_child(idle("b")).await.unwrap();
             node.runtime().now().since(started_at)
         };
-        let (slow, quick) = both(slow, quick).await;
+        let (slow, quick) = join(slow, quick).await;
         slow.unwrap();
         assert_eq!(quick, seconds(1));
         assert_eq!(node.runtime().now().since(started_at), seconds(5));
@@ -142,7 +143,7 @@ fn stop_during_starts_and_backoff_observes_every_exit() {
             sleep(&node, seconds(1)).await;
             pool.stop(seconds(60)).await
         };
-        let (hangs, stop) = both(hangs, stop).await;
+        let (hangs, stop) = join(hangs, stop).await;
         assert_eq!(hangs.unwrap_err(), CallError::Stopping.into());
         assert_eq!(stop, Ok(ExitReason::SHUTDOWN));
         let events = node.runtime().events();

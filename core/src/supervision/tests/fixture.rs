@@ -1,8 +1,7 @@
 //! A node, test-controlled children, and helpers that summarize their events.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -157,32 +156,6 @@ pub(super) async fn start(node: &Node<Rt>, spec: SupervisorSpec<Rt>) -> Supervis
 /// Lets virtual time pass.
 pub(super) async fn sleep(node: &Node<Rt>, time: Duration) {
     node.runtime().sleep(time).await;
-}
-
-/// Runs two futures concurrently.
-pub(super) async fn both<A: Future, B: Future>(a: A, b: B) -> (A::Output, B::Output) {
-    let (mut a, mut b) = (pin!(a), pin!(b));
-    let (mut left, mut right) = (None, None);
-    poll_fn(|task| {
-        if left.is_none()
-            && let Poll::Ready(output) = a.as_mut().poll(task)
-        {
-            left = Some(output);
-        }
-        if right.is_none()
-            && let Poll::Ready(output) = b.as_mut().poll(task)
-        {
-            right = Some(output);
-        }
-        match (left.take(), right.take()) {
-            (Some(a), Some(b)) => Poll::Ready((a, b)),
-            (a, b) => {
-                (left, right) = (a, b);
-                Poll::Pending
-            }
-        }
-    })
-    .await
 }
 
 /// A cursor over new events, summarized by [`summary`].

@@ -7,6 +7,7 @@ use crate::supervision::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, SpecError, StartError, Strategy,
     Supervisor, SupervisorSpec,
 };
+use crate::sync::join;
 
 fn empty() -> SupervisorSpec<Rt> {
     SupervisorSpec::new(Strategy::OneForOne)
@@ -111,7 +112,7 @@ fn exit_request_during_start_fails_the_start() {
                 sleep(&other, seconds(1)).await;
                 other.stop(seconds(10)).await
             };
-            both(start, stop).await
+            join(start, stop).await
         };
         assert!(stopped);
         let reason = ExitReason::SHUTDOWN;

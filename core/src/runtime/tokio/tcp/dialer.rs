@@ -2,7 +2,7 @@
 
 use std::io;
 use std::net::SocketAddr;
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
@@ -22,7 +22,7 @@ use super::{Stream, frame};
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::ports::Ports;
 use crate::runtime::{Clock, Elapsed, NodeId, timeout};
-use crate::sync::Mutex;
+use crate::sync::{self, Mutex};
 
 /// The connect timeout, after which the peer is considered down.
 const CONNECT_LIMIT: Duration = Duration::from_secs(2);
@@ -206,15 +206,8 @@ impl Dialer {
         let messages = AtomicUsize::new(0);
         let mut answered = false;
         let (mut answers, mut stream) = tokio::io::split(stream);
-        let end = {
-            let mut listening = pin!(self.listen(&mut answers, &mut answered));
-            let mut writing = pin!(self.write(&mut stream, &messages));
-            std::future::poll_fn(|context| match listening.as_mut().poll(context) {
-                Poll::Pending => writing.as_mut().poll(context),
-                lost @ Poll::Ready(_) => lost,
-            })
-            .await
-        };
+        let listening = self.listen(&mut answers, &mut answered);
+        let end = sync::first(listening, self.write(&mut stream, &messages)).await;
         if matches!(end, End::Renewed) {
             // The peer reads the remaining data and then closes.
             let orderly = async {

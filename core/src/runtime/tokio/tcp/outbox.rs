@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::frame;
 use crate::runtime::{Port, Timestamp};
-use crate::sync::Mutex;
+use crate::sync::{Mutex, register_waker};
 
 /// The maximum number of queued messages per peer.
 pub(super) const QUEUE_MAX: usize = 1_024;
@@ -118,7 +118,7 @@ impl Outbox {
             state.renew = false;
             return Poll::Ready(true);
         }
-        remember(&mut state.dialer, waker);
+        register_waker(&mut state.dialer, waker);
         Poll::Pending
     }
 
@@ -129,7 +129,7 @@ impl Outbox {
             return Poll::Ready(Work::Renew);
         }
         if state.queue.is_empty() {
-            remember(&mut state.dialer, waker);
+            register_waker(&mut state.dialer, waker);
             return Poll::Pending;
         }
         let (mut messages, mut batch) = (0, Vec::new());
@@ -224,13 +224,6 @@ impl State {
         self.attempt_wanted = false;
         self.queued_bytes = 0;
         std::mem::take(&mut self.queue)
-    }
-}
-
-fn remember(slot: &mut Option<Waker>, waker: &Waker) {
-    match slot {
-        Some(known) if known.will_wake(waker) => {}
-        _ => *slot = Some(waker.clone()),
     }
 }
 
