@@ -1,13 +1,27 @@
 //! Processes: supervised tasks with an identity, exit reasons, links and monitors.
+//!
+//! A [`Node`] owns the processes of one incarnation. Each process runs a *body*: an async
+//! function that takes a [`Context`]. When the body returns, panics or is terminated, the
+//! process kills its remaining children, waits for them, and then publishes its
+//! [`ExitReason`] to its links, monitors and parent.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `node.rs` | spawning processes, publishing exits and stopping the node |
+//! | `context.rs`, `signal.rs` | the API of a running process, and the signals that it receives |
+//! | `mailbox/` | bounded, typed message queues |
+//! | `task.rs` | the future that runs a body |
+//! | `table.rs` | the parents, links and monitors of all processes |
+//! | `control.rs` | the exit request and signal queue of one process |
+//! | `reply.rs` | a oneshot channel |
+//! | `current.rs`, `panic_location.rs` | the process being polled on this thread, and the location of its panic |
 
-mod claim;
 mod context;
 mod control;
 mod current;
-mod exit_hook;
 mod mailbox;
 mod node;
-pub(crate) mod panic_place;
+pub(crate) mod panic_location;
 pub(crate) mod reply;
 mod signal;
 mod table;
@@ -19,12 +33,13 @@ pub use crate::types::{ErrorCause, ExitReason, IntoExit};
 pub use context::{Context, ProcessSpec};
 pub(crate) use control::Start;
 pub use control::StartInfo;
-pub(crate) use exit_hook::ExitHook;
 pub(crate) use mailbox::remote_reply::{self, EncodedReply};
 pub use mailbox::{
     Address, CallError, DeliveryError, DurableMailbox, FullPolicy, LendError, Mailbox, Next, Reply,
     mailbox,
 };
+pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
+pub(crate) use panic_location as panic_place;
 pub use signal::{MonitorRef, Signal};
 pub(crate) use table::{Below, Link};

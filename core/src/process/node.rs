@@ -1,6 +1,7 @@
 //! The processes of one incarnation of one node.
 
 use std::any::Any;
+use std::collections::BTreeSet;
 use std::fmt;
 use std::marker::PhantomData;
 use std::panic::{AssertUnwindSafe, Location};
@@ -11,11 +12,9 @@ use std::time::Duration;
 
 use tracing::Instrument as _;
 
-use super::claim::{Claim, Claims};
 use super::context::{Context, ProcessSpec};
 use super::control::{Control, Start};
 use super::current::current;
-use super::exit_hook::ExitHook;
 use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::signal::MonitorRef;
 use super::table::{Below, Table, Wakers, Watcher};
@@ -631,5 +630,39 @@ impl<R: Runtime> fmt::Debug for Node<R> {
             .field("node", &self.0.runtime.node())
             .field("incarnation", &self.0.runtime.incarnation())
             .finish_non_exhaustive()
+    }
+}
+
+/// A hook that is called for every process exit on a node.
+pub(crate) trait ExitHook: Send + Sync {
+    /// Called after the process and its descendants have exited, and before any link,
+    /// monitor or supervisor is notified. Called once per process, with no lock held. Must
+    /// not block or panic.
+    fn process_exited(&self, process: ProcessId);
+}
+
+/// The resource names that are claimed on one node.
+#[derive(Clone, Default)]
+struct Claims(Arc<Mutex<BTreeSet<Label>>>);
+
+impl Claims {
+    fn take(&self, name: Label) -> Option<Claim> {
+        let taken = self.0.lock().insert(name.clone());
+        taken.then(|| Claim {
+            claims: self.clone(),
+            name,
+        })
+    }
+}
+
+/// An exclusive claim on a named resource, released on drop.
+pub(crate) struct Claim {
+    claims: Claims,
+    name: Label,
+}
+
+impl Drop for Claim {
+    fn drop(&mut self) {
+        self.claims.0.lock().remove(&self.name);
     }
 }

@@ -1,7 +1,6 @@
 //! The future of a process, which runs the body and then publishes the exit.
 
 use std::any::Any;
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -11,12 +10,11 @@ use std::task::{Context, Poll, Waker};
 use super::control::{Control, Verdict};
 use super::current::Polled;
 use super::node::Node;
-use super::panic_place;
+use super::panic_location;
 use crate::failure::FailureBook as _;
 use crate::runtime::BoxFuture;
 use crate::runtime::audit::FailureEvidence;
-use crate::types::ExitReason;
-use crate::types::ProcessId;
+use crate::types::{ExitReason, ProcessId};
 
 /// A boxed body.
 pub(super) type Body = BoxFuture<'static, ExitReason>;
@@ -86,7 +84,7 @@ impl ProcessTask {
 
     fn panicked(&mut self, payload: &(dyn Any + Send)) -> ExitReason {
         let text = crate::runtime::panic_text(payload);
-        self.place = panic_place::of(&text);
+        self.place = panic_location::of(&text);
         ExitReason::Panic(text.into())
     }
 }

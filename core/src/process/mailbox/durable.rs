@@ -4,8 +4,7 @@ use std::fmt;
 
 use super::address::Address;
 use super::error::LendError;
-use super::policy::FullPolicy;
-use super::queue::Queue;
+use super::queue::{FullPolicy, Queue};
 use super::receiver::Mailbox;
 use crate::process::Context;
 use crate::runtime::Runtime;

@@ -14,8 +14,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `policy.rs` | overflow policies |
-//! | `queue.rs` | the queue and its logic |
+//! | `queue.rs` | the queue and its overflow policies |
 //! | `address.rs`, `receiver.rs` | the sending and receiving halves |
 //! | `call.rs` | request-response calls |
 //! | `remote_reply.rs` | reply channels in calls between nodes |
@@ -28,7 +27,6 @@ mod call;
 mod durable;
 mod error;
 mod next;
-mod policy;
 mod queue;
 mod receiver;
 pub(crate) mod remote_reply;
@@ -43,5 +41,5 @@ pub use call::Reply;
 pub use durable::DurableMailbox;
 pub use error::{CallError, DeliveryError, LendError};
 pub use next::Next;
-pub use policy::FullPolicy;
+pub use queue::FullPolicy;
 pub use receiver::{Mailbox, mailbox};

@@ -3,8 +3,7 @@
 use std::task::Poll;
 
 use super::address::Address;
-use super::policy::FullPolicy;
-use super::queue::DiscardNotice;
+use super::queue::{DiscardNotice, FullPolicy};
 use super::receiver::Mailbox;
 use crate::event::{Event, ProcessEvent};
 use crate::process::{Context, Signal};

@@ -4,8 +4,7 @@ use std::fmt;
 use std::task::{Context, Poll};
 
 use super::address::Address;
-use super::policy::FullPolicy;
-use super::queue::{DiscardNotice, Queue};
+use super::queue::{DiscardNotice, FullPolicy, Queue};
 
 /// Receives the messages of one mailbox.
 ///

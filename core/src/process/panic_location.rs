@@ -45,7 +45,7 @@ mod tests {
         let text = panic_text(&*caught);
         let place = of(&text).unwrap();
         assert!(
-            place.ends_with(&format!("panic_place.rs:{line}")),
+            place.ends_with(&format!("panic_location.rs:{line}")),
             "{place}"
         );
         assert_eq!(of(&text), None);
