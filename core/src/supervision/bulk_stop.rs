@@ -7,7 +7,7 @@
 
 use std::sync::atomic::{AtomicBool, Ordering};
 
-use super::stop_step::StopStep;
+use super::machine::StopStep;
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;

@@ -4,11 +4,9 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use super::child_spec::ChildKind;
-use super::nested_ref::NestedRef;
+use super::policy::ChildKind;
 use crate::label::Label;
 use crate::process::{ProcessId, StartInfo};
-use crate::runtime::Runtime;
 use crate::types::Restart;
 
 /// The lifecycle state of a child.
@@ -80,13 +78,4 @@ pub struct StartedChild {
     /// [`ready_with`](crate::process::Context::ready_with). A nested supervisor passes its
     /// handle.
     pub info: Option<StartInfo>,
-}
-
-impl StartedChild {
-    /// Casts a nested supervisor's handle in `info` to the runtime type `R`.
-    pub(super) fn typed<R: Runtime>(self) -> Self {
-        let Self { process, info } = self;
-        let info = info.map(NestedRef::typed::<R>);
-        Self { process, info }
-    }
 }

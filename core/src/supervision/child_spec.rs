@@ -1,86 +1,20 @@
 //! Child specifications.
 
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use super::backoff::Backoff;
-use super::dynamic_spec::{DynamicSupervisorFlags, DynamicSupervisorSpec};
-use super::error::SpecError;
-use super::intensity::RestartLimit;
-use super::supervisor_spec::{SupervisorInit, SupervisorSpec};
-use super::{dynamic_supervisor, supervisor, validation};
+use super::policy::{
+    Acknowledgement, Backoff, ChildKind, ChildPolicy, DynamicSupervisorFlags, RestartLimit,
+    SpecError, validation,
+};
+use super::supervisor;
+use super::supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::types::{Restart, ShutdownPolicy};
-
-/// Whether a child is a worker or a supervisor.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
-pub enum ChildKind {
-    /// A process that does work.
-    Worker,
-    /// A process that supervises others.
-    Supervisor,
-}
-
-/// The condition under which a start is complete.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Acknowledgement {
-    /// The process has been spawned.
-    None,
-    /// The process has acknowledged its start, within the timeout if one is set.
-    Within(Option<Duration>),
-}
-
-/// The settings of a child, as plain data.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct ChildPolicy {
-    pub(super) id: Label,
-    pub(super) kind: ChildKind,
-    pub(super) restart: Restart,
-    pub(super) shutdown: ShutdownPolicy,
-    pub(super) significant: bool,
-    pub(super) trap_exit: bool,
-    pub(super) system: Option<bool>,
-    pub(super) acknowledgement: Acknowledgement,
-    pub(super) limit: Option<RestartLimit>,
-    pub(super) backoff: Option<Backoff>,
-    pub(super) peers: Vec<Label>,
-    pub(super) dependencies: Vec<Label>,
-}
-
-impl ChildPolicy {
-    pub(super) fn new(id: Label, kind: ChildKind) -> Self {
-        let supervisor = kind == ChildKind::Supervisor;
-        Self {
-            id,
-            kind,
-            restart: Restart::Permanent,
-            shutdown: if supervisor {
-                ShutdownPolicy::Infinite
-            } else {
-                ShutdownPolicy::Timeout(Duration::from_secs(5))
-            },
-            significant: false,
-            trap_exit: supervisor,
-            system: None,
-            acknowledgement: if supervisor {
-                Acknowledgement::Within(None)
-            } else {
-                Acknowledgement::None
-            },
-            limit: None,
-            backoff: None,
-            peers: Vec::new(),
-            dependencies: Vec::new(),
-        }
-    }
-}
 
 /// The running body of a child.
 type ChildBody = BoxFuture<'static, ExitReason>;
@@ -288,6 +222,16 @@ impl<R: Runtime> ChildSpec<R> {
         self.policy.kind
     }
 
+    /// Returns the validation error of a nested supervisor's spec, if any.
+    pub(super) fn validate_nested(&self) -> Result<(), SpecError> {
+        self.nested.as_ref().map_or(Ok(()), |source| {
+            Err(SpecError::Nested {
+                child: self.policy.id.clone(),
+                source: Box::new(source.clone()),
+            })
+        })
+    }
+
     /// Creates a spec with the defaults for `kind`.
     pub(super) fn new<B, F>(id: Label, kind: ChildKind, body: B) -> Self
     where
@@ -345,14 +289,14 @@ impl ChildSpec {
     ) -> Self {
         Self::new(id, ChildKind::Supervisor, move |context| {
             let init = init.clone();
-            supervisor::run(context, Box::new(move || init()), None)
+            supervisor::run_static(context, Box::new(move || init()), None)
         })
     }
 
     fn dynamic(id: Label, flags: DynamicSupervisorFlags) -> Self {
         let nested = validation::dynamic_flags(&flags).err();
         let child = Self::new(id, ChildKind::Supervisor, move |context| {
-            dynamic_supervisor::run(context, flags, None)
+            supervisor::run_dynamic(context, flags, None)
         });
         Self { nested, ..child }
     }

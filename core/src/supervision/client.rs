@@ -4,16 +4,14 @@ use std::time::Duration;
 
 use super::child_info::{ChildCount, ChildInfo, StartedChild};
 use super::child_spec::{ChildSpec, Factory};
-use super::dynamic_spec::DynamicSupervisorFlags;
 use super::error::{
     CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
     StartChildError, StopError, TerminateChildError, WhichChildError,
 };
-use super::group_call::{GroupCall, GroupRequest};
-use super::machine::Reply;
-use super::pool::{ChildName, PoolCall};
-use super::request::{CAPACITY, Refused, RequestSender};
-use super::supervisor_spec::{SupervisorFlags, SupervisorSpec};
+use super::machine::{CAPACITY, ChildName, GroupCall, GroupRequest, PoolCall, Reply};
+use super::policy::{DynamicSupervisorFlags, SupervisorFlags};
+use super::request::{Refused, RequestSender};
+use super::supervisor_spec::SupervisorSpec;
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{ExitReason, Node, ProcessId, StartInfo};

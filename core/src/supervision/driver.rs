@@ -11,9 +11,8 @@ use super::acknowledgement::Acknowledgements;
 use super::bulk_stop::BulkStop;
 use super::child_spec::Factory;
 use super::error::{ChildFailed, StartError};
-use super::listener::Listener;
+use super::handle::{NestedRef, SupervisorRef};
 use super::machine::{Effect, Handling, Input, Machine, Moment, Spawn};
-use super::nested_ref::NestedRef;
 use super::request::RequestReceiver;
 use crate::event::{Event, SupervisionEvent};
 use crate::failure::{Severity, Unread};
@@ -323,4 +322,16 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             Handling::Escalate => drop(failure.escalate()),
         }
     }
+}
+
+/// An observer of a static supervisor's events, called in order inside the supervisor's
+/// process.
+///
+/// Implementations must not block or panic, because they run inline in the supervisor.
+pub(crate) trait Listener: Send + Sync {
+    /// Called when the supervisor's process starts, before its children do.
+    fn begun(&self, context: &Context, supervisor: &SupervisorRef);
+
+    /// Called immediately after each event is emitted.
+    fn heard(&self, context: &Context, event: &SupervisionEvent);
 }

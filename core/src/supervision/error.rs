@@ -2,96 +2,9 @@
 
 use std::time::Duration;
 
-use super::intensity::RestartLimit;
+use super::policy::SpecError;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, ends_a_process};
-
-/// An invalid spec. Nothing was started or changed, and retrying with the same spec will
-/// not help.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-#[non_exhaustive]
-pub enum SpecError {
-    /// A child has an empty id.
-    #[error("a child has an empty id")]
-    MissingId,
-    /// Two children have the same id.
-    #[error("child id `{child}` is used twice")]
-    DuplicateId {
-        /// The duplicate id.
-        child: Label,
-    },
-    /// The intensity is above [`RestartLimit::INTENSITY_MAX`].
-    #[error(
-        "the restart intensity {intensity} is above the maximum of {}",
-        RestartLimit::INTENSITY_MAX
-    )]
-    IntensityTooLarge {
-        /// The requested intensity.
-        intensity: u32,
-    },
-    /// The period of a restart limit is zero.
-    #[error("the period of a restart limit is zero")]
-    ZeroPeriod,
-    /// A backoff has an invalid factor or jitter. See [`Backoff`](super::Backoff).
-    #[error(
-        "invalid backoff: factor {factor} must be finite and non-negative, and jitter {jitter} \
-         between 0 and 1"
-    )]
-    BadBackoff {
-        /// The configured factor.
-        factor: Label,
-        /// The configured jitter.
-        jitter: Label,
-    },
-    /// A child is significant, but its supervisor has
-    /// [`AutoShutdown::Never`](super::AutoShutdown::Never).
-    #[error("child `{child}` is significant, but its supervisor has no auto-shutdown")]
-    SignificantUnderNever {
-        /// The child.
-        child: Label,
-    },
-    /// A permanent child is significant. It would always be restarted, so its exit could
-    /// never trigger a shutdown.
-    #[error("child `{child}` is significant, so it must be transient or temporary")]
-    SignificantPermanent {
-        /// The child.
-        child: Label,
-    },
-    /// A child of a dynamic supervisor is significant, has peers, or depends on another.
-    #[error(
-        "child `{child}` of a dynamic supervisor must not be significant, have peers or depend \
-         on others"
-    )]
-    TiedDynamicChild {
-        /// The child.
-        child: Label,
-    },
-    /// A child names a peer that is not its sibling.
-    #[error("child `{child}` has the peer `{peer}`, which is not a sibling")]
-    UnknownPeer {
-        /// The child.
-        child: Label,
-        /// The peer.
-        peer: Label,
-    },
-    /// A child depends on one that is not a sibling declared earlier.
-    #[error("child `{child}` depends on `{dependency}`, which is not a sibling declared earlier")]
-    UnknownDependency {
-        /// The child.
-        child: Label,
-        /// The unknown dependency.
-        dependency: Label,
-    },
-    /// The spec of a nested supervisor is invalid.
-    #[error("invalid spec for nested supervisor `{child}`")]
-    Nested {
-        /// The nested supervisor.
-        child: Label,
-        /// The error in the nested spec.
-        #[source]
-        source: Box<Self>,
-    },
-}
 
 /// An error starting a supervisor. None of its processes is left running.
 ///

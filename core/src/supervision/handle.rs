@@ -1,4 +1,4 @@
-//! The handle of a static supervisor.
+//! The handles of static and dynamic supervisors.
 
 use std::fmt;
 use std::marker::PhantomData;
@@ -7,16 +7,15 @@ use std::time::Duration;
 use super::child_info::{ChildCount, ChildInfo, StartedChild};
 use super::child_spec::{ChildSpec, Factory};
 use super::client::{Answered, Client};
-use super::dynamic_handle::DynamicSupervisorRef;
 use super::error::{
     CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
     StartChildError, StopError, TerminateChildError, WhichChildError,
 };
-use super::group_call::GroupRequest;
-use super::nested_ref::NestedRef;
-use super::supervisor_spec::{SupervisorFlags, SupervisorSpec};
+use super::machine::{ChildName, GroupRequest, PoolCall};
+use super::policy::{DynamicSupervisorFlags, SupervisorFlags};
+use super::supervisor_spec::SupervisorSpec;
+use super::tasks::TaskSupervisorRef;
 use super::tree::Tree;
-use super::validation;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::{AnyRuntime, Runtime};
@@ -91,7 +90,7 @@ impl<R: Runtime> SupervisorRef<R> {
     /// See [`StartChildError`].
     pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
         let spec = spec.cast();
-        validation::nested(&spec)?;
+        spec.validate_nested()?;
         let started = self.client.start_child(spec).await??;
         Ok(started.typed::<R>())
     }
@@ -202,7 +201,9 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn upgrade(&self, spec: SupervisorSpec<R>) -> Result<(), ReconfigureError> {
-        spec.children.iter().try_for_each(validation::nested)?;
+        spec.children
+            .iter()
+            .try_for_each(ChildSpec::validate_nested)?;
         self.client.upgrade(spec.cast()).await?
     }
 
@@ -286,5 +287,216 @@ impl<R: Runtime> SupervisorRef<R> {
 impl<R: Runtime> fmt::Debug for SupervisorRef<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("SupervisorRef").field(&self.id()).finish()
+    }
+}
+
+/// A handle to a running dynamic supervisor. Cheap to clone. Dropping it does not stop the
+/// supervisor.
+///
+/// Children start and stop concurrently, so a slow child does not delay other calls. Calls
+/// time out after 30 s by default; see [`with_limit`](Self::with_limit).
+///
+/// # Cancel safety
+///
+/// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
+#[derive(Clone)]
+pub struct DynamicSupervisorRef<R: Runtime = AnyRuntime> {
+    client: Client<PoolCall<Factory>>,
+    runtime: PhantomData<fn() -> R>,
+}
+
+impl<R: Runtime> DynamicSupervisorRef<R> {
+    pub(super) const fn new(client: Client<PoolCall<Factory>>) -> Self {
+        Self {
+            client,
+            runtime: PhantomData,
+        }
+    }
+
+    /// Returns a handle with the runtime type erased.
+    #[must_use]
+    pub fn erased(&self) -> DynamicSupervisorRef {
+        self.cast()
+    }
+
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
+    pub(crate) fn cast<S: Runtime>(&self) -> DynamicSupervisorRef<S> {
+        DynamicSupervisorRef::new(self.client.clone())
+    }
+
+    /// Returns the supervisor's process id.
+    #[must_use]
+    pub const fn id(&self) -> ProcessId {
+        self.client.process
+    }
+
+    /// Sets the timeout of calls made through this handle.
+    #[must_use]
+    pub fn with_limit(mut self, limit: Duration) -> Self {
+        self.client.limit = limit;
+        self
+    }
+
+    /// Starts a child.
+    ///
+    /// Ids need not be unique: listings and events append a number to the id. The values
+    /// captured by a temporary child's spec are dropped once it has started.
+    ///
+    /// # Errors
+    ///
+    /// See [`StartChildError`].
+    pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
+        let spec = spec.cast();
+        spec.validate_nested()?;
+        let started = self.client.start_child(spec).await??;
+        Ok(started.typed::<R>())
+    }
+
+    /// Stops a child according to its shutdown policy and removes its spec.
+    ///
+    /// A restarting child is identified by its previous process, or by the one that
+    /// [`start_child`](Self::start_child) returned. A child that runs again has a new
+    /// process; [`terminate_child_by_id`](Self::terminate_child_by_id) does not depend on
+    /// it. A child that stops itself receives [`CallError::WouldDeadlock`] immediately, and
+    /// is still stopped.
+    ///
+    /// # Errors
+    ///
+    /// See [`TerminateChildError`].
+    pub async fn terminate_child(&self, process: ProcessId) -> Result<(), TerminateChildError> {
+        let child = ChildName::Process(process);
+        self.client.terminate_child(child).await?
+    }
+
+    /// Like [`terminate_child`](Self::terminate_child), for the child that is listed with
+    /// this [`id`](ChildInfo::id). The id stays the same across restarts and is never reused
+    /// by this supervisor.
+    ///
+    /// # Errors
+    ///
+    /// See [`TerminateChildError`].
+    pub async fn terminate_child_by_id(
+        &self,
+        id: impl Into<Label>,
+    ) -> Result<(), TerminateChildError> {
+        let child = ChildName::Id(id.into());
+        self.client.terminate_child(child).await?
+    }
+
+    /// Returns the children, newest first.
+    ///
+    /// # Errors
+    ///
+    /// See [`CallError`].
+    pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
+        self.client.which_children().await
+    }
+
+    /// Returns the child counts.
+    ///
+    /// # Errors
+    ///
+    /// See [`CallError`].
+    pub async fn count_children(&self) -> Result<ChildCount, CallError> {
+        self.client.count_children().await
+    }
+
+    /// Replaces the supervisor's settings. Lowering the maximum number of children does not
+    /// stop any child.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReconfigureError`].
+    pub async fn reconfigure(&self, flags: DynamicSupervisorFlags) -> Result<(), ReconfigureError> {
+        self.client.reconfigure(flags).await?
+    }
+
+    /// Shuts down the supervisor, waits until it and all its descendants have exited, and
+    /// returns its exit reason.
+    ///
+    /// Children stop concurrently. The supervisor is killed after `limit`.
+    ///
+    /// # Errors
+    ///
+    /// See [`StopError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the shutdown continues without a timeout.
+    pub async fn stop(&self, limit: Duration) -> Result<ExitReason, StopError> {
+        self.client.stop(limit).await
+    }
+
+    /// Waits for the supervisor to exit and returns its exit reason, even if it has already
+    /// exited. See [`SupervisorRef::ended`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn ended(&self) -> ExitReason {
+        self.client.ended().await
+    }
+
+    /// Returns the details if the supervisor exceeded its restart limit.
+    pub(super) fn gave_up(&self) -> Option<Label> {
+        self.client.gave_up()
+    }
+}
+
+impl<R: Runtime> fmt::Debug for DynamicSupervisorRef<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DynamicSupervisorRef")
+            .field(&self.id())
+            .finish()
+    }
+}
+
+/// The handle in a nested supervisor's start acknowledgement.
+pub(crate) enum NestedRef {
+    Static(SupervisorRef),
+    Dynamic(DynamicSupervisorRef),
+    Tasks(TaskSupervisorRef),
+}
+
+impl NestedRef {
+    /// Extracts the handle from `info`. Returns `None` if `info` holds another type.
+    pub(crate) fn find(info: &StartInfo) -> Option<Self> {
+        if let Some(handle) = info.downcast::<SupervisorRef>() {
+            return Some(Self::Static((*handle).clone()));
+        }
+        if let Some(handle) = info.downcast::<DynamicSupervisorRef>() {
+            return Some(Self::Dynamic((*handle).clone()));
+        }
+        let handle = info.downcast::<TaskSupervisorRef>()?;
+        Some(Self::Tasks((*handle).clone()))
+    }
+
+    /// Returns the details if the supervisor exceeded its restart limit.
+    pub(super) fn gave_up(&self) -> Option<Label> {
+        match self {
+            Self::Static(supervisor) => supervisor.gave_up(),
+            Self::Dynamic(supervisor) => supervisor.gave_up(),
+            Self::Tasks(_) => None,
+        }
+    }
+
+    /// Casts a handle in `info` to the runtime type `R`. Any other value is returned
+    /// unchanged.
+    pub(super) fn typed<R: Runtime>(info: StartInfo) -> StartInfo {
+        match Self::find(&info) {
+            Some(Self::Static(supervisor)) => StartInfo::new(supervisor.cast::<R>()),
+            Some(Self::Dynamic(supervisor)) => StartInfo::new(supervisor.cast::<R>()),
+            Some(Self::Tasks(tasks)) => StartInfo::new(tasks.cast::<R>()),
+            None => info,
+        }
+    }
+}
+
+impl StartedChild {
+    /// Casts a nested supervisor's handle in `info` to the runtime type `R`.
+    fn typed<R: Runtime>(self) -> Self {
+        let Self { process, info } = self;
+        let info = info.map(NestedRef::typed::<R>);
+        Self { process, info }
     }
 }

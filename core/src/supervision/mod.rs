@@ -69,67 +69,49 @@
 //!
 //! | file | content |
 //! |---|---|
-//! | `child_spec.rs`, `supervisor_spec.rs`, `dynamic_spec.rs`, `validation.rs` | specs and their validation |
-//! | `intensity.rs`, `backoff.rs`, `decision.rs` | the restart rules |
-//! | `table.rs`, `child_lifecycle.rs`, `stop_step.rs`, `bulk_stop.rs` | the child table and the lifecycle of a child |
-//! | `machine.rs` | the interface of a supervisor's state machine |
-//! | `group.rs`, `group_call.rs`, `operation.rs` | the state machine of a static supervisor |
-//! | `pool.rs` | the state machine of a dynamic supervisor |
-//! | `driver.rs`, `acknowledgement.rs`, `listener.rs` | the process that runs a state machine |
-//! | `supervisor.rs`, `dynamic_supervisor.rs` | starting a supervisor |
-//! | `handle.rs`, `dynamic_handle.rs`, `client.rs`, `request.rs`, `nested_ref.rs`, `child_info.rs`, `tree.rs` | handles and calls |
+//! | `child_spec.rs`, `supervisor_spec.rs` | the specs that describe a tree |
+//! | `supervisor.rs` | starting a supervisor from its spec |
+//! | `handle.rs`, `child_info.rs`, `tree.rs`, `error.rs` | the handles of running supervisors, and their results |
+//! | `client.rs`, `request.rs` | the path of a call from a handle to its supervisor |
+//! | `driver.rs`, `acknowledgement.rs`, `bulk_stop.rs` | the process that runs a state machine and does all the waiting |
+//! | `machine/` | the state machines, which make all decisions |
+//! | `policy/` | settings as plain data: restart limits, backoff and validation |
+//! | `tasks/` | task supervisors |
 
 mod acknowledgement;
-mod backoff;
 mod bulk_stop;
 mod child_info;
-mod child_lifecycle;
 mod child_spec;
 mod client;
-mod decision;
 mod driver;
-mod dynamic_handle;
-mod dynamic_spec;
-mod dynamic_supervisor;
 mod error;
-mod group;
-mod group_call;
 mod handle;
-mod intensity;
-mod listener;
 mod machine;
-mod nested_ref;
-mod operation;
-mod pool;
+mod policy;
 mod request;
-mod stop_step;
 mod supervisor;
 mod supervisor_spec;
-mod table;
 pub mod tasks;
 #[cfg(test)]
 mod tests;
 mod tree;
-mod validation;
 
 pub use crate::types::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
-pub use backoff::Backoff;
 pub use child_info::{ChildCount, ChildInfo, ChildStatus, StartedChild};
-pub use child_spec::{ChildKind, ChildSpec};
-pub use dynamic_handle::DynamicSupervisorRef;
-pub use dynamic_spec::{DynamicSupervisorFlags, DynamicSupervisorSpec};
-pub use dynamic_supervisor::DynamicSupervisor;
+pub use child_spec::ChildSpec;
+pub(crate) use driver::Listener;
 pub use error::{
     CallError as SupervisorCallError, ChildFailed, DeleteChildError, ReconfigureError,
-    RestartChildError, RestartGroupError, SpecError, StartChildError, StartError, StopError,
+    RestartChildError, RestartGroupError, StartChildError, StartError, StopError,
     TerminateChildError, WhichChildError,
 };
-pub use handle::SupervisorRef;
-pub use intensity::RestartLimit;
-pub(crate) use listener::Listener;
-pub(crate) use nested_ref::NestedRef;
-pub use supervisor::Supervisor;
-pub use supervisor_spec::{SupervisorFlags, SupervisorInit, SupervisorSpec};
+pub(crate) use handle::NestedRef;
+pub use handle::{DynamicSupervisorRef, SupervisorRef};
+pub use policy::{
+    Backoff, ChildKind, DynamicSupervisorFlags, RestartLimit, SpecError, SupervisorFlags,
+};
+pub use supervisor::{DynamicSupervisor, Supervisor};
+pub use supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
 pub use tree::Tree;
 
 /// Former name of [`SupervisorCallError`]. It is a re-export because variants cannot be

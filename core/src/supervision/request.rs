@@ -4,6 +4,7 @@ use std::collections::VecDeque;
 use std::sync::Arc;
 use std::task::Waker;
 
+use super::machine::CAPACITY;
 use crate::label::Label;
 use crate::process::ExitReason;
 use crate::sync::{Mutex, register_waker};
@@ -27,9 +28,6 @@ pub(super) enum Refused {
     /// [`CAPACITY`] requests are waiting.
     Full,
 }
-
-/// The maximum number of queued requests.
-pub(super) const CAPACITY: usize = 16_384;
 
 /// The sending half, held by callers.
 pub(super) struct RequestSender<T>(Arc<Mutex<Shared<T>>>);

@@ -1,18 +1,20 @@
-//! Starting static supervisors.
+//! Starting static and dynamic supervisors.
 
 use super::client::Client;
 use super::driver::{Driver, StartErrorSlot};
 use super::error::StartError;
-use super::group::Group;
-use super::handle::SupervisorRef;
+use super::handle::{DynamicSupervisorRef, SupervisorRef};
+use super::machine::{Group, Pool};
+use super::policy::DynamicSupervisorFlags;
 use super::request::requests;
-use super::supervisor_spec::{SupervisorInit, SupervisorSpec};
+use super::supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
 use crate::event::{Event, SupervisionEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Start, StartInfo};
 use crate::runtime::audit::Owner;
 use crate::runtime::{BoxFuture, Runtime};
+use crate::types::{AutoShutdown, Strategy};
 
 /// The entry point for starting top-level static supervisors.
 ///
@@ -42,7 +44,7 @@ impl Supervisor {
         spec.validate()?;
         let spec = spec.cast();
         let init = Box::new(move || SupervisorInit::Run(spec));
-        let supervisor = start(node.erased(), name.into(), init).await?;
+        let supervisor = start_static(node.erased(), name.into(), init).await?;
         Ok(supervisor.cast())
     }
 
@@ -67,7 +69,7 @@ impl Supervisor {
         I: FnOnce() -> SupervisorInit<R> + Send + 'static,
     {
         let init = Box::new(move || init().cast());
-        let supervisor = start(node.erased(), name.into(), init).await?;
+        let supervisor = start_static(node.erased(), name.into(), init).await?;
         Ok(supervisor.cast())
     }
 }
@@ -75,12 +77,12 @@ impl Supervisor {
 /// Builds a supervisor's spec inside its process.
 pub(super) type Init = Box<dyn FnOnce() -> SupervisorInit + Send>;
 
-fn start(
+fn start_static(
     node: Node,
     name: Label,
     init: Init,
 ) -> BoxFuture<'static, Result<SupervisorRef, StartError>> {
-    let body = |context, error| run(context, init, Some(error));
+    let body = |context, error| run_static(context, init, Some(error));
     Box::pin(async move {
         let info = start_root(&node, name, body).await?;
         handle_of(&info)
@@ -88,7 +90,11 @@ fn start(
 }
 
 /// The body of a static supervisor.
-pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSlot>) -> ExitReason {
+pub(super) async fn run_static(
+    context: Context,
+    init: Init,
+    error: Option<StartErrorSlot>,
+) -> ExitReason {
     let spec = match init() {
         SupervisorInit::Run(spec) => spec,
         SupervisorInit::Ignore => return context.ignore(),
@@ -190,4 +196,67 @@ impl Drop for Unfinished<'_> {
             self.node.exit(process, &ExitReason::SHUTDOWN);
         }
     }
+}
+
+/// The entry point for starting top-level dynamic supervisors.
+///
+/// To nest one under another supervisor, use
+/// [`ChildSpec::dynamic_supervisor`](super::ChildSpec::dynamic_supervisor).
+#[derive(Debug)]
+pub enum DynamicSupervisor {}
+
+impl DynamicSupervisor {
+    /// Starts a dynamic supervisor with no children.
+    ///
+    /// # Errors
+    ///
+    /// See [`StartError`]. On error, no process is left running.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future stops the supervisor.
+    pub async fn start<R: Runtime>(
+        node: &Node<R>,
+        name: impl Into<Label>,
+        spec: DynamicSupervisorSpec<R>,
+    ) -> Result<DynamicSupervisorRef<R>, StartError> {
+        spec.validate()?;
+        let supervisor = start_dynamic(node.erased(), name.into(), spec.flags()).await?;
+        Ok(supervisor.cast())
+    }
+}
+
+fn start_dynamic(
+    node: Node,
+    name: Label,
+    flags: DynamicSupervisorFlags,
+) -> BoxFuture<'static, Result<DynamicSupervisorRef, StartError>> {
+    let body = move |context, error| run_dynamic(context, flags, Some(error));
+    Box::pin(async move {
+        let info = start_root(&node, name, body).await?;
+        handle_of(&info)
+    })
+}
+
+/// The body of a dynamic supervisor.
+pub(super) async fn run_dynamic(
+    context: Context,
+    flags: DynamicSupervisorFlags,
+    error: Option<StartErrorSlot>,
+) -> ExitReason {
+    let supervisor = context.id();
+    context.announce(&Event::Supervision(SupervisionEvent::SupervisorStarted {
+        supervisor,
+        strategy: Strategy::OneForOne,
+        intensity: flags.limit.intensity,
+        period: flags.limit.period,
+        auto_shutdown: AutoShutdown::Never,
+        dynamic: true,
+    }));
+    let machine = Pool::new(supervisor, flags);
+    let (sender, receiver) = requests();
+    let client = Client::new(context.node().clone(), supervisor, sender);
+    let handle: DynamicSupervisorRef = DynamicSupervisorRef::new(client);
+    let driver = Driver::new(context, machine, receiver, StartInfo::new(handle), error);
+    Box::pin(driver.run()).await
 }

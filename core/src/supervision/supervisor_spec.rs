@@ -1,49 +1,17 @@
-//! The spec of a static supervisor.
+//! The specs of static and dynamic supervisors.
 
 use std::fmt;
 use std::marker::PhantomData;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::backoff::Backoff;
 use super::child_spec::ChildSpec;
-use super::error::SpecError;
-use super::intensity::RestartLimit;
-use super::listener::Listener;
-use super::validation;
+use super::driver::Listener;
+use super::policy::{
+    Backoff, DynamicSupervisorFlags, RestartLimit, SpecError, SupervisorFlags, validation,
+};
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::{AutoShutdown, Strategy};
-
-/// The settings of a supervisor that can change while it runs.
-#[derive(Debug, Clone, Copy, PartialEq)]
-pub struct SupervisorFlags {
-    /// The strategy that selects the siblings to restart with a failed child.
-    pub strategy: Strategy,
-    /// The restart limit for all children combined. Exceeding it shuts down the supervisor.
-    pub limit: RestartLimit,
-    /// Whether the supervisor shuts down when significant children exit.
-    pub auto_shutdown: AutoShutdown,
-    /// The restart backoff for children that do not set their own.
-    pub backoff: Option<Backoff>,
-    /// Whether the supervisor exits with `shutdown` once it has started and no child is
-    /// running or awaiting a restart. As with auto-shutdown, stopping a child explicitly
-    /// does not trigger this. OTP has no equivalent.
-    pub stop_when_all_ended: bool,
-}
-
-impl SupervisorFlags {
-    /// Returns OTP's defaults with the given strategy.
-    #[must_use]
-    pub fn new(strategy: Strategy) -> Self {
-        Self {
-            strategy,
-            limit: RestartLimit::default(),
-            auto_shutdown: AutoShutdown::Never,
-            backoff: None,
-            stop_when_all_ended: false,
-        }
-    }
-}
 
 /// The spec of a static supervisor: its settings, and its children in start order.
 ///
@@ -124,7 +92,11 @@ impl<R: Runtime> SupervisorSpec<R> {
     ///
     /// Returns the first problem found.
     pub fn validate(&self) -> Result<(), SpecError> {
-        validation::supervisor(&self.flags, &self.children)
+        validation::flags(&self.flags)?;
+        validation::children(self.children.iter().map(|child| &child.policy), &self.flags)?;
+        self.children
+            .iter()
+            .try_for_each(ChildSpec::validate_nested)
     }
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
@@ -175,5 +147,77 @@ impl<R: Runtime> SupervisorInit<R> {
 impl<R: Runtime> From<SupervisorSpec<R>> for SupervisorInit<R> {
     fn from(spec: SupervisorSpec<R>) -> Self {
         Self::Run(spec)
+    }
+}
+
+/// The spec of a supervisor whose children are independent and added at run time, like
+/// Elixir's `DynamicSupervisor`.
+#[derive(Clone)]
+pub struct DynamicSupervisorSpec<R: Runtime = AnyRuntime> {
+    flags: DynamicSupervisorFlags,
+    runtime: PhantomData<fn() -> R>,
+}
+
+impl<R: Runtime> DynamicSupervisorSpec<R> {
+    /// Creates a spec with OTP's default restart intensity and no limit on the number of
+    /// children.
+    #[must_use]
+    pub fn new() -> Self {
+        Self {
+            flags: DynamicSupervisorFlags::default(),
+            runtime: PhantomData,
+        }
+    }
+
+    /// Allows `intensity` restarts within any `period`, for all children combined.
+    /// Exceeding the limit shuts down the supervisor.
+    #[must_use]
+    pub fn intensity(mut self, intensity: u32, period: Duration) -> Self {
+        self.flags.limit = RestartLimit { intensity, period };
+        self
+    }
+
+    /// Sets the maximum number of children, including those that are starting or
+    /// restarting.
+    #[must_use]
+    pub fn max_children(mut self, max_children: usize) -> Self {
+        self.flags.max_children = max_children;
+        self
+    }
+
+    /// Sets the restart backoff for children that do not set their own.
+    #[must_use]
+    pub fn backoff(mut self, backoff: Backoff) -> Self {
+        self.flags.backoff = Some(backoff);
+        self
+    }
+
+    /// Returns the settings.
+    #[must_use]
+    pub const fn flags(&self) -> DynamicSupervisorFlags {
+        self.flags
+    }
+
+    /// Validates the spec.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first problem found.
+    pub fn validate(&self) -> Result<(), SpecError> {
+        validation::dynamic_flags(&self.flags)
+    }
+}
+
+impl<R: Runtime> Default for DynamicSupervisorSpec<R> {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl<R: Runtime> fmt::Debug for DynamicSupervisorSpec<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("DynamicSupervisorSpec")
+            .field("flags", &self.flags)
+            .finish_non_exhaustive()
     }
 }

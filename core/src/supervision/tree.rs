@@ -3,10 +3,9 @@
 use std::fmt;
 
 use super::child_info::{ChildInfo, ChildStatus};
-use super::child_spec::ChildKind;
 use super::error::CallError;
-use super::handle::SupervisorRef;
-use super::nested_ref::NestedRef;
+use super::handle::{NestedRef, SupervisorRef};
+use super::policy::ChildKind;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::runtime::BoxFuture;

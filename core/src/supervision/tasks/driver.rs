@@ -1,6 +1,5 @@
 //! The process of a task supervisor.
 
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::pin;
 use std::sync::Arc;
@@ -16,7 +15,7 @@ use crate::runtime::Clock;
 use crate::runtime::audit::FailureEvidence;
 use crate::supervision::ShutdownPolicy;
 use crate::supervision::bulk_stop::BulkStop;
-use crate::supervision::stop_step::StopStep;
+use crate::supervision::machine::StopStep;
 
 /// An input to the driver.
 enum Input {

@@ -10,7 +10,7 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::Timestamp;
 use crate::supervision::ShutdownPolicy;
-use crate::supervision::stop_step::StopStep;
+use crate::supervision::machine::StopStep;
 
 /// Whether the supervisor accepts tasks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

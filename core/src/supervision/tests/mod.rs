@@ -1,13 +1,12 @@
 //! Tests of supervisors, over many task interleavings.
 
-mod callers_below;
 mod calls;
 mod chaos;
 mod dependents;
+mod descendant_calls;
 mod dynamic;
 mod fixture;
 mod limits;
-mod machines;
 mod runtimes;
 mod shutdown;
 mod starting;

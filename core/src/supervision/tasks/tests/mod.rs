@@ -1,6 +1,6 @@
 //! Tests of tasks, each over many interleavings.
 
-mod ending;
+mod exits;
 mod fixture;
 mod streaming;
 #[cfg(feature = "tokio")]

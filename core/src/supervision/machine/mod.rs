@@ -1,19 +1,45 @@
-//! The interface of a supervisor's state machine: inputs in, effects out.
+//! The state machines of supervisors: inputs in, effects out.
 //!
 //! A machine never waits. Its driver feeds it one input at a time, executes the effects in
 //! order, and wakes it at its deadline.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `static_machine.rs`, `static_call.rs`, `operation.rs` | the static supervisor, its calls, and its unit of work |
+//! | `dynamic_machine.rs` | the dynamic supervisor |
+//! | `lifecycle.rs`, `stop_step.rs` | starting, stopping and restarting one child |
+//! | `table.rs` | the children and their states |
+//! | `decision.rs` | the restart rules |
+
+mod decision;
+mod dynamic_machine;
+mod lifecycle;
+mod operation;
+mod static_call;
+mod static_machine;
+mod stop_step;
+mod table;
+#[cfg(test)]
+mod tests;
 
 use std::fmt;
 use std::time::Duration;
 
 use super::error::{ChildFailed, StartError};
-use super::stop_step::StopStep;
-use super::table::ChildKey;
 use crate::event::SupervisionEvent;
 use crate::failure::{Severity, Unread};
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start, StartInfo};
 use crate::runtime::Timestamp;
+
+pub(super) use dynamic_machine::{ChildName, Pool, PoolCall};
+pub(super) use static_call::{GroupCall, GroupRequest};
+pub(super) use static_machine::Group;
+pub(super) use stop_step::StopStep;
+pub(super) use table::ChildKey;
+
+/// The maximum number of queued requests.
+pub(super) const CAPACITY: usize = 16_384;
 
 /// An input to the state machine.
 #[derive(Debug)]

@@ -8,16 +8,16 @@ use crate::types::ShutdownPolicy;
 
 /// An event to emit, followed by an exit signal or a kill.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct StopStep {
-    pub(super) event: SupervisionEvent,
-    pub(super) process: ProcessId,
+pub(crate) struct StopStep {
+    pub(crate) event: SupervisionEvent,
+    pub(crate) process: ProcessId,
     /// Whether the process is killed instead of sent an exit signal.
-    pub(super) kills: bool,
+    pub(crate) kills: bool,
 }
 
 impl StopStep {
     /// Returns the first step and the shutdown deadline, if any.
-    pub(super) fn begin(
+    pub(crate) fn begin(
         supervisor: ProcessId,
         child: Label,
         process: ProcessId,
@@ -44,7 +44,7 @@ impl StopStep {
     }
 
     /// Returns the step that kills a child that was already sent an exit signal.
-    pub(super) const fn kill(supervisor: ProcessId, child: Label, process: ProcessId) -> Self {
+    pub(crate) const fn kill(supervisor: ProcessId, child: Label, process: ProcessId) -> Self {
         let event = SupervisionEvent::ChildKilled {
             supervisor,
             child,
@@ -58,7 +58,7 @@ impl StopStep {
     }
 
     /// Emits the event and executes the step on behalf of the supervisor.
-    pub(super) fn carry_out(self, supervisor: &Context, announce: impl FnOnce(SupervisionEvent)) {
+    pub(crate) fn carry_out(self, supervisor: &Context, announce: impl FnOnce(SupervisionEvent)) {
         announce(self.event);
         if self.kills {
             supervisor.node().kill(self.process);

@@ -2,17 +2,16 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use super::child_info::{ChildCount, ChildInfo, ChildStatus};
-use super::child_spec::{ChildKind, ChildPolicy};
-use super::intensity::Window;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
+use crate::supervision::child_info::{ChildCount, ChildInfo, ChildStatus};
+use crate::supervision::policy::{ChildKind, ChildPolicy, Window};
 use crate::types::ShutdownPolicy;
 
 /// Identifies a child within its supervisor; later children have greater keys.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct ChildKey(pub(super) u64);
+pub(crate) struct ChildKey(pub(super) u64);
 
 /// The state of a child.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,37 +6,34 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::child_info::{ChildCount, ChildInfo, StartedChild};
-use super::child_lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
-use super::child_spec::ChildPolicy;
 use super::decision::{self, AfterEnd};
-use super::dynamic_spec::DynamicSupervisorFlags;
-use super::error::{
-    CallError, ChildFailed, ReconfigureError, StartChildError, TerminateChildError,
-};
-use super::machine::{Answer, Effect, Handling, Input, Machine, Moment, Reply};
-use super::request::CAPACITY;
+use super::lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
 use super::table::{ChildKey, State};
-use super::validation;
+use super::{Answer, CAPACITY, Effect, Handling, Input, Machine, Moment, Reply};
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
+use crate::supervision::child_info::{ChildCount, ChildInfo, StartedChild};
+use crate::supervision::error::{
+    CallError, ChildFailed, ReconfigureError, StartChildError, TerminateChildError,
+};
+use crate::supervision::policy::{ChildPolicy, DynamicSupervisorFlags, validation};
 use crate::types::{AutoShutdown, Strategy};
 
 type StartReply = Reply<Result<StartedChild, StartChildError>>;
 type TerminateReply = Reply<Result<(), TerminateChildError>>;
 
 /// The way a caller identifies a child.
-pub(super) enum ChildName {
+pub(crate) enum ChildName {
     Process(ProcessId),
     /// The id under which the child is listed.
     Id(Label),
 }
 
 /// A call and its reply channel.
-pub(super) enum PoolCall<F> {
+pub(crate) enum PoolCall<F> {
     Start(Box<ChildPolicy>, F, StartReply),
     Terminate {
         child: ChildName,
@@ -50,7 +47,7 @@ pub(super) enum PoolCall<F> {
 }
 
 /// A dynamic supervisor.
-pub(super) struct Pool<F> {
+pub(crate) struct Pool<F> {
     lifecycle: ChildLifecycle<F>,
     flags: DynamicSupervisorFlags,
     /// Callers waiting for a child's first start.
@@ -64,7 +61,7 @@ pub(super) struct Pool<F> {
 }
 
 impl<F: Clone> Pool<F> {
-    pub(super) fn new(supervisor: ProcessId, flags: DynamicSupervisorFlags) -> Self {
+    pub(crate) fn new(supervisor: ProcessId, flags: DynamicSupervisorFlags) -> Self {
         Self {
             lifecycle: ChildLifecycle::new(supervisor),
             flags,

@@ -35,20 +35,20 @@ impl Default for RestartLimit {
 
 /// The result of checking a restart against a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Verdict {
+pub(crate) struct Verdict {
     /// Restarts in the window, this one included.
-    pub(super) in_window: u32,
+    pub(crate) in_window: u32,
     /// Whether the restart is allowed.
-    pub(super) allowed: bool,
+    pub(crate) allowed: bool,
 }
 
 /// The times of the most recent restarts, bounded by the limit's intensity.
 #[derive(Debug, Default)]
-pub(super) struct Window(VecDeque<Timestamp>);
+pub(crate) struct Window(VecDeque<Timestamp>);
 
 impl Window {
     /// Checks whether a restart at `now` is within `limit`, and evicts expired entries.
-    pub(super) fn consider(&mut self, limit: RestartLimit, now: Timestamp) -> Verdict {
+    pub(crate) fn consider(&mut self, limit: RestartLimit, now: Timestamp) -> Verdict {
         while self
             .0
             .front()
@@ -66,7 +66,7 @@ impl Window {
     }
 
     /// Records a restart that was allowed.
-    pub(super) fn record(&mut self, now: Timestamp) {
+    pub(crate) fn record(&mut self, now: Timestamp) {
         self.0.push_back(now);
     }
 }

@@ -2,17 +2,16 @@
 
 use std::time::Duration;
 
+use super::dynamic_machine::{Pool, PoolCall};
+use super::static_machine::Group;
+use super::table::ChildKey;
+use super::{Effect, Input, Machine, Moment};
 use crate::process::reply::reply;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
-use crate::supervision::child_spec::{Acknowledgement, ChildKind, ChildPolicy};
-use crate::supervision::dynamic_spec::DynamicSupervisorFlags;
-use crate::supervision::group::Group;
-use crate::supervision::intensity::RestartLimit;
-use crate::supervision::machine::{Effect, Input, Machine, Moment};
-use crate::supervision::pool::{Pool, PoolCall};
-use crate::supervision::supervisor_spec::SupervisorFlags;
-use crate::supervision::table::ChildKey;
+use crate::supervision::policy::{
+    Acknowledgement, ChildKind, ChildPolicy, DynamicSupervisorFlags, RestartLimit, SupervisorFlags,
+};
 use crate::types::Strategy;
 
 /// No effects.

@@ -2,19 +2,18 @@
 
 use std::time::Duration;
 
-use super::backoff::Backoff;
-use super::child_spec::{Acknowledgement, ChildKind, ChildPolicy};
-use super::decision;
-use super::error::ChildFailed;
-use super::intensity::{RestartLimit, Window};
-use super::machine::{Effect, Handling, Moment, Spawn};
 use super::stop_step::StopStep;
 use super::table::{Child, ChildKey, Children, State, StopCause};
+use super::{Effect, Handling, Moment, Spawn, decision};
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start, StartInfo};
 use crate::runtime::Timestamp;
+use crate::supervision::error::ChildFailed;
+use crate::supervision::policy::{
+    Acknowledgement, Backoff, ChildKind, ChildPolicy, RestartLimit, Window,
+};
 use crate::types::{Restart, ShutdownPolicy};
 
 /// The outcome of a start.

@@ -2,15 +2,15 @@
 
 use std::collections::VecDeque;
 
-use super::child_info::StartedChild;
-use super::child_spec::ChildPolicy;
-use super::error::{
+use super::table::ChildKey;
+use super::{Answer, Reply};
+use crate::process::{ExitReason, ProcessId};
+use crate::supervision::child_info::StartedChild;
+use crate::supervision::error::{
     CallError, RestartChildError, RestartGroupError, StartChildError, StartError,
     TerminateChildError,
 };
-use super::machine::{Answer, Reply};
-use super::table::ChildKey;
-use crate::process::{ExitReason, ProcessId};
+use crate::supervision::policy::ChildPolicy;
 
 /// The reason for an operation, and its reply channel if it has one.
 pub(super) enum Purpose {

@@ -3,35 +3,112 @@
 use std::collections::BTreeSet;
 
 use super::backoff::Backoff;
-use super::child_spec::{ChildPolicy, ChildSpec};
-use super::dynamic_spec::DynamicSupervisorFlags;
-use super::error::SpecError;
 use super::intensity::RestartLimit;
-use super::supervisor_spec::SupervisorFlags;
+use super::settings::{ChildPolicy, DynamicSupervisorFlags, SupervisorFlags};
 use crate::label::Label;
 use crate::types::{AutoShutdown, Restart};
 
-/// Validates a static supervisor and all its children.
-pub(super) fn supervisor(flags: &SupervisorFlags, specs: &[ChildSpec]) -> Result<(), SpecError> {
-    self::flags(flags)?;
-    children(specs.iter().map(|child| &child.policy), flags)?;
-    specs.iter().try_for_each(nested)
+/// An invalid spec. Nothing was started or changed, and retrying with the same spec will
+/// not help.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum SpecError {
+    /// A child has an empty id.
+    #[error("a child has an empty id")]
+    MissingId,
+    /// Two children have the same id.
+    #[error("child id `{child}` is used twice")]
+    DuplicateId {
+        /// The duplicate id.
+        child: Label,
+    },
+    /// The intensity is above [`RestartLimit::INTENSITY_MAX`].
+    #[error(
+        "the restart intensity {intensity} is above the maximum of {}",
+        RestartLimit::INTENSITY_MAX
+    )]
+    IntensityTooLarge {
+        /// The requested intensity.
+        intensity: u32,
+    },
+    /// The period of a restart limit is zero.
+    #[error("the period of a restart limit is zero")]
+    ZeroPeriod,
+    /// A backoff has an invalid factor or jitter. See [`Backoff`].
+    #[error(
+        "invalid backoff: factor {factor} must be finite and non-negative, and jitter {jitter} \
+         between 0 and 1"
+    )]
+    BadBackoff {
+        /// The configured factor.
+        factor: Label,
+        /// The configured jitter.
+        jitter: Label,
+    },
+    /// A child is significant, but its supervisor has
+    /// [`AutoShutdown::Never`].
+    #[error("child `{child}` is significant, but its supervisor has no auto-shutdown")]
+    SignificantUnderNever {
+        /// The child.
+        child: Label,
+    },
+    /// A permanent child is significant. It would always be restarted, so its exit could
+    /// never trigger a shutdown.
+    #[error("child `{child}` is significant, so it must be transient or temporary")]
+    SignificantPermanent {
+        /// The child.
+        child: Label,
+    },
+    /// A child of a dynamic supervisor is significant, has peers, or depends on another.
+    #[error(
+        "child `{child}` of a dynamic supervisor must not be significant, have peers or depend \
+         on others"
+    )]
+    TiedDynamicChild {
+        /// The child.
+        child: Label,
+    },
+    /// A child names a peer that is not its sibling.
+    #[error("child `{child}` has the peer `{peer}`, which is not a sibling")]
+    UnknownPeer {
+        /// The child.
+        child: Label,
+        /// The peer.
+        peer: Label,
+    },
+    /// A child depends on one that is not a sibling declared earlier.
+    #[error("child `{child}` depends on `{dependency}`, which is not a sibling declared earlier")]
+    UnknownDependency {
+        /// The child.
+        child: Label,
+        /// The unknown dependency.
+        dependency: Label,
+    },
+    /// The spec of a nested supervisor is invalid.
+    #[error("invalid spec for nested supervisor `{child}`")]
+    Nested {
+        /// The nested supervisor.
+        child: Label,
+        /// The error in the nested spec.
+        #[source]
+        source: Box<Self>,
+    },
 }
 
 /// Validates a static supervisor's settings.
-pub(super) fn flags(flags: &SupervisorFlags) -> Result<(), SpecError> {
+pub(crate) fn flags(flags: &SupervisorFlags) -> Result<(), SpecError> {
     limit(flags.limit)?;
     backoff(flags.backoff)
 }
 
 /// Validates a dynamic supervisor's settings.
-pub(super) fn dynamic_flags(flags: &DynamicSupervisorFlags) -> Result<(), SpecError> {
+pub(crate) fn dynamic_flags(flags: &DynamicSupervisorFlags) -> Result<(), SpecError> {
     limit(flags.limit)?;
     backoff(flags.backoff)
 }
 
 /// Validates children against each other and against their supervisor's settings.
-pub(super) fn children<'a>(
+pub(crate) fn children<'a>(
     children: impl Iterator<Item = &'a ChildPolicy> + Clone,
     flags: &SupervisorFlags,
 ) -> Result<(), SpecError> {
@@ -49,7 +126,7 @@ pub(super) fn children<'a>(
 }
 
 /// Collects the children's ids, and fails on a duplicate.
-pub(super) fn unique<'a>(
+pub(crate) fn unique<'a>(
     children: impl Iterator<Item = &'a ChildPolicy>,
 ) -> Result<BTreeSet<&'a Label>, SpecError> {
     let mut ids = BTreeSet::new();
@@ -64,7 +141,7 @@ pub(super) fn unique<'a>(
 }
 
 /// Validates one child against its supervisor's settings.
-pub(super) fn child(policy: &ChildPolicy, flags: &SupervisorFlags) -> Result<(), SpecError> {
+pub(crate) fn child(policy: &ChildPolicy, flags: &SupervisorFlags) -> Result<(), SpecError> {
     any_child(policy)?;
     let child = || policy.id.clone();
     match (policy.significant, policy.restart, flags.auto_shutdown) {
@@ -82,7 +159,7 @@ pub(super) fn child(policy: &ChildPolicy, flags: &SupervisorFlags) -> Result<(),
 }
 
 /// Checks that a child's peers are its siblings.
-pub(super) fn peers(
+pub(crate) fn peers(
     policy: &ChildPolicy,
     is_sibling: impl Fn(&Label) -> bool,
 ) -> Result<(), SpecError> {
@@ -96,7 +173,7 @@ pub(super) fn peers(
 }
 
 /// Checks that a child's dependencies are earlier siblings.
-pub(super) fn dependencies(
+pub(crate) fn dependencies(
     policy: &ChildPolicy,
     is_earlier: impl Fn(&Label) -> bool,
 ) -> Result<(), SpecError> {
@@ -111,7 +188,7 @@ pub(super) fn dependencies(
 }
 
 /// Validates a child of a dynamic supervisor.
-pub(super) fn dynamic_child(policy: &ChildPolicy) -> Result<(), SpecError> {
+pub(crate) fn dynamic_child(policy: &ChildPolicy) -> Result<(), SpecError> {
     any_child(policy)?;
     let tied = !policy.peers.is_empty() || !policy.dependencies.is_empty();
     if policy.significant || tied {
@@ -120,16 +197,6 @@ pub(super) fn dynamic_child(policy: &ChildPolicy) -> Result<(), SpecError> {
         });
     }
     Ok(())
-}
-
-/// Returns the validation error of a nested supervisor's spec, if any.
-pub(super) fn nested(child: &ChildSpec) -> Result<(), SpecError> {
-    child.nested.as_ref().map_or(Ok(()), |source| {
-        Err(SpecError::Nested {
-            child: child.policy.id.clone(),
-            source: Box::new(source.clone()),
-        })
-    })
 }
 
 fn any_child(policy: &ChildPolicy) -> Result<(), SpecError> {

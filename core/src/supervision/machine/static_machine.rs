@@ -7,27 +7,26 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::child_info::StartedChild;
-use super::child_lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
-use super::child_spec::ChildPolicy;
 use super::decision::{self, AfterEnd};
-use super::error::{
-    CallError, ChildFailed, RestartChildError, RestartGroupError, StartChildError, StartError,
-};
-use super::group_call::{CancelledStart, GroupRequest};
-use super::machine::{Answer, Effect, Handling, Input, Machine, Moment};
+use super::lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
 use super::operation::{Operation, Purpose};
-use super::supervisor_spec::SupervisorFlags;
+use super::static_call::{CancelledStart, GroupRequest};
 use super::table::{ChildKey, State};
+use super::{Answer, Effect, Handling, Input, Machine, Moment};
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
+use crate::supervision::child_info::StartedChild;
+use crate::supervision::error::{
+    CallError, ChildFailed, RestartChildError, RestartGroupError, StartChildError, StartError,
+};
+use crate::supervision::policy::{ChildPolicy, SupervisorFlags};
 use crate::types::{Restart, Strategy};
 
 /// A static supervisor.
-pub(super) struct Group<F> {
+pub(crate) struct Group<F> {
     pub(super) lifecycle: ChildLifecycle<F>,
     pub(super) flags: SupervisorFlags,
     /// The initial children.
@@ -39,14 +38,14 @@ pub(super) struct Group<F> {
     /// A child that a caller stops while a restart is starting it.
     pub(super) cancelled_start: Option<CancelledStart>,
     /// Calls queued until the operation completes; at most
-    /// [`CAPACITY`](super::request::CAPACITY).
+    /// [`CAPACITY`](super::CAPACITY).
     pub(super) waiting: VecDeque<GroupRequest<F>>,
     /// Whether due restarts run before queued calls. Alternates so that neither starves.
     restarts_next: bool,
 }
 
 impl<F: Clone> Group<F> {
-    pub(super) fn new(
+    pub(crate) fn new(
         supervisor: ProcessId,
         flags: SupervisorFlags,
         first: Vec<(ChildPolicy, F)>,

@@ -2,23 +2,19 @@
 
 use std::collections::VecDeque;
 
-use super::child_info::{ChildCount, ChildInfo, StartedChild};
-use super::child_spec::ChildPolicy;
-use super::decision;
-use super::error::{
-    CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
-    StartChildError, TerminateChildError, WhichChildError,
-};
-use super::group::Group;
-use super::machine::{Answer, Effect, Moment, Reply};
 use super::operation::{Operation, Purpose, Termination};
-use super::request::CAPACITY;
-use super::supervisor_spec::SupervisorFlags;
+use super::static_machine::Group;
 use super::table::{Child, ChildKey, State};
-use super::validation;
+use super::{Answer, CAPACITY, Effect, Moment, Reply, decision};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Below, ProcessId, StartInfo};
+use crate::supervision::child_info::{ChildCount, ChildInfo, StartedChild};
+use crate::supervision::error::{
+    CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
+    StartChildError, TerminateChildError, WhichChildError,
+};
+use crate::supervision::policy::{ChildPolicy, SupervisorFlags, validation};
 use crate::types::Strategy;
 
 type TerminateReply = Reply<Result<(), TerminateChildError>>;
@@ -30,9 +26,9 @@ pub(super) struct CancelledStart {
 }
 
 /// A call, and the caller's position in the tree if it is a descendant of the supervisor.
-pub(super) struct GroupRequest<F> {
-    pub(super) call: GroupCall<F>,
-    pub(super) caller: Option<Below>,
+pub(crate) struct GroupRequest<F> {
+    pub(crate) call: GroupCall<F>,
+    pub(crate) caller: Option<Below>,
 }
 
 impl<F> GroupRequest<F> {
@@ -43,7 +39,7 @@ impl<F> GroupRequest<F> {
 }
 
 /// A call and its reply channel.
-pub(super) enum GroupCall<F> {
+pub(crate) enum GroupCall<F> {
     Start(
         Box<ChildPolicy>,
         F,

@@ -1,0 +1,125 @@
+//! The settings of a child and of each kind of supervisor.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::backoff::Backoff;
+use super::intensity::RestartLimit;
+use crate::label::Label;
+use crate::types::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
+
+/// Whether a child is a worker or a supervisor.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum ChildKind {
+    /// A process that does work.
+    Worker,
+    /// A process that supervises others.
+    Supervisor,
+}
+
+/// The condition under which a start is complete.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Acknowledgement {
+    /// The process has been spawned.
+    None,
+    /// The process has acknowledged its start, within the timeout if one is set.
+    Within(Option<Duration>),
+}
+
+/// The settings of a child, as plain data.
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct ChildPolicy {
+    pub(crate) id: Label,
+    pub(crate) kind: ChildKind,
+    pub(crate) restart: Restart,
+    pub(crate) shutdown: ShutdownPolicy,
+    pub(crate) significant: bool,
+    pub(crate) trap_exit: bool,
+    pub(crate) system: Option<bool>,
+    pub(crate) acknowledgement: Acknowledgement,
+    pub(crate) limit: Option<RestartLimit>,
+    pub(crate) backoff: Option<Backoff>,
+    pub(crate) peers: Vec<Label>,
+    pub(crate) dependencies: Vec<Label>,
+}
+
+impl ChildPolicy {
+    pub(crate) fn new(id: Label, kind: ChildKind) -> Self {
+        let supervisor = kind == ChildKind::Supervisor;
+        Self {
+            id,
+            kind,
+            restart: Restart::Permanent,
+            shutdown: if supervisor {
+                ShutdownPolicy::Infinite
+            } else {
+                ShutdownPolicy::Timeout(Duration::from_secs(5))
+            },
+            significant: false,
+            trap_exit: supervisor,
+            system: None,
+            acknowledgement: if supervisor {
+                Acknowledgement::Within(None)
+            } else {
+                Acknowledgement::None
+            },
+            limit: None,
+            backoff: None,
+            peers: Vec::new(),
+            dependencies: Vec::new(),
+        }
+    }
+}
+
+/// The settings of a supervisor that can change while it runs.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct SupervisorFlags {
+    /// The strategy that selects the siblings to restart with a failed child.
+    pub strategy: Strategy,
+    /// The restart limit for all children combined. Exceeding it shuts down the supervisor.
+    pub limit: RestartLimit,
+    /// Whether the supervisor shuts down when significant children exit.
+    pub auto_shutdown: AutoShutdown,
+    /// The restart backoff for children that do not set their own.
+    pub backoff: Option<Backoff>,
+    /// Whether the supervisor exits with `shutdown` once it has started and no child is
+    /// running or awaiting a restart. As with auto-shutdown, stopping a child explicitly
+    /// does not trigger this. OTP has no equivalent.
+    pub stop_when_all_ended: bool,
+}
+
+impl SupervisorFlags {
+    /// Returns OTP's defaults with the given strategy.
+    #[must_use]
+    pub fn new(strategy: Strategy) -> Self {
+        Self {
+            strategy,
+            limit: RestartLimit::default(),
+            auto_shutdown: AutoShutdown::Never,
+            backoff: None,
+            stop_when_all_ended: false,
+        }
+    }
+}
+
+/// The settings of a dynamic supervisor, all of which can change while it runs.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub struct DynamicSupervisorFlags {
+    /// The restart limit for all children combined. Exceeding it shuts down the supervisor.
+    pub limit: RestartLimit,
+    /// The maximum number of children, including those that are starting or restarting.
+    pub max_children: usize,
+    /// The restart backoff for children that do not set their own.
+    pub backoff: Option<Backoff>,
+}
+
+impl Default for DynamicSupervisorFlags {
+    fn default() -> Self {
+        Self {
+            limit: RestartLimit::default(),
+            max_children: usize::MAX,
+            backoff: None,
+        }
+    }
+}
