@@ -5,8 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::case::promises;
-use super::harness::{Harness, NODES};
-use super::patience::{PATIENCE, WATCH, patiently, poll_once, race};
+use super::harness::{Harness, NODES, PATIENCE, WATCH, patiently, poll_once, race};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{Clock, Elapsed, Spawner, TaskEnd, Timestamp, timeout};

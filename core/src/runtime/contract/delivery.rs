@@ -4,8 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::case::promises;
-use super::harness::{Harness, NODES};
-use super::patience::{WATCH, exchange, patiently, race};
+use super::harness::{Harness, NODES, WATCH, exchange, patiently, race};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{Network, NodeId, Port};
 

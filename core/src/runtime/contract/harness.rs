@@ -1,9 +1,14 @@
-//! The interface that an adapter implements to be tested.
+//! The interface that an adapter implements to be tested, and timeouts that do not depend on
+//! the adapter's clock.
 
-use std::future::Future;
+use std::fmt::Display;
+use std::pin::pin;
+use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
-use crate::runtime::{NodeId, Runtime};
+use super::verdict::Broken;
+use crate::runtime::{Inbox, Message, Network, NodeId, Port, Runtime};
+use crate::sync::{Either, either};
 
 /// The nodes that a harness must be able to run.
 pub const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -28,4 +33,81 @@ pub trait Harness: Send + Sync + 'static {
 
     /// Waits for `duration` on a clock that is not under test.
     fn pass(&self, duration: Duration) -> impl Future<Output = ()> + Send;
+}
+
+/// The timeout for expected events. Far longer than any adapter needs, so that only a
+/// violation reaches it.
+pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+
+/// The observation period for events that must not occur.
+pub(super) const WATCH: Duration = Duration::from_millis(60);
+
+/// The retransmission interval.
+const RESEND: Duration = Duration::from_millis(25);
+
+/// Waits for `work` for at most `limit`.
+pub(super) async fn within<H: Harness, F: Future>(
+    harness: &H,
+    limit: Duration,
+    what: impl Display,
+    work: F,
+) -> Result<F::Output, Broken> {
+    match race(harness, limit, work).await {
+        Some(output) => Ok(output),
+        None => Err(Broken {
+            what: format!("{what} did not come within {limit:?}"),
+        }),
+    }
+}
+
+/// Waits for an expected event, and fails on timeout.
+pub(super) async fn patiently<H: Harness, F: Future>(
+    harness: &H,
+    what: impl Display,
+    work: F,
+) -> Result<F::Output, Broken> {
+    within(harness, PATIENCE, what, work).await
+}
+
+/// Waits up to `limit` for `work`. Returns `None` on timeout.
+pub(super) async fn race<H: Harness, F: Future>(
+    harness: &H,
+    limit: Duration,
+    work: F,
+) -> Option<F::Output> {
+    match either(work, harness.pass(limit)).await {
+        Either::Left(output) => Some(output),
+        Either::Right(()) => None,
+    }
+}
+
+/// Polls once with a no-op waker.
+pub(super) fn poll_once<F: Future>(work: F) -> Poll<F::Output> {
+    pin!(work).poll(&mut Context::from_waker(Waker::noop()))
+}
+
+/// Retransmits a message until the inbox receives one. Send errors are also retried,
+/// because the peer may not be known to be up yet.
+pub(super) async fn exchange<H: Harness>(
+    harness: &H,
+    from: &H::Runtime,
+    (to, port): (NodeId, Port),
+    payload: &[u8],
+    inbox: &mut Inbox,
+) -> Result<Message, Broken> {
+    let mut refused = None;
+    for _ in 0..PATIENCE.as_millis() / RESEND.as_millis() {
+        refused = from.send(to, port, payload.to_vec()).err();
+        match race(harness, RESEND, inbox.receive()).await {
+            Some(Some(message)) => return Ok(message),
+            Some(None) => break,
+            None => {}
+        }
+    }
+    Err(Broken {
+        what: match refused {
+            Some(error) => format!("no message arrived at {to}; the last send failed: {error}"),
+            None => format!("no message arrived at {to}, though it was sent many times"),
+        },
+    })
 }

@@ -28,15 +28,13 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `harness.rs` | the interface that an adapter implements |
-//! | `case.rs`, `cases.rs` | the case type, and the list of all cases |
-//! | `verdict.rs`, `report.rs` | results |
-//! | `patience.rs` | timeouts that do not depend on the adapter's clock |
+//! | `harness.rs` | the interface that an adapter implements, and timeouts on its clock |
+//! | `case.rs` | cases, their runner and its report |
+//! | `verdict.rs` | assertions |
 //! | `identity.rs`, `spawner.rs`, `clock.rs`, `entropy.rs`, `network.rs`, `delivery.rs`, `storage.rs`, `durability.rs` | the cases by capability |
 //! | `request.rs` | requests over the adapter's network and clock |
 
 pub(crate) mod case;
-mod cases;
 mod clock;
 mod delivery;
 mod durability;
@@ -44,16 +42,32 @@ mod entropy;
 mod harness;
 mod identity;
 mod network;
-mod patience;
-mod report;
 mod request;
 mod spawner;
 mod storage;
 mod verdict;
 
-pub use case::Case;
 pub(crate) use case::run_each;
-pub use cases::{cases, run_all};
+pub use case::{Case, CaseReport, Report};
 pub use harness::{Harness, NODES, STRANGER};
-pub use report::{CaseReport, Report};
 pub use verdict::Broken;
+
+/// Returns all cases, grouped by capability, in a fixed order.
+#[must_use]
+pub fn cases<H: Harness>() -> Vec<Case<H>> {
+    let mut cases = identity::cases();
+    cases.extend(spawner::cases());
+    cases.extend(clock::cases());
+    cases.extend(entropy::cases());
+    cases.extend(network::cases());
+    cases.extend(delivery::cases());
+    cases.extend(request::cases());
+    cases.extend(storage::cases());
+    cases.extend(durability::cases());
+    cases
+}
+
+/// Runs all cases sequentially, each on a fresh harness.
+pub async fn run_all<H: Harness>(fresh: impl AsyncFn() -> H) -> Report {
+    run_each(cases(), fresh).await
+}

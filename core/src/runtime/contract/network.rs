@@ -3,8 +3,7 @@
 use std::sync::Arc;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, STRANGER};
-use super::patience::{WATCH, exchange, patiently, poll_once, race};
+use super::harness::{Harness, NODES, STRANGER, WATCH, exchange, patiently, poll_once, race};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{BindError, Network, Port, SendError};
 

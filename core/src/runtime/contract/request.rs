@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, STRANGER};
-use super::patience::{PATIENCE, WATCH, patiently, poll_once};
+use super::harness::{Harness, NODES, PATIENCE, STRANGER, WATCH, patiently, poll_once, race};
 use super::verdict::{Broken, Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{
@@ -110,7 +109,7 @@ async fn late<H: Harness>(harness: Arc<H>) -> Verdict {
         while requester.counts().late == 0 {
             // The request times out before it is served, so every response is late.
             drop(requester.request(NODES[1], ASK, vec![1], PROBE).await);
-            let received = super::patience::race(&*harness, PROBE, responder.receive()).await;
+            let received = race(&*harness, PROBE, responder.receive()).await;
             if let Some(Some(request)) = received {
                 request.answer(&[2]).unwrap_or(());
             }

@@ -4,8 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::case::promises;
-use super::harness::{Harness, NODES};
-use super::patience::{WATCH, patiently, poll_once};
+use super::harness::{Harness, NODES, WATCH, patiently, poll_once};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{Clock, Spawner, TaskEnd, Timestamp};

@@ -1,13 +1,11 @@
 //! Guarantees of [`Storage`](crate::runtime::Storage) in the absence of crashes.
 
-use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::Poll;
 
 use super::case::promises;
-use super::harness::{Harness, NODES};
-use super::patience::patiently;
+use super::harness::{Harness, NODES, patiently};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{FileName, Storage, StorageError};
 

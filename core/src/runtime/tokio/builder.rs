@@ -8,11 +8,10 @@ use tokio::runtime::{Handle, RuntimeFlavor};
 
 use super::claim::{ClaimError, holder};
 use super::clock::TokioClock;
-use super::entropy::Root;
+use super::incarnation;
 use super::local::LocalNetwork;
-use super::node::{Link, Shared, TokioRuntime};
+use super::node::{Link, Root, Shared, TokioRuntime};
 use super::ports::Ports;
-use super::starts;
 use super::storage::Directory;
 use super::tcp::{LinkError, TcpLink, TcpNetwork};
 use super::thread::OwnThread;
@@ -240,12 +239,12 @@ impl TokioBuilder {
     ) -> Result<Incarnation, BuildError> {
         let earliest = match &self.network {
             Wire::Local(network) => network.next_start(self.node),
-            Wire::Tcp(_) => starts::by_the_clock(clock.unix_time()),
+            Wire::Tcp(_) => incarnation::by_the_clock(clock.unix_time()),
         };
         let Some(open) = storage else {
             return Ok(earliest);
         };
-        starts::counted(open.root(), earliest).map_err(|source| BuildError::Storage {
+        incarnation::counted(open.root(), earliest).map_err(|source| BuildError::Storage {
             directory: open.root().to_owned(),
             source,
         })

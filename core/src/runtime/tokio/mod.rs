@@ -23,8 +23,8 @@
 //! |---|---|
 //! | `node.rs` | the runtime type: identity, observer and the five capabilities |
 //! | `builder.rs` | the builder |
-//! | `starts.rs` | the default incarnation |
-//! | `clock.rs`, `entropy.rs`, `storage.rs` | time, randomness, files |
+//! | `incarnation.rs` | the default incarnation |
+//! | `clock.rs`, `storage.rs` | time and files |
 //! | `claim.rs` | locking of the storage directory |
 //! | `termination.rs` | termination signals |
 //! | `thread.rs` | the dedicated thread for system tasks |
@@ -35,22 +35,15 @@
 mod builder;
 mod claim;
 mod clock;
-mod entropy;
+mod incarnation;
 mod local;
 mod node;
 mod ports;
-mod starts;
 mod storage;
 mod tcp;
 mod termination;
 mod thread;
 
-#[cfg(test)]
-mod contract_tests;
-#[cfg(test)]
-mod planted;
-#[cfg(test)]
-mod request_tests;
 #[cfg(test)]
 mod tests;
 

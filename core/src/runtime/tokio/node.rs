@@ -1,7 +1,6 @@
 //! The tokio runtime of one node.
 
 use std::fmt;
-use std::future::Future;
 use std::panic::Location;
 use std::pin::Pin;
 use std::sync::Arc;
@@ -12,7 +11,6 @@ use tokio::runtime::Handle;
 
 use super::builder::{EventObserver, TokioBuilder};
 use super::clock::TokioClock;
-use super::entropy::Root;
 use super::local::LocalNetwork;
 use super::ports::{NetworkCounts, Ports};
 use super::storage::Directory;
@@ -25,6 +23,7 @@ use crate::runtime::{
     Network, NodeId, Observer, Port, SendError, Spawner, Storage, StorageError, StorageOperation,
     TaskEnd, TaskHandle, Timestamp, supervised_boxed_task, supervised_task,
 };
+use crate::sync::Mutex;
 
 /// The transport for outgoing messages.
 pub(super) enum Link {
@@ -292,5 +291,25 @@ impl fmt::Debug for TokioRuntime {
             .field("node", &self.0.node)
             .field("incarnation", &self.0.incarnation)
             .finish_non_exhaustive()
+    }
+}
+
+/// A source of distinct streams, seeded once from the operating system.
+pub(super) struct Root(Mutex<EntropyStream>);
+
+impl Root {
+    pub(super) fn draw() -> Result<Self, getrandom::Error> {
+        let mut seed = [0; 32];
+        getrandom::fill(&mut seed)?;
+        Ok(Self(Mutex::new(EntropyStream::from_seed(seed))))
+    }
+
+    pub(super) fn stream(&self) -> EntropyStream {
+        let mut root = self.0.lock();
+        let mut seed = [0; 32];
+        for chunk in seed.chunks_exact_mut(8) {
+            chunk.copy_from_slice(&root.next_u64().to_le_bytes());
+        }
+        EntropyStream::from_seed(seed)
     }
 }

@@ -12,11 +12,11 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, ReadHalf, WriteHalf};
 use tokio::net::TcpStream;
 
 use super::address::Resolver;
-use super::answers::{Answer, Answers};
+use super::control::Note;
 use super::identity::NodeIdentity;
-use super::notes::Note;
 use super::outbox::{Outbox, RETRY_PAUSE, Work};
 use super::peers::Peers;
+use super::response::{Answer, Answers};
 use super::tls::{Tls, explain, is_plain};
 use super::{Stream, frame};
 use crate::runtime::tokio::clock::TokioClock;

@@ -4,7 +4,7 @@
 //! sender's node id. Each message follows as a payload length (4 bytes), a port (2 bytes)
 //! and the payload. Integers are big-endian.
 //!
-//! Heartbeats are messages to an unbound port, and can carry a [note](super::notes). The
+//! Heartbeats are messages to an unbound port, and can carry a [note](super::control). The
 //! first one introduces the connecting node. The listener responds to each with one byte.
 //! Release `23b4237` does not support heartbeats, and drops them like any message to an
 //! unbound port. A node that supports them sends one as its first frame, so that peers can
@@ -14,7 +14,7 @@ use std::io;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::notes::Note;
+use super::control::Note;
 use super::refusal::{Failure, Refusal};
 use crate::runtime::{NodeId, Port};
 

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::address::Address;
-use super::notes::{Introduction, Note};
+use super::control::{Introduction, Note};
 use super::refusal::Refusal;
 use crate::label::Label;
 use crate::runtime::{Incarnation, NodeId};

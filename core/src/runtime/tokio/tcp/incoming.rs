@@ -11,7 +11,7 @@ use tokio::io::{
 
 use super::connections::OwnConnection;
 use super::refusal::Refusal;
-use super::{Stream, answers};
+use super::{Stream, response};
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::{Clock, Timestamp, timeout};
 
@@ -82,7 +82,7 @@ impl AsyncRead for Incoming {
                 .answered
                 .is_some_and(|last| now.since(last) >= ANSWER_PAUSE)
             {
-                self.poll_answer(context, answers::ALIVE);
+                self.poll_answer(context, response::ALIVE);
             }
         }
         read
@@ -96,7 +96,7 @@ pub(super) async fn refuse(mut stream: Stream, clock: &TokioClock, why: &Refusal
     let answer = if matches!(why, Refusal::Handshake(_)) {
         Vec::new()
     } else {
-        answers::refused(&why.to_string())
+        response::refused(&why.to_string())
     };
     let said = async {
         stream.write_all(&answer).await?;

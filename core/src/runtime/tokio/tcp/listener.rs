@@ -10,13 +10,13 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
 use super::connections::{Connections, OwnConnection, Visitor};
+use super::control::{Introduction, KnownAddress, Note};
 use super::identity::NodeIdentity;
 use super::incoming::{Incoming, refuse};
-use super::notes::{Introduction, KnownAddress, Note};
 use super::peers::Peers;
 use super::refusal::{Failure, Refusal, Refusals};
 use super::tls::{PeerCertificate, Tls};
-use super::{Stream, answers, frame};
+use super::{Stream, frame, response};
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::tokio::node::TokioRuntime;
 use crate::runtime::tokio::ports::Ports;
@@ -255,7 +255,7 @@ impl Listener {
                 let (node, holder) = (opened.node, holder.from);
                 return Err(Refusal::IdInUse { node, holder }.into());
             }
-            opened.stream.get_mut().answer(answers::WAITING).await;
+            opened.stream.get_mut().answer(response::WAITING).await;
             self.clock.sleep(limit / 16).await;
         }
         Ok(())
@@ -287,9 +287,9 @@ impl Listener {
                         .into());
                     }
                     let answer = if renew {
-                        answers::RENEW
+                        response::RENEW
                     } else {
-                        answers::ALIVE
+                        response::ALIVE
                     };
                     opened.stream.get_mut().answer(answer).await;
                 }

@@ -11,18 +11,17 @@
 //! | file | contents |
 //! |---|---|
 //! | `network.rs`, `link.rs` | the configuration, and the tasks of one node |
-//! | `frame.rs`, `notes.rs`, `answers.rs` | the wire format: messages, control notes and responses |
+//! | `frame.rs`, `control.rs`, `response.rs` | the wire format: messages, control notes and responses |
 //! | `identity.rs`, `refusal.rs` | peer admission and rejection reasons |
 //! | `address.rs`, `peers.rs` | peer addresses |
 //! | `outbox.rs` | the send queue and reachability state of one peer |
 //! | `dialer.rs` | the task that connects to one peer and writes |
 //! | `listener.rs`, `incoming.rs`, `connections.rs` | the tasks that accept and read |
-//! | `tls.rs`, `without_tls.rs` | TLS, and its stub when the feature is disabled |
-//! | `tls_verifier.rs`, `tls_expiry.rs`, `tls_errors.rs` | certificate verification, expiry warnings and error messages |
+//! | `tls/`, `without_tls.rs` | TLS, and its stub when the feature is disabled |
 
 mod address;
-mod answers;
 mod connections;
+mod control;
 mod dialer;
 mod frame;
 mod identity;
@@ -30,18 +29,12 @@ mod incoming;
 mod link;
 mod listener;
 mod network;
-mod notes;
 mod outbox;
 mod peers;
 mod refusal;
+mod response;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;
-#[cfg(feature = "tls")]
-mod tls_errors;
-#[cfg(feature = "tls")]
-mod tls_expiry;
-#[cfg(feature = "tls")]
-mod tls_verifier;
 
 #[cfg(test)]
 mod tests;

@@ -5,7 +5,7 @@ use std::fmt;
 use std::sync::Arc;
 
 use super::address::{Address, AddressError};
-use super::notes::{ADDRESSES_MAX, KnownAddress};
+use super::control::{ADDRESSES_MAX, KnownAddress};
 use super::outbox::Outbox;
 use crate::runtime::{Incarnation, NodeId};
 use crate::sync::Mutex;

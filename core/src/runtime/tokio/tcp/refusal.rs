@@ -5,7 +5,7 @@ use std::io;
 use std::net::IpAddr;
 use std::time::Duration;
 
-use super::notes::VERSIONS;
+use super::control::VERSIONS;
 use crate::runtime::{NodeId, Timestamp};
 use crate::sync::Mutex;
 

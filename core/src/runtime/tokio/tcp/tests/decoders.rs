@@ -9,8 +9,8 @@ use tokio::io::{AsyncRead, ReadBuf};
 use super::*;
 use crate::runtime::Incarnation;
 use crate::runtime::tokio::tcp::address::Address;
-use crate::runtime::tokio::tcp::answers::{self, Answer, Answers};
-use crate::runtime::tokio::tcp::notes::{Introduction, KnownAddress, Note};
+use crate::runtime::tokio::tcp::control::{Introduction, KnownAddress, Note};
+use crate::runtime::tokio::tcp::response::{self, Answer, Answers};
 use crate::testing::read_damaged;
 
 /// Runs a decoder that reads from memory, and so never waits.
@@ -96,7 +96,7 @@ fn notes_of_nodes() {
 
 #[test]
 fn answers_to_signs_of_life() {
-    let valid = [vec![1, 2, 3, 1], answers::refused("another cluster")];
+    let valid = [vec![1, 2, 3, 1], response::refused("another cluster")];
     damaged(&valid, |input| {
         let mut answers = Answers::default();
         let taken = input.iter().filter_map(|byte| answers.take(*byte));

@@ -15,7 +15,6 @@ mod tls;
 #[cfg(feature = "tls")]
 pub(in crate::runtime::tokio) use certificates::Authority;
 
-use std::future::Future;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -29,7 +28,7 @@ use tokio::runtime::Handle;
 use super::connections::CONNECTIONS_MAX;
 use super::{TcpNetwork, frame};
 use crate::runtime::tokio::TokioRuntime;
-use crate::runtime::tokio::contract_tests::bind_again;
+use crate::runtime::tokio::tests::contract::bind_again;
 use crate::runtime::{Clock, Inbox, Message, Network, NodeId, Port, SendError, timeout};
 
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);

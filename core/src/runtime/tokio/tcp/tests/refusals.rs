@@ -3,7 +3,7 @@
 use super::log::{Log, logged};
 use super::*;
 use crate::runtime::tokio::tcp::connections::LONG_MESSAGES_MAX;
-use crate::runtime::tokio::tcp::notes::VERSIONS;
+use crate::runtime::tokio::tcp::control::VERSIONS;
 
 /// Long enough to avoid false timeouts on a busy machine.
 const PATIENCE: Duration = Duration::from_secs(5);

@@ -1,7 +1,6 @@
 //! Runs the runtime contract suite on the production runtime, over both of its networks.
 
 use std::collections::btree_map::{BTreeMap, Entry};
-use std::future::Future;
 use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::time::Duration;
@@ -10,9 +9,11 @@ use tempfile::TempDir;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::Mutex;
 
-use super::{LocalNetwork, TcpNetwork, TokioRuntime};
 use crate::runtime::NodeId;
 use crate::runtime::contract::{self, Harness, NODES};
+#[cfg(feature = "tls")]
+use crate::runtime::tokio::tcp;
+use crate::runtime::tokio::{LocalNetwork, TcpNetwork, TokioRuntime};
 
 /// The transport between the nodes of a test case.
 #[expect(clippy::large_enum_variant, reason = "there is one of them in a test")]
@@ -21,7 +22,7 @@ enum Wire {
     Tcp(BTreeMap<NodeId, SocketAddr>),
     /// TLS with certificates from this CA.
     #[cfg(feature = "tls")]
-    Tls(BTreeMap<NodeId, SocketAddr>, super::tcp::Authority),
+    Tls(BTreeMap<NodeId, SocketAddr>, tcp::Authority),
 }
 
 /// A running node. It has its own executor, standing in for an OS process, so that a crash
@@ -57,7 +58,7 @@ impl TokioHarness {
 
     #[cfg(feature = "tls")]
     async fn tls() -> Self {
-        let authority = super::tcp::Authority::new("contract");
+        let authority = tcp::Authority::new("contract");
         Self::new(Wire::Tls(Self::addresses().await, authority))
     }
 
@@ -166,7 +167,7 @@ impl Drop for TokioHarness {
 }
 
 /// Rebinds an address, retrying while another connection uses it as its local address.
-pub(super) async fn bind_again(address: SocketAddr) -> TcpNetwork {
+pub(in crate::runtime::tokio) async fn bind_again(address: SocketAddr) -> TcpNetwork {
     loop {
         match TcpNetwork::bind(address).await {
             Ok(network) => return network,

@@ -1,6 +1,5 @@
 //! Tests of requests between running nodes.
 
-use std::future::Future;
 use std::pin::pin;
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Waker};
@@ -8,8 +7,8 @@ use std::time::Duration;
 
 use tokio::runtime::Builder;
 
-use super::{LocalNetwork, TokioRuntime};
 use crate::label::Label;
+use crate::runtime::tokio::{LocalNetwork, TokioRuntime};
 use crate::runtime::{
     BindError, Network, NodeId, Port, RequestCounts, RequestError, RequestLimits, Requester,
     Responder, Spawner, TaskHandle,

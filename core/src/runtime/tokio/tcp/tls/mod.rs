@@ -1,9 +1,15 @@
 //! Mutual TLS, with certificates that can be rotated at run time.
+//!
+//! This file loads the certificates. `verifier.rs` checks that a certificate identifies a
+//! node, `expiry.rs` warns before one expires, and `errors.rs` describes failures.
 
-use std::fs;
-use std::io;
+mod errors;
+mod expiry;
+mod verifier;
+
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::{fs, io};
 
 use arc_swap::ArcSwap;
 use tokio::net::TcpStream;
@@ -17,11 +23,11 @@ use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
 use tokio_rustls::{TlsAcceptor, TlsConnector};
 
+use self::errors::{UNSUPPORTED_KEY, describe, describe_pem};
+use self::expiry::Expiry;
+use self::verifier::{NodeVerifier, verify_name};
 use super::Stream;
 use super::refusal::Refusal;
-use super::tls_errors::{UNSUPPORTED_KEY, describe, describe_pem};
-use super::tls_expiry::Expiry;
-use super::tls_verifier::{NodeVerifier, verify_name};
 use crate::label::Label;
 use crate::runtime::{NodeId, TlsFiles};
 

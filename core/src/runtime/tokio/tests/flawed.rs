@@ -5,17 +5,16 @@
     reason = "each capability names the flaws that it may have"
 )]
 
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::TokioRuntime;
-use super::contract_tests::{TokioHarness, on_tokio};
+use super::contract::{TokioHarness, on_tokio};
 use crate::event::Event;
 use crate::label::Label;
 use crate::runtime::contract::{self, Harness, NODES};
+use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::{
     BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, Incarnation, Network,
     NodeId, Observer, Port, SendError, Spawner, Storage, StorageError, TaskHandle, Timestamp,

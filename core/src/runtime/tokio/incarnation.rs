@@ -1,9 +1,8 @@
 //! Chooses the default incarnation of a node.
 
-use std::fs;
-use std::io;
 use std::path::Path;
 use std::time::Duration;
+use std::{fs, io};
 
 use super::storage::replace_file;
 use crate::runtime::Incarnation;

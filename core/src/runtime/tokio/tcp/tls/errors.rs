@@ -6,7 +6,7 @@
 use tokio_rustls::rustls::pki_types::pem;
 use tokio_rustls::rustls::{AlertDescription, CertificateError, Error, ExtendedKeyPurpose};
 
-use super::tls_verifier::dns_names;
+use crate::runtime::tokio::tcp::tls::verifier::dns_names;
 
 pub(super) const UNSUPPORTED_KEY: &str = "the key is damaged or of an unsupported type: use ECDSA \
     P-256 or P-384, Ed25519, or RSA with 2048 to 4096 bits";

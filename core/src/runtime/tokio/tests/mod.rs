@@ -1,6 +1,9 @@
 //! Tests of the production runtime beyond the contract suite.
 
-use std::future::Future;
+pub(super) mod contract;
+mod flawed;
+mod requests;
+
 use std::sync::mpsc;
 use std::time::Duration;
 
