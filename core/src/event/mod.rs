@@ -11,7 +11,6 @@ mod consensus;
 mod coordination;
 mod counter;
 mod election;
-mod fact;
 mod failure;
 mod lock;
 mod membership;
@@ -20,13 +19,14 @@ mod registry;
 mod store;
 mod supervision;
 
+use serde::{Deserialize, Serialize};
+
 pub use barrier::BarrierEvent;
 pub use boot::{BootEvent, HealthStatus};
 pub use consensus::ConsensusEvent;
 pub use coordination::{CoordinationEvent, SessionEvent};
 pub use counter::CounterEvent;
 pub use election::ElectionEvent;
-pub use fact::Event;
 pub use failure::FailureEvent;
 pub use lock::LockEvent;
 pub use membership::MembershipEvent;
@@ -34,3 +34,24 @@ pub use process::ProcessEvent;
 pub use registry::RegistryEvent;
 pub use store::{LogEntry, LogPosition, StoreEvent};
 pub use supervision::SupervisionEvent;
+
+/// An event, grouped by domain.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Event {
+    /// A process event.
+    Process(ProcessEvent),
+    /// An event of a supervisor or its children.
+    Supervision(SupervisionEvent),
+    /// A boot or health event of a node's services.
+    Boot(BootEvent),
+    /// A change in the emitting node's view of the cluster.
+    Membership(MembershipEvent),
+    /// A change in the emitting node's view of a registry.
+    Registry(RegistryEvent),
+    /// An event of a session, lock, election or other coordination recipe.
+    Coordination(CoordinationEvent),
+    /// A change in the emitting node's copy of a replicated store's log.
+    Store(StoreEvent),
+    /// The creation or settlement of a failure.
+    Failure(FailureEvent),
+}

@@ -1,6 +1,7 @@
 //! Macros that convert events into `tracing` events.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use tracing::Value;
 use tracing::field::{DisplayValue, display};
@@ -90,3 +91,7 @@ macro_rules! facts {
 }
 
 pub(super) use {emit, facts};
+
+pub(super) fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -134,37 +134,27 @@
 //!
 //! Without a subscriber, an event costs one comparison.
 
-mod boot;
-mod coordination;
+// `reporter` is the entry point of a node. It logs through `events` and `emit`, deduplicates
+// outages with `peers`, and feeds `incidents` and `metrics`. `system` logs the node's lifecycle,
+// `spans` creates spans, and `engine_log` filters the output of openraft.
+
 mod emit;
 #[cfg(feature = "raft")]
 mod engine_log;
-mod fact;
-mod failure;
+mod events;
 mod incidents;
-mod membership;
 #[cfg(feature = "http")]
 mod metrics;
-#[cfg(feature = "raft")]
-#[cfg(test)]
-mod outage_tests;
 mod peers;
-mod process;
-mod registry;
 mod reporter;
-#[cfg(test)]
-mod span_tests;
 pub(crate) mod spans;
-mod store;
-mod supervision;
 pub(crate) mod system;
 #[cfg(test)]
 mod tests;
-mod words;
 
 #[cfg(feature = "raft")]
 pub(crate) use engine_log::without_engine_log;
-pub(crate) use fact::{emit, is_heard, is_heard_in_detail};
+pub(crate) use events::{emit, is_heard, is_heard_in_detail};
 #[cfg(feature = "http")]
 pub(crate) use metrics::Metrics;
 pub(crate) use peers::{PeerView, Presence};

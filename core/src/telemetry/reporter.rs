@@ -3,12 +3,12 @@
 use std::sync::OnceLock;
 use std::time::Duration;
 
-use super::emit::{Source, emit};
+use super::emit::{Source, emit, milliseconds};
+use super::events;
 use super::incidents::{Incident, Incidents, describe};
 #[cfg(feature = "http")]
 use super::metrics::Metrics;
 use super::peers::{Away, PeerView, Peers};
-use super::words::milliseconds;
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
@@ -89,7 +89,7 @@ impl Reporter {
             process,
             reason: reason.clone(),
         };
-        super::process::process(source(runtime), &event, path().as_ref(), place);
+        events::process(source(runtime), &event, path().as_ref(), place);
     }
 
     /// Logs that a peer is unreachable, unless that would be a repeat.
@@ -142,7 +142,7 @@ impl Reporter {
 
     fn membership(&self, runtime: &AnyRuntime, event: &MembershipEvent) {
         let away = self.peers.membership(event, runtime.now());
-        super::membership::membership(source(runtime), event, away);
+        events::membership(source(runtime), event, away);
     }
 
     fn keep(&self, runtime: &AnyRuntime, event: &Event) {

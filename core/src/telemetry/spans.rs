@@ -6,8 +6,7 @@
 use tracing::level_filters::LevelFilter;
 use tracing::{Span, debug_span};
 
-use super::emit::Field as _;
-use super::words::milliseconds;
+use super::emit::{Field as _, milliseconds};
 use crate::runtime::OneLine;
 use crate::types::{FencingToken, LeaseId, ProcessId};
 

@@ -4,8 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 use std::time::Duration;
 
-use super::emit::{Source, emit};
-use super::words::milliseconds;
+use super::emit::{Source, emit, milliseconds};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Identity as _};
 

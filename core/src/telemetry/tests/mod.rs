@@ -1,5 +1,9 @@
 //! Tests of the events that `tracing` subscribers receive.
 
+#[cfg(feature = "raft")]
+mod outages;
+mod spans;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::path::PathBuf;
@@ -133,18 +137,11 @@ fn names<'a>(source: &'a str, start: &str, end: char) -> BTreeSet<&'a str> {
 
 #[test]
 fn the_documented_table_names_every_event_and_no_other() {
-    let table = include_str!("mod.rs");
+    let table = include_str!("../mod.rs");
     let sources = [
-        include_str!("boot.rs"),
-        include_str!("coordination.rs"),
-        include_str!("failure.rs"),
-        include_str!("membership.rs"),
-        include_str!("process.rs"),
-        include_str!("registry.rs"),
-        include_str!("reporter.rs"),
-        include_str!("store.rs"),
-        include_str!("supervision.rs"),
-        include_str!("system.rs"),
+        include_str!("../events.rs"),
+        include_str!("../reporter.rs"),
+        include_str!("../system.rs"),
     ]
     .concat();
     let documented = names(table, "//! | `", '`');
@@ -158,7 +155,7 @@ fn the_documented_table_names_every_event_and_no_other() {
     let emitted = levels.map(|level| names(&sources, level, '"'));
     assert!(documented.len() > 20, "{documented:?}");
     let progress = names(
-        include_str!("../store/raft/log_events.rs"),
+        include_str!("../../store/raft/log_events.rs"),
         "event = \"",
         '"',
     );
@@ -240,7 +237,7 @@ fn control_characters_are_escaped_in_every_kind_of_field() {
     });
     let seen = capture(Level::TRACE, || {
         let source = emit::Source(NodeId(1), Incarnation(2));
-        super::process::process(source, &exited, Some(&TEXT.into()), Some(TEXT));
+        super::events::process(source, &exited, Some(&TEXT.into()), Some(TEXT));
         emit(NodeId(1), Incarnation(2), &planned);
     });
     for (event, field) in [(0, "reason"), (0, "path"), (0, "place"), (1, "order")] {

@@ -5,6 +5,11 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
+use tempfile::TempDir;
+use tracing::field::{Field, Visit};
+use tracing::span::{Attributes, Id, Record};
+use tracing::{Event, Level, Metadata, Subscriber};
+
 use crate::membership::MembershipConfig;
 use crate::process::Node;
 use crate::registry::replicated::ReplicatedConfig;
@@ -12,10 +17,6 @@ use crate::registry::{BackendConfig, Keys, Registry, RegistryConfig};
 use crate::runtime::tokio::{TcpNetwork, TokioRuntime};
 use crate::runtime::{Clock as _, NodeId};
 use crate::store::{RaftOptions, RaftStore, Store};
-use tempfile::TempDir;
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Level, Metadata, Subscriber};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
