@@ -2,7 +2,6 @@
 
 use std::error::Error;
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -16,8 +15,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, NodeId, Port, Runtime, SendError};
-use crate::types::ProcessId;
-use crate::types::{ExitReason, IntoExit};
+use crate::types::{ExitReason, IntoExit, ProcessId};
 
 /// Options for spawning a process.
 #[derive(Debug, Clone)]
@@ -107,20 +105,8 @@ impl<R: Runtime> Context<R> {
 
     /// Casts to another runtime type. See [`Node::cast`].
     pub(crate) fn cast<S: Runtime>(self) -> Context<S> {
-        let Self {
-            node,
-            process,
-            path,
-            callers,
-            control,
-        } = self;
-        Context {
-            node: node.cast(),
-            process,
-            path,
-            callers,
-            control,
-        }
+        let node = self.node.cast();
+        Context::new(node, self.process, self.path, self.callers, self.control)
     }
 
     pub(super) const fn control(&self) -> &Arc<Control> {

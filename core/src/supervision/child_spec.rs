@@ -260,16 +260,10 @@ impl<R: Runtime> ChildSpec<R> {
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(self) -> ChildSpec<S> {
-        let Self {
-            policy,
-            factory,
-            nested,
-            runtime: _,
-        } = self;
         ChildSpec {
-            policy,
-            factory,
-            nested,
+            policy: self.policy,
+            factory: self.factory,
+            nested: self.nested,
             runtime: PhantomData,
         }
     }
@@ -308,4 +302,10 @@ impl<R: Runtime> fmt::Debug for ChildSpec<R> {
             .field("policy", &self.policy)
             .finish_non_exhaustive()
     }
+}
+
+/// Splits specs into the parts that a state machine stores.
+pub(super) fn child_parts(children: Vec<ChildSpec>) -> Vec<(ChildPolicy, Factory)> {
+    let parts = |child: ChildSpec| (child.policy, child.factory);
+    children.into_iter().map(parts).collect()
 }

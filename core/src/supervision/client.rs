@@ -2,19 +2,13 @@
 
 use std::time::Duration;
 
-use super::child_info::{ChildCount, ChildInfo, StartedChild};
-use super::child_spec::{ChildSpec, Factory};
-use super::error::{
-    CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
-    StartChildError, StopError, TerminateChildError, WhichChildError,
-};
-use super::machine::{CAPACITY, ChildName, GroupCall, GroupRequest, PoolCall, Reply};
-use super::policy::{DynamicSupervisorFlags, SupervisorFlags};
+use super::child_spec::Factory;
+use super::error::{CallError, StopError};
+use super::machine::{CAPACITY, GroupCall, GroupRequest, Reply};
 use super::request::{Refused, RequestSender};
-use super::supervisor_spec::SupervisorSpec;
 use crate::label::Label;
 use crate::process::reply::reply;
-use crate::process::{ExitReason, Node, ProcessId, StartInfo};
+use crate::process::{ExitReason, Node, ProcessId};
 use crate::runtime::{BoxFuture, Elapsed, timeout};
 
 /// The default call timeout. Longer than a worker's default shutdown timeout of 5 s.
@@ -120,9 +114,9 @@ impl<Q: Send> Client<Q> {
     }
 }
 
-/// The calls to a static supervisor.
 impl Client<GroupRequest<Factory>> {
-    fn call<T: Send + 'static>(
+    /// Sends a call to a static supervisor, with the caller's position in the tree.
+    pub(super) fn call<T: Send + 'static>(
         &self,
         call: impl FnOnce(Reply<T>) -> GroupCall<Factory>,
     ) -> Answered<'_, T> {
@@ -131,109 +125,5 @@ impl Client<GroupRequest<Factory>> {
             call: call(reply),
             caller,
         })
-    }
-
-    pub(super) fn start_child(
-        &self,
-        spec: ChildSpec,
-    ) -> Answered<'_, Result<StartedChild, StartChildError>> {
-        let policy = Box::new(spec.policy);
-        self.call(|reply| GroupCall::Start(policy, spec.factory, reply))
-    }
-
-    pub(super) fn restart_child(
-        &self,
-        id: Label,
-    ) -> Answered<'_, Result<StartedChild, RestartChildError>> {
-        self.call(|reply| GroupCall::Restart(id, reply))
-    }
-
-    pub(super) fn restart_group(&self, id: Label) -> Answered<'_, Result<(), RestartGroupError>> {
-        self.call(|reply| GroupCall::RestartGroup(id, reply))
-    }
-
-    pub(super) fn terminate_child(
-        &self,
-        id: Label,
-    ) -> Answered<'_, Result<(), TerminateChildError>> {
-        self.call(|reply| GroupCall::Terminate(id, reply))
-    }
-
-    pub(super) fn delete_child(&self, id: Label) -> Answered<'_, Result<(), DeleteChildError>> {
-        self.call(|reply| GroupCall::Delete(id, reply))
-    }
-
-    pub(super) fn which_children(&self) -> Answered<'_, Vec<ChildInfo>> {
-        self.call(GroupCall::WhichAll)
-    }
-
-    pub(super) fn which_child(
-        &self,
-        id: Label,
-    ) -> Answered<'_, Result<ChildInfo, WhichChildError>> {
-        self.call(|reply| GroupCall::Which(id, reply))
-    }
-
-    pub(super) fn count_children(&self) -> Answered<'_, ChildCount> {
-        self.call(GroupCall::Count)
-    }
-
-    pub(super) fn reconfigure(
-        &self,
-        flags: SupervisorFlags,
-    ) -> Answered<'_, Result<(), ReconfigureError>> {
-        self.call(|reply| GroupCall::Reconfigure(flags, reply))
-    }
-
-    pub(super) fn upgrade(
-        &self,
-        spec: SupervisorSpec,
-    ) -> Answered<'_, Result<(), ReconfigureError>> {
-        let children = spec.children.into_iter();
-        let children = children.map(|child| (child.policy, child.factory));
-        let children = children.collect();
-        self.call(|reply| GroupCall::Upgrade(spec.flags, children, reply))
-    }
-
-    pub(super) fn child_info(&self, id: Label) -> Answered<'_, Option<StartInfo>> {
-        self.call(|reply| GroupCall::Handle(id, reply))
-    }
-}
-
-/// The calls to a dynamic supervisor.
-impl Client<PoolCall<Factory>> {
-    pub(super) fn start_child(
-        &self,
-        spec: ChildSpec,
-    ) -> Answered<'_, Result<StartedChild, StartChildError>> {
-        let policy = Box::new(spec.policy);
-        self.ask(|reply| PoolCall::Start(policy, spec.factory, reply))
-    }
-
-    pub(super) fn terminate_child(
-        &self,
-        child: ChildName,
-    ) -> Answered<'_, Result<(), TerminateChildError>> {
-        let caller = self.node.caller_below(self.process);
-        self.ask(|reply| PoolCall::Terminate {
-            child,
-            caller: caller.map(|below| below.child),
-            reply,
-        })
-    }
-
-    pub(super) fn which_children(&self) -> Answered<'_, Vec<ChildInfo>> {
-        self.ask(PoolCall::WhichAll)
-    }
-
-    pub(super) fn count_children(&self) -> Answered<'_, ChildCount> {
-        self.ask(PoolCall::Count)
-    }
-
-    pub(super) fn reconfigure(
-        &self,
-        flags: DynamicSupervisorFlags,
-    ) -> Answered<'_, Result<(), ReconfigureError>> {
-        self.ask(|reply| PoolCall::Reconfigure(flags, reply))
     }
 }

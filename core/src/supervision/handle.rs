@@ -2,16 +2,17 @@
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::child_info::{ChildCount, ChildInfo, StartedChild};
-use super::child_spec::{ChildSpec, Factory};
+use super::child_spec::{ChildSpec, Factory, child_parts};
 use super::client::{Answered, Client};
 use super::error::{
     CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
     StartChildError, StopError, TerminateChildError, WhichChildError,
 };
-use super::machine::{ChildName, GroupRequest, PoolCall};
+use super::machine::{ChildName, GroupCall, GroupRequest, PoolCall};
 use super::policy::{DynamicSupervisorFlags, SupervisorFlags};
 use super::supervisor_spec::SupervisorSpec;
 use super::tasks::TaskSupervisorRef;
@@ -89,10 +90,12 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`StartChildError`].
     pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
-        let spec = spec.cast();
         spec.validate_nested()?;
-        let started = self.client.start_child(spec).await??;
-        Ok(started.typed::<R>())
+        let (policy, factory) = (Box::new(spec.policy), spec.factory);
+        let started = self
+            .client
+            .call(|reply| GroupCall::Start(policy, factory, reply));
+        Ok(started.await??.typed::<R>())
     }
 
     /// Starts a child that has no process.
@@ -101,8 +104,10 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`RestartChildError`].
     pub async fn restart_child(&self, id: &str) -> Result<StartedChild, RestartChildError> {
-        let started = self.client.restart_child(id.into()).await??;
-        Ok(started.typed::<R>())
+        let started = self
+            .client
+            .call(|reply| GroupCall::Restart(id.into(), reply));
+        Ok(started.await??.typed::<R>())
     }
 
     /// Restarts a child together with the siblings that its failure would restart.
@@ -116,7 +121,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`RestartGroupError`].
     pub async fn restart_group(&self, id: &str) -> Result<(), RestartGroupError> {
-        self.client.restart_group(id.into()).await?
+        let call = |reply| GroupCall::RestartGroup(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Stops a child according to its shutdown policy.
@@ -129,7 +135,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`TerminateChildError`].
     pub async fn terminate_child(&self, id: &str) -> Result<(), TerminateChildError> {
-        self.client.terminate_child(id.into()).await?
+        let call = |reply| GroupCall::Terminate(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Removes the spec of a child that has no process.
@@ -138,7 +145,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`DeleteChildError`].
     pub async fn delete_child(&self, id: &str) -> Result<(), DeleteChildError> {
-        self.client.delete_child(id.into()).await?
+        let call = |reply| GroupCall::Delete(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Returns the children, newest first.
@@ -147,7 +155,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
-        self.client.which_children().await
+        self.client.call(GroupCall::WhichAll).await
     }
 
     /// Returns the state of one child. Once the start event of its new process has been
@@ -157,7 +165,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`WhichChildError`].
     pub async fn which_child(&self, id: &str) -> Result<ChildInfo, WhichChildError> {
-        self.client.which_child(id.into()).await?
+        let call = |reply| GroupCall::Which(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Returns the child counts.
@@ -166,7 +175,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn count_children(&self) -> Result<ChildCount, CallError> {
-        self.client.count_children().await
+        self.client.call(GroupCall::Count).await
     }
 
     /// Returns a printable snapshot of the tree rooted at this supervisor. Supervisors are
@@ -187,7 +196,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn reconfigure(&self, flags: SupervisorFlags) -> Result<(), ReconfigureError> {
-        self.client.reconfigure(flags).await?
+        let call = |reply| GroupCall::Reconfigure(flags, reply);
+        self.client.call(call).await?
     }
 
     /// Replaces the settings and child specs, like OTP's `code_change`.
@@ -204,7 +214,8 @@ impl<R: Runtime> SupervisorRef<R> {
         spec.children
             .iter()
             .try_for_each(ChildSpec::validate_nested)?;
-        self.client.upgrade(spec.cast()).await?
+        let call = |reply| GroupCall::Upgrade(spec.flags, child_parts(spec.children), reply);
+        self.client.call(call).await?
     }
 
     /// Returns a handle to the nested static supervisor running under `id`.
@@ -213,11 +224,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`WhichChildError`].
     pub async fn child_supervisor(&self, id: &str) -> Result<Self, WhichChildError> {
-        let info = self.client.child_info(id.into()).await?;
-        let info = info.map(NestedRef::typed::<R>);
-        let handle = info.and_then(|info| info.downcast::<Self>());
-        let handle = handle.ok_or(WhichChildError::NotFound)?;
-        Ok((*handle).clone().with_limit(self.client.limit))
+        let handle: Self = self.child_handle(id).await?;
+        Ok(handle.with_limit(self.client.limit))
     }
 
     /// Returns a handle to the nested dynamic supervisor running under `id`.
@@ -229,11 +237,8 @@ impl<R: Runtime> SupervisorRef<R> {
         &self,
         id: &str,
     ) -> Result<DynamicSupervisorRef<R>, WhichChildError> {
-        let info = self.client.child_info(id.into()).await?;
-        let info = info.map(NestedRef::typed::<R>);
-        let handle = info.and_then(|info| info.downcast::<DynamicSupervisorRef<R>>());
-        let handle = handle.ok_or(WhichChildError::NotFound)?;
-        Ok((*handle).clone().with_limit(self.client.limit))
+        let handle: DynamicSupervisorRef<R> = self.child_handle(id).await?;
+        Ok(handle.with_limit(self.client.limit))
     }
 
     /// Shuts down the supervisor, waits until it and all its descendants have exited, and
@@ -268,11 +273,6 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.ended().await
     }
 
-    /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
-        self.client.gave_up()
-    }
-
     /// Returns the path of the supervisor's process, or `None` if it has exited.
     pub(crate) fn path(&self) -> Option<Label> {
         self.client.node.path(self.client.process)
@@ -280,7 +280,19 @@ impl<R: Runtime> SupervisorRef<R> {
 
     /// Returns the start info of the child `id`, if it is a supervisor.
     pub(crate) fn child_info(&self, id: Label) -> Answered<'_, Option<StartInfo>> {
-        self.client.child_info(id)
+        self.client.call(|reply| GroupCall::Handle(id, reply))
+    }
+
+    /// Returns the handle of the nested supervisor `id`, if it has the type `H`.
+    async fn child_handle<H>(&self, id: &str) -> Result<H, WhichChildError>
+    where
+        H: Clone + Send + Sync + 'static,
+    {
+        let info = self.child_info(id.into()).await?;
+        let handle = info.and_then(|info| NestedRef::typed::<R>(info).downcast::<H>());
+        handle
+            .map(Arc::unwrap_or_clone)
+            .ok_or(WhichChildError::NotFound)
     }
 }
 
@@ -346,10 +358,12 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`StartChildError`].
     pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
-        let spec = spec.cast();
         spec.validate_nested()?;
-        let started = self.client.start_child(spec).await??;
-        Ok(started.typed::<R>())
+        let (policy, factory) = (Box::new(spec.policy), spec.factory);
+        let started = self
+            .client
+            .ask(|reply| PoolCall::Start(policy, factory, reply));
+        Ok(started.await??.typed::<R>())
     }
 
     /// Stops a child according to its shutdown policy and removes its spec.
@@ -364,8 +378,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`TerminateChildError`].
     pub async fn terminate_child(&self, process: ProcessId) -> Result<(), TerminateChildError> {
-        let child = ChildName::Process(process);
-        self.client.terminate_child(child).await?
+        self.terminate(ChildName::Process(process)).await?
     }
 
     /// Like [`terminate_child`](Self::terminate_child), for the child that is listed with
@@ -379,8 +392,17 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         &self,
         id: impl Into<Label>,
     ) -> Result<(), TerminateChildError> {
-        let child = ChildName::Id(id.into());
-        self.client.terminate_child(child).await?
+        self.terminate(ChildName::Id(id.into())).await?
+    }
+
+    fn terminate(&self, child: ChildName) -> Answered<'_, Result<(), TerminateChildError>> {
+        let caller = self.client.node.caller_below(self.id());
+        let caller = caller.map(|caller| caller.child);
+        self.client.ask(|reply| PoolCall::Terminate {
+            child,
+            caller,
+            reply,
+        })
     }
 
     /// Returns the children, newest first.
@@ -389,7 +411,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
-        self.client.which_children().await
+        self.client.ask(PoolCall::WhichAll).await
     }
 
     /// Returns the child counts.
@@ -398,7 +420,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn count_children(&self) -> Result<ChildCount, CallError> {
-        self.client.count_children().await
+        self.client.ask(PoolCall::Count).await
     }
 
     /// Replaces the supervisor's settings. Lowering the maximum number of children does not
@@ -408,7 +430,8 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn reconfigure(&self, flags: DynamicSupervisorFlags) -> Result<(), ReconfigureError> {
-        self.client.reconfigure(flags).await?
+        let call = |reply| PoolCall::Reconfigure(flags, reply);
+        self.client.ask(call).await?
     }
 
     /// Shuts down the supervisor, waits until it and all its descendants have exited, and
@@ -435,11 +458,6 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     /// This method is cancel safe.
     pub async fn ended(&self) -> ExitReason {
         self.client.ended().await
-    }
-
-    /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
-        self.client.gave_up()
     }
 }
 
@@ -474,8 +492,8 @@ impl NestedRef {
     /// Returns the details if the supervisor exceeded its restart limit.
     pub(super) fn gave_up(&self) -> Option<Label> {
         match self {
-            Self::Static(supervisor) => supervisor.gave_up(),
-            Self::Dynamic(supervisor) => supervisor.gave_up(),
+            Self::Static(supervisor) => supervisor.client.gave_up(),
+            Self::Dynamic(supervisor) => supervisor.client.gave_up(),
             Self::Tasks(_) => None,
         }
     }

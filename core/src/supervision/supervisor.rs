@@ -1,5 +1,8 @@
 //! Starting static and dynamic supervisors.
 
+use std::sync::Arc;
+
+use super::child_spec::child_parts;
 use super::client::Client;
 use super::driver::{Driver, StartErrorSlot};
 use super::error::StartError;
@@ -83,10 +86,7 @@ fn start_static(
     init: Init,
 ) -> BoxFuture<'static, Result<SupervisorRef, StartError>> {
     let body = |context, error| run_static(context, init, Some(error));
-    Box::pin(async move {
-        let info = start_root(&node, name, body).await?;
-        handle_of(&info)
-    })
+    Box::pin(async move { start_root(&node, name, body).await })
 }
 
 /// The body of a static supervisor.
@@ -116,11 +116,7 @@ pub(super) async fn run_static(
         auto_shutdown: flags.auto_shutdown,
         dynamic: false,
     }));
-    let children = spec.children.into_iter();
-    let children = children
-        .map(|child| (child.policy, child.factory))
-        .collect();
-    let machine = Group::new(supervisor, flags, children);
+    let machine = Group::new(supervisor, flags, child_parts(spec.children));
     let (sender, receiver) = requests();
     let client = Client::new(context.node().clone(), supervisor, sender);
     let handle = SupervisorRef::new(client);
@@ -131,14 +127,11 @@ pub(super) async fn run_static(
     Box::pin(driver.listener(spec.listener).run()).await
 }
 
-/// Spawns a top-level supervisor and waits until it has started. `body` is called inside
-/// the new process, so that a panic is contained there.
-pub(super) async fn start_root<B, F>(
-    node: &Node,
-    name: Label,
-    body: B,
-) -> Result<StartInfo, StartError>
+/// Spawns a top-level supervisor and returns its handle once it has started. `body` is
+/// called inside the new process, so that a panic is contained there.
+async fn start_root<H, B, F>(node: &Node, name: Label, body: B) -> Result<H, StartError>
 where
+    H: Clone + Send + Sync + 'static,
     B: FnOnce(Context, StartErrorSlot) -> F + Send + 'static,
     F: Future<Output = ExitReason> + Send + 'static,
 {
@@ -156,8 +149,13 @@ where
     let start = receiver.await;
     owner.release();
     guard.process = None;
+    // Not expected: a supervisor always acknowledges with its handle, and a process always
+    // replies.
+    let no_handle = StartError::Exited(ExitReason::NoProcess);
     match start {
-        Some(Start::Ready(Some(info))) => Ok(info),
+        Some(Start::Ready(Some(info))) => {
+            info.downcast().map(Arc::unwrap_or_clone).ok_or(no_handle)
+        }
         Some(Start::Ignored) => {
             node.exited(process).await;
             Err(StartError::Ignored)
@@ -166,22 +164,8 @@ where
             let error = error.lock().take();
             Err(error.unwrap_or(StartError::Exited(reason)))
         }
-        // Not expected: a supervisor always acknowledges with its handle, and a process
-        // always replies.
-        Some(Start::Ready(None)) | None => Err(StartError::Exited(ExitReason::NoProcess)),
+        Some(Start::Ready(None)) | None => Err(no_handle),
     }
-}
-
-/// Extracts the handle from a supervisor's start acknowledgement.
-pub(super) fn handle_of<T>(info: &StartInfo) -> Result<T, StartError>
-where
-    T: Clone + Send + Sync + 'static,
-{
-    let handle = info.downcast::<T>();
-    // Supervisors always acknowledge with their handle.
-    handle
-        .map(|handle| (*handle).clone())
-        .ok_or(StartError::Exited(ExitReason::NoProcess))
 }
 
 /// Stops the supervisor if the future that starts it is dropped.
@@ -232,10 +216,7 @@ fn start_dynamic(
     flags: DynamicSupervisorFlags,
 ) -> BoxFuture<'static, Result<DynamicSupervisorRef, StartError>> {
     let body = move |context, error| run_dynamic(context, flags, Some(error));
-    Box::pin(async move {
-        let info = start_root(&node, name, body).await?;
-        handle_of(&info)
-    })
+    Box::pin(async move { start_root(&node, name, body).await })
 }
 
 /// The body of a dynamic supervisor.

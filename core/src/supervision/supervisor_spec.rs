@@ -101,16 +101,10 @@ impl<R: Runtime> SupervisorSpec<R> {
 
     /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
     pub(crate) fn cast<S: Runtime>(self) -> SupervisorSpec<S> {
-        let Self {
-            flags,
-            children,
-            listener,
-            runtime: _,
-        } = self;
         SupervisorSpec {
-            flags,
-            children,
-            listener,
+            flags: self.flags,
+            children: self.children,
+            listener: self.listener,
             runtime: PhantomData,
         }
     }
