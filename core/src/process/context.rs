@@ -3,7 +3,6 @@
 use std::error::Error;
 use std::fmt;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::control::{Control, Start, StartInfo};
@@ -209,13 +208,8 @@ impl<R: Runtime> Context<R> {
     pub fn link(&self, other: ProcessId) {
         self.node.with_table(|table, wakers| {
             if !table.link(self.process, other) {
-                table.exit(
-                    self.process,
-                    Some(other),
-                    &ExitReason::NoProcess,
-                    true,
-                    wakers,
-                );
+                let reason = ExitReason::NoProcess;
+                table.exit(self.process, Some(other), &reason, true, wakers);
             }
         });
     }
@@ -298,16 +292,6 @@ impl<R: Runtime> Context<R> {
     /// Emits an event.
     pub(crate) fn announce(&self, event: &Event) {
         self.node.announce(event);
-    }
-
-    /// Returns `true` if this process is about to be terminated, regardless of its body.
-    pub(super) fn is_ending(&self) -> bool {
-        self.control.is_ending()
-    }
-
-    /// Polls for the next signal, giving priority to exit requests.
-    pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
-        self.control.poll_urgent_signal(waker)
     }
 
     /// Spawns a child of this process. Intended for custom supervisors; other code should

@@ -69,12 +69,6 @@ pub(crate) struct Control {
     pub(super) audited: OnceLock<Box<(AnyRuntime, ProcessId)>>,
 }
 
-/// Whether a process may continue or must exit.
-pub(super) enum Verdict {
-    Run,
-    End(ExitReason),
-}
-
 impl Control {
     pub(super) fn new(trap: bool, start: Option<ReplySender<Start>>) -> Self {
         Self {
@@ -106,15 +100,15 @@ impl Control {
         }
     }
 
-    /// Returns whether the process may continue, and registers `waker` for changes. A kill
+    /// Returns the reason if the process must exit, and registers `waker` for changes. A kill
     /// takes precedence over any other exit reason.
-    pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
+    pub(super) fn pending_exit(&self, waker: &Waker) -> Option<ExitReason> {
         let mut state = self.state.lock();
         register_waker(&mut state.task, waker);
         if state.kill {
-            Verdict::End(ExitReason::Killed)
+            Some(ExitReason::Killed)
         } else {
-            state.exit.clone().map_or(Verdict::Run, Verdict::End)
+            state.exit.clone()
         }
     }
 
@@ -173,17 +167,13 @@ impl Control {
 
     /// Removes the queued signal for the normal exit of a linked process.
     pub(super) fn forget_normal_end(&self, of: ProcessId) {
-        self.state.lock().signals.retain(|signal| {
-            let Signal::Exit {
-                from,
-                reason,
-                linked,
-            } = signal
-            else {
-                return true;
-            };
-            !(*linked && *from == Some(of) && *reason == ExitReason::Normal)
-        });
+        let normal_exit = Signal::Exit {
+            from: Some(of),
+            reason: ExitReason::Normal,
+            linked: true,
+        };
+        let mut state = self.state.lock();
+        state.signals.retain(|signal| *signal != normal_exit);
     }
 
     pub(super) fn set_trap(&self, trap: bool) -> bool {

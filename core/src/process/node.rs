@@ -380,7 +380,7 @@ impl<R: Runtime> Node<R> {
     /// Returns `true` if a process is alive and has not begun to exit. Once `false`, it
     /// stays `false`, and the exit hooks have run or will run.
     pub(crate) fn is_well(&self, process: ProcessId) -> bool {
-        self.lock().is_well(process)
+        self.lock().admits(Some(process))
     }
 
     /// Returns `true` if a process has exited, or a signal or kill has terminated it.
@@ -571,13 +571,7 @@ impl Node {
             });
             (process, path, system)
         };
-        let context = Context::new(
-            self.clone(),
-            process,
-            path.clone(),
-            spec.callers,
-            control.clone(),
-        );
+        let context = Context::new(self, process, path, spec.callers, control);
         Ok((context, system))
     }
 

@@ -13,6 +13,16 @@ enum State<T> {
     Over,
 }
 
+impl<T> State<T> {
+    /// Closes the channel, and returns the value if one was sent.
+    fn close(&mut self) -> Option<T> {
+        match std::mem::replace(self, Self::Over) {
+            Self::Sent(value) => Some(value.read()),
+            Self::Waiting(_) | Self::Over => None,
+        }
+    }
+}
+
 type Shared<T> = Mutex<State<T>>;
 
 /// The sending half. Dropping it resolves the receiver with `None`.
@@ -80,22 +90,16 @@ impl<T> ReplyReceiver<T> {
     /// Takes the value, if it has been sent.
     pub(crate) fn try_take(&mut self) -> Option<T> {
         let mut state = self.0.lock();
-        if matches!(&*state, State::Sent(_)) {
-            match std::mem::replace(&mut *state, State::Over) {
-                State::Sent(value) => return Some(value.read()),
-                State::Waiting(_) | State::Over => {}
-            }
+        match &*state {
+            State::Waiting(_) => None,
+            State::Sent(_) | State::Over => state.close(),
         }
-        None
     }
 
     /// Atomically takes the value, if any, and closes the channel. A value is either taken
     /// here or returned to its sender, and never lost.
     pub(crate) fn close(&mut self) -> Option<T> {
-        match std::mem::replace(&mut *self.0.lock(), State::Over) {
-            State::Sent(value) => Some(value.read()),
-            State::Waiting(_) | State::Over => None,
-        }
+        self.0.lock().close()
     }
 }
 
@@ -110,10 +114,7 @@ impl<T> Future for ReplyReceiver<T> {
                 register_waker(waker, context.waker());
                 Poll::Pending
             }
-            State::Sent(_) | State::Over => match std::mem::replace(&mut *state, State::Over) {
-                State::Sent(value) => Poll::Ready(Some(value.read())),
-                State::Waiting(_) | State::Over => Poll::Ready(None),
-            },
+            State::Sent(_) | State::Over => Poll::Ready(state.close()),
         }
     }
 }

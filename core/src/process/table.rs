@@ -13,8 +13,7 @@ use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
 use crate::label::Label;
 use crate::runtime::TaskHandle;
-use crate::types::ExitReason;
-use crate::types::ProcessId;
+use crate::types::{ExitReason, ProcessId};
 
 /// A party to notify of an exit.
 pub(super) enum Watcher {
@@ -122,11 +121,6 @@ impl Table {
                 .get(&parent)
                 .is_some_and(|entry| !entry.exiting),
         }
-    }
-
-    /// Returns `true` if a process is alive and has not begun to exit.
-    pub(super) fn is_well(&self, process: ProcessId) -> bool {
-        self.admits(Some(process))
     }
 
     pub(super) fn next_local(&mut self) -> u64 {

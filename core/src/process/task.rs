@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 
-use super::control::{Control, Verdict};
+use super::control::Control;
 use super::current::Polled;
 use super::node::Node;
 use super::panic_location;
@@ -46,7 +46,7 @@ impl ProcessTask {
     }
 
     fn run(&mut self, context: &mut Context<'_>) -> Poll<ExitReason> {
-        if let Verdict::End(reason) = self.control.verdict(context.waker()) {
+        if let Some(reason) = self.control.pending_exit(context.waker()) {
             return Poll::Ready(self.drop_body(reason));
         }
         let Some(body) = self.body.as_mut() else {

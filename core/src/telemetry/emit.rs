@@ -6,11 +6,17 @@ use std::time::Duration;
 use tracing::Value;
 use tracing::field::{DisplayValue, display};
 
-use crate::runtime::{Incarnation, NodeId, OneLine};
+use crate::runtime::{AnyRuntime, Identity as _, Incarnation, NodeId, OneLine};
 
 /// The node and incarnation that emitted an event.
 #[derive(Clone, Copy)]
 pub(super) struct Source(pub(super) NodeId, pub(super) Incarnation);
+
+impl Source {
+    pub(super) fn of(runtime: &AnyRuntime) -> Self {
+        Self(runtime.node(), runtime.incarnation())
+    }
+}
 
 /// A value that can be logged as a field. Text has its control characters escaped.
 pub(super) trait Field {

@@ -89,7 +89,7 @@ impl Reporter {
             process,
             reason: reason.clone(),
         };
-        events::process(source(runtime), &event, path().as_ref(), place);
+        events::process(Source::of(runtime), &event, path().as_ref(), place);
     }
 
     /// Logs that a peer is unreachable, unless that would be a repeat.
@@ -104,7 +104,7 @@ impl Reporter {
         let Event::Failure(FailureEvent::Incident { failure, what, .. }) = incident else {
             return;
         };
-        let source = source(runtime);
+        let source = Source::of(runtime);
         let suppressed = (suppressed > 0).then_some(suppressed);
         emit!(source warn "failure.incident"
             failure = failure.map(tracing::field::display), %what, %peer, suppressed);
@@ -116,7 +116,7 @@ impl Reporter {
             return;
         };
         let Away { lasted, suppressed } = away;
-        let (source, away_ms) = (source(runtime), milliseconds(lasted));
+        let (source, away_ms) = (Source::of(runtime), milliseconds(lasted));
         if told || lasted >= NOTABLE {
             emit!(source info "peer.back" %peer, away_ms, suppressed);
         } else {
@@ -127,13 +127,8 @@ impl Reporter {
     /// Logs that this node follows a new store leader.
     #[cfg(feature = "raft")]
     pub(crate) fn follows(&self, runtime: &AnyRuntime, store: &Label, leader: NodeId, term: u64) {
-        let source = source(runtime);
+        let source = Source::of(runtime);
         emit!(source info "store.follows" %store, %leader, term);
-        self.leader_changed();
-    }
-
-    #[cfg(feature = "raft")]
-    fn leader_changed(&self) {
         #[cfg(feature = "http")]
         if let Some(metrics) = self.metrics() {
             metrics.leader_changed();
@@ -142,7 +137,7 @@ impl Reporter {
 
     fn membership(&self, runtime: &AnyRuntime, event: &MembershipEvent) {
         let away = self.peers.membership(event, runtime.now());
-        events::membership(source(runtime), event, away);
+        events::membership(Source::of(runtime), event, away);
     }
 
     fn keep(&self, runtime: &AnyRuntime, event: &Event) {
@@ -165,8 +160,4 @@ impl Reporter {
             });
         }
     }
-}
-
-fn source(runtime: &AnyRuntime) -> Source {
-    Source(runtime.node(), runtime.incarnation())
 }

@@ -3,22 +3,17 @@
 //! All spans have the level `debug` and a separate target, so they are opt-in. When
 //! disabled, each costs one comparison.
 
-use tracing::level_filters::LevelFilter;
 use tracing::{Span, debug_span};
 
 use super::emit::{Field as _, milliseconds};
+use super::is_heard_in_detail;
 use crate::runtime::OneLine;
 use crate::types::{FencingToken, LeaseId, ProcessId};
-
-/// Returns `true` if a subscriber may be interested in spans.
-fn are_wanted() -> bool {
-    LevelFilter::current() >= LevelFilter::DEBUG
-}
 
 /// Returns a span for the lifetime of a process. A process that works on behalf of a caller
 /// joins the caller's trace. Any other starts a new trace.
 pub(crate) fn process(process: ProcessId, path: &str, on_behalf: bool) -> Option<Span> {
-    if !are_wanted() {
+    if !is_heard_in_detail() {
         return None;
     }
     let span = if on_behalf {
@@ -34,7 +29,7 @@ pub(crate) fn process(process: ProcessId, path: &str, on_behalf: bool) -> Option
 
 /// Returns a span for a mailbox call, from send to reply.
 pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
-    if !are_wanted() {
+    if !is_heard_in_detail() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "call", otel.kind = "client",
@@ -44,7 +39,7 @@ pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
 
 /// Returns a span for a store request.
 pub(crate) fn store(operation: &'static str, engine: &'static str) -> Span {
-    if !are_wanted() {
+    if !is_heard_in_detail() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "store", otel.name = operation, otel.kind = "client",
@@ -53,7 +48,7 @@ pub(crate) fn store(operation: &'static str, engine: &'static str) -> Span {
 
 /// Returns a span for the wait for a lock or leadership.
 pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
-    if !are_wanted() {
+    if !is_heard_in_detail() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "acquire",
@@ -63,7 +58,7 @@ pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
 
 /// Returns a span for the time that a lock or leadership is held.
 pub(crate) fn hold(name: &str, session: LeaseId, token: FencingToken) -> Span {
-    if !are_wanted() {
+    if !is_heard_in_detail() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "hold",

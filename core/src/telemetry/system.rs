@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use super::emit::{Source, emit, milliseconds};
 use crate::label::Label;
-use crate::runtime::{AnyRuntime, Identity as _};
+use crate::runtime::AnyRuntime;
 
 /// The configuration that a node started with.
 pub(crate) struct Start<'a> {
@@ -21,7 +21,7 @@ pub(crate) struct Start<'a> {
 
 /// Logs that all components of the node are ready.
 pub(crate) fn started(runtime: &AnyRuntime, start: &Start<'_>) {
-    let source = source(runtime);
+    let source = Source::of(runtime);
     emit!(source info "system.started" cluster = %start.cluster, address = start.address,
         data = start.data.map(Path::display).map(tracing::field::display), parts = start.parts,
         version = env!("CARGO_PKG_VERSION"), took_ms = milliseconds(start.took));
@@ -29,13 +29,13 @@ pub(crate) fn started(runtime: &AnyRuntime, start: &Start<'_>) {
 
 /// Logs that the node is stopping.
 pub(crate) fn stopping(runtime: &AnyRuntime) {
-    let source = source(runtime);
+    let source = Source::of(runtime);
     emit!(source info "system.stopping");
 }
 
 /// Logs that the node has stopped. `orderly` is `true` if all components stopped in time.
 pub(crate) fn stopped(runtime: &AnyRuntime, orderly: bool, took: Duration) {
-    let source = source(runtime);
+    let source = Source::of(runtime);
     let took_ms = milliseconds(took);
     if orderly {
         emit!(source info "system.stopped" orderly, took_ms);
@@ -50,14 +50,10 @@ pub(crate) fn stopped(runtime: &AnyRuntime, orderly: bool, took: Duration) {
     expect(dead_code, reason = "only that feature has it")
 )]
 pub(crate) fn http_started(runtime: &AnyRuntime, address: SocketAddr) {
-    let source = source(runtime);
+    let source = Source::of(runtime);
     emit!(source info "http.started" url = %format_args!("http://{address}/"));
     if !address.ip().is_loopback() {
         emit!(source warn "http.exposed" %address,
             what = "any client that can reach this address can read the node's status");
     }
-}
-
-fn source(runtime: &AnyRuntime) -> Source {
-    Source(runtime.node(), runtime.incarnation())
 }

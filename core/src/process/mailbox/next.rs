@@ -45,11 +45,11 @@ impl<R: Runtime> Context<R> {
     /// message.
     pub async fn next<M>(&self, mailbox: &mut Mailbox<M>) -> Next<M> {
         std::future::poll_fn(|context| {
-            if self.is_ending() {
+            if self.control().is_ending() {
                 // The process's task has already been woken and will drop this future.
                 return Poll::Pending;
             }
-            if let Poll::Ready(signal) = self.poll_urgent_signal(context.waker()) {
+            if let Poll::Ready(signal) = self.control().poll_urgent_signal(context.waker()) {
                 return Poll::Ready(Next::Signal(signal));
             }
             let message = mailbox.poll_receive(context);

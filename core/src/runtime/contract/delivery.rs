@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, WATCH, exchange, patiently, race};
+use super::harness::{Harness, NODES, WATCH, exchange, patiently, race, two_nodes};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{Network, NodeId, Port};
 
@@ -72,10 +72,7 @@ async fn sender<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn unaltered<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let longest = from.payload_len_max();
     for len in [0, 1, 2, 255, 256, 1_000, 70_000, longest - 1, longest] {
         let len = len.min(longest);

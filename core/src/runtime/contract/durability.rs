@@ -4,9 +4,8 @@ use std::sync::Arc;
 
 use super::case::promises;
 use super::harness::{Harness, NODES};
-use super::storage::file;
 use super::verdict::{Verdict, ensure, ensure_eq};
-use crate::runtime::{Storage, StorageError};
+use crate::runtime::{FileName, Storage, StorageError};
 
 promises! {
     "durability.append" "Data that was appended and synced survives a crash." append;
@@ -25,23 +24,20 @@ promises! {
 
 async fn append<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("deep/log")?;
+    let file = FileName::new("deep/log")?;
     storage.append(&file, b"one ").await?;
     storage.append(&file, b"two").await?;
     storage.sync(&file).await?;
     let storage = harness.crash_and_restart(NODES[0]).await;
-    ensure_eq!(
-        storage.read(&file).await,
-        Ok(b"one two".to_vec()),
-        "the content"
-    );
+    let content = storage.read(&file).await;
+    ensure_eq!(content, Ok(b"one two".to_vec()), "the content");
     ensure_eq!(storage.list("").await?, [file], "the list");
     Ok(())
 }
 
 async fn append_synced<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     storage.append(&file, b"one ").await?;
     storage.append_synced(&file, b"two ").await?;
     // The directory entry of a recreated file must be made durable too.
@@ -49,33 +45,27 @@ async fn append_synced<H: Harness>(harness: Arc<H>) -> Verdict {
     storage.sync(&file).await?;
     storage.append_synced(&file, b"three").await?;
     let storage = harness.crash_and_restart(NODES[0]).await;
-    ensure_eq!(
-        storage.read(&file).await,
-        Ok(b"three".to_vec()),
-        "the content"
-    );
+    let content = storage.read(&file).await;
+    ensure_eq!(content, Ok(b"three".to_vec()), "the content");
     Ok(())
 }
 
 async fn replace<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("state")?;
+    let file = FileName::new("state")?;
     storage.append(&file, b"old").await?;
     storage.sync(&file).await?;
     storage.replace(&file, b"new").await?;
     storage.sync(&file).await?;
     let storage = harness.crash_and_restart(NODES[0]).await;
-    ensure_eq!(
-        storage.read(&file).await,
-        Ok(b"new".to_vec()),
-        "the content"
-    );
+    let content = storage.read(&file).await;
+    ensure_eq!(content, Ok(b"new".to_vec()), "the content");
     Ok(())
 }
 
 async fn remove<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     storage.append(&file, b"old").await?;
     storage.sync(&file).await?;
     storage.remove(&file).await?;
@@ -89,7 +79,7 @@ async fn remove<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn prefix<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     storage.append(&file, b"durable").await?;
     storage.sync(&file).await?;
     for _ in 0..10 {
@@ -106,7 +96,7 @@ async fn prefix<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn old_or_new<H: Harness>(harness: Arc<H>) -> Verdict {
     let (old, new) = (vec![1; 50_000], vec![2; 40_000]);
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("state")?;
+    let file = FileName::new("state")?;
     storage.replace(&file, &old).await?;
     storage.sync(&file).await?;
     storage.replace(&file, &new).await?;
@@ -119,7 +109,7 @@ async fn old_or_new<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn removed_or_not<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     storage.append(&file, b"old").await?;
     storage.sync(&file).await?;
     storage.remove(&file).await?;
@@ -133,33 +123,27 @@ async fn removed_or_not<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn each_file<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let (synced, other) = (file("synced")?, file("other")?);
+    let (synced, other) = (FileName::new("synced")?, FileName::new("other")?);
     storage.append(&synced, b"kept").await?;
     storage.append(&other, b"perhaps").await?;
     storage.sync(&synced).await?;
     storage.replace(&other, b"perhaps not").await?;
     let storage = harness.crash_and_restart(NODES[0]).await;
-    ensure_eq!(
-        storage.read(&synced).await,
-        Ok(b"kept".to_vec()),
-        "the content"
-    );
+    let content = storage.read(&synced).await;
+    ensure_eq!(content, Ok(b"kept".to_vec()), "the content");
     Ok(())
 }
 
 async fn repeated<H: Harness>(harness: Arc<H>) -> Verdict {
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     let mut storage = harness.runtime(NODES[0]).await;
     for round in 1..=4_u8 {
         storage.append(&file, &[round]).await?;
         storage.sync(&file).await?;
         storage = harness.crash_and_restart(NODES[0]).await;
         let expected: Vec<u8> = (1..=round).collect();
-        ensure_eq!(
-            storage.read(&file).await,
-            Ok(expected),
-            "after crash {round}"
-        );
+        let content = storage.read(&file).await;
+        ensure_eq!(content, Ok(expected), "after crash {round}");
     }
     Ok(())
 }

@@ -111,3 +111,9 @@ pub(super) async fn exchange<H: Harness>(
         },
     })
 }
+
+/// Returns the runtimes of the first two nodes.
+pub(super) async fn two_nodes<H: Harness>(harness: &H) -> (H::Runtime, H::Runtime) {
+    let first = harness.runtime(NODES[0]).await;
+    (first, harness.runtime(NODES[1]).await)
+}

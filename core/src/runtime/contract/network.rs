@@ -3,9 +3,12 @@
 use std::sync::Arc;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, STRANGER, WATCH, exchange, patiently, poll_once, race};
+use super::harness::{
+    Harness, NODES, STRANGER, WATCH, exchange, patiently, poll_once, race, two_nodes,
+};
 use super::verdict::{Verdict, ensure, ensure_eq};
-use crate::runtime::{BindError, Network, Port, SendError};
+use crate::label::Label;
+use crate::runtime::{BindError, Network, Port, SendError, Spawner, TaskEnd};
 
 promises! {
     "network.port_in_use" "A port has one inbox at a time; it is free again once that inbox is \
@@ -64,10 +67,7 @@ async fn no_capacity<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn too_long<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let mut inbox = to.bind(PORT, 4)?;
     let len_max = from.payload_len_max();
     let len = len_max + 1;
@@ -88,10 +88,7 @@ async fn stranger<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn unbound<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let mut inbox = to.bind(PORT, 4)?;
     for _ in 0..10 {
         // The send may or may not return an error.
@@ -103,10 +100,7 @@ async fn unbound<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let capacity = 5;
     let mut inbox = to.bind(PORT, capacity)?;
     let warm = exchange(&*harness, &from, (NODES[1], PORT), &[0], &mut inbox).await?;
@@ -129,10 +123,7 @@ async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn separate_ports<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let mut inboxes = [to.bind(PORT, 64)?, to.bind(OTHER, 64)?];
     for _ in 0..5 {
         for (port, inbox) in [PORT, OTHER].into_iter().zip(&mut inboxes) {
@@ -145,10 +136,7 @@ async fn separate_ports<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn cancel_safe<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let mut inbox = to.bind(PORT, 64)?;
     ensure!(
         poll_once(inbox.receive()).is_pending(),
@@ -160,13 +148,7 @@ async fn cancel_safe<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn wakes<H: Harness>(harness: Arc<H>) -> Verdict {
-    use crate::label::Label;
-    use crate::runtime::{Spawner, TaskEnd};
-
-    let (from, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (from, to) = two_nodes(&*harness).await;
     let mut inbox = to.bind(PORT, 64)?;
     let receiver = to.spawn(Label::from("receiver"), async move {
         let message = inbox.receive().await.map(|message| message.payload);
@@ -185,10 +167,7 @@ async fn wakes<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn dead_is_silent<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (dead, to) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (dead, to) = two_nodes(&*harness).await;
     let mut inbox = to.bind(PORT, 64)?;
     exchange(&*harness, &dead, (NODES[1], PORT), &[1], &mut inbox).await?;
     let heir = harness.crash_and_restart(NODES[0]).await;
@@ -217,10 +196,7 @@ async fn dead_is_silent<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn dead_inbox_ends<H: Harness>(harness: Arc<H>) -> Verdict {
-    let (before, from) = (
-        harness.runtime(NODES[0]).await,
-        harness.runtime(NODES[1]).await,
-    );
+    let (before, from) = two_nodes(&*harness).await;
     let mut old = before.bind(PORT, 64)?;
     let after = harness.crash_and_restart(NODES[0]).await;
     // The old inbox still exists, but the port belongs to the new incarnation.

@@ -1,6 +1,6 @@
 //! Guarantees of [`Storage`](crate::runtime::Storage) in the absence of crashes.
 
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 
@@ -23,14 +23,9 @@ promises! {
     "storage.per_node" "Nodes share no files." per_node;
 }
 
-/// Parses a file name. All names used by the cases are valid.
-pub(super) fn file(name: &str) -> Result<FileName, StorageError> {
-    FileName::new(name)
-}
-
 async fn missing<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("absent/log")?;
+    let file = FileName::new("absent/log")?;
     let read = storage.read(&file).await;
     ensure_eq!(
         read,
@@ -42,7 +37,7 @@ async fn missing<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn append<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     for part in ["one ", "two ", "three"] {
         storage.append(&file, part.as_bytes()).await?;
     }
@@ -52,7 +47,7 @@ async fn append<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn append_nothing<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     storage.append(&file, &[]).await?;
     ensure_eq!(storage.read(&file).await, Ok(Vec::new()), "the content");
     ensure_eq!(storage.list("").await?, [file], "the list");
@@ -61,27 +56,21 @@ async fn append_nothing<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn replace<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("state")?;
+    let file = FileName::new("state")?;
     for content in ["first", "a longer second", "", "last"] {
         storage.replace(&file, content.as_bytes()).await?;
-        ensure_eq!(
-            storage.read(&file).await?,
-            content.as_bytes(),
-            "the content"
-        );
+        let read = storage.read(&file).await?;
+        ensure_eq!(read, content.as_bytes(), "the content");
     }
     storage.append(&file, b" and more").await?;
-    ensure_eq!(
-        storage.read(&file).await?,
-        b"last and more",
-        "after an append"
-    );
+    let content = storage.read(&file).await?;
+    ensure_eq!(content, b"last and more", "after an append");
     Ok(())
 }
 
 async fn remove<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     storage.append(&file, b"old").await?;
     storage.remove(&file).await?;
     let gone = StorageError::NotFound { file: file.clone() };
@@ -89,18 +78,15 @@ async fn remove<H: Harness>(harness: Arc<H>) -> Verdict {
     ensure_eq!(storage.list("").await?, [], "the list");
     storage.remove(&file).await?;
     storage.append(&file, b"new").await?;
-    ensure_eq!(
-        storage.read(&file).await?,
-        b"new",
-        "the file that came after it"
-    );
+    let content = storage.read(&file).await?;
+    ensure_eq!(content, b"new", "the file that came after it");
     Ok(())
 }
 
 async fn list<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
     for name in ["b", "a/2", "a/10", "a/1/x", "ab", "_z", "A"] {
-        storage.append(&file(name)?, b"x").await?;
+        storage.append(&FileName::new(name)?, b"x").await?;
     }
     for (prefix, expected) in [
         ("", &["A", "_z", "a/1/x", "a/10", "a/2", "ab", "b"][..]),
@@ -120,21 +106,20 @@ async fn names<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
     let names = ["log", "log/1", "log/1/index", "log.1", "log-1", ".log"];
     for name in names {
-        storage.append(&file(name)?, name.as_bytes()).await?;
+        storage
+            .append(&FileName::new(name)?, name.as_bytes())
+            .await?;
     }
     for name in names {
-        ensure_eq!(
-            storage.read(&file(name)?).await?,
-            name.as_bytes(),
-            "in {name}"
-        );
+        let content = storage.read(&FileName::new(name)?).await?;
+        ensure_eq!(content, name.as_bytes(), "in {name}");
     }
     Ok(())
 }
 
 async fn large<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("large")?;
+    let file = FileName::new("large")?;
     let content: Vec<u8> = (0..1_u32 << 20).map(|at| (at % 253) as u8).collect();
     storage.replace(&file, &content).await?;
     storage.append(&file, &content).await?;
@@ -146,7 +131,7 @@ async fn large<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn call_order<H: Harness>(harness: Arc<H>) -> Verdict {
     let storage = harness.runtime(NODES[0]).await;
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     let parts: Vec<[u8; 1]> = (0..50).map(|number| [number]).collect();
     let mut appends: Vec<Pin<Box<dyn Future<Output = _> + Send>>> = Vec::new();
     for part in &parts {
@@ -154,7 +139,7 @@ async fn call_order<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let all = async {
         let mut results = Vec::new();
-        let mut polled = pin!(std::future::poll_fn(|context| {
+        std::future::poll_fn(|context| {
             // Poll in call order until each append completes.
             appends.retain_mut(|append| match append.as_mut().poll(context) {
                 Poll::Ready(result) => {
@@ -168,8 +153,8 @@ async fn call_order<H: Harness>(harness: Arc<H>) -> Verdict {
             } else {
                 Poll::Pending
             }
-        }));
-        polled.as_mut().await;
+        })
+        .await;
         results
     };
     for result in patiently(&*harness, "the end of all appends", all).await? {
@@ -180,7 +165,7 @@ async fn call_order<H: Harness>(harness: Arc<H>) -> Verdict {
 }
 
 async fn per_node<H: Harness>(harness: Arc<H>) -> Verdict {
-    let file = file("log")?;
+    let file = FileName::new("log")?;
     for node in NODES {
         let storage = harness.runtime(node).await;
         storage.append(&file, node.to_string().as_bytes()).await?;

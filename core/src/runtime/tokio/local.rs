@@ -43,14 +43,8 @@ impl LocalNetwork {
         if nodes.get(&ports.node()).and_then(Place::open).is_some() {
             return false;
         }
-        let ports_of_it = Arc::downgrade(ports);
-        nodes.insert(
-            ports.node(),
-            Place {
-                incarnation,
-                ports: ports_of_it,
-            },
-        );
+        let (node, ports) = (ports.node(), Arc::downgrade(ports));
+        nodes.insert(node, Place { incarnation, ports });
         true
     }
 

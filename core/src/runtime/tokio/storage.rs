@@ -146,17 +146,10 @@ impl Directory {
 
     pub(super) async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
         let (path, data) = (self.path(file), data.to_vec());
-        let (unfinished, name) = (self.unfinished_path(file), file.clone());
+        let name = file.clone();
         let work = move |stripe: &mut Stripe| {
             stripe.forget(&name);
-            let written = write_whole(&unfinished, &data);
-            let replaced = written.and_then(|()| fs::rename(&unfinished, &path));
-            if replaced.is_err() {
-                // Return the first error. A leftover file is never listed, and the next
-                // replacement overwrites it.
-                drop(fs::remove_file(&unfinished));
-            }
-            replaced
+            write_and_rename(&path, &data)
         };
         self.on_file(StorageOperation::Replace, file, work).await
     }
@@ -255,10 +248,6 @@ impl Directory {
     fn path(&self, file: &FileName) -> PathBuf {
         self.root.join(file.as_str().replace('/', "+"))
     }
-
-    fn unfinished_path(&self, file: &FileName) -> PathBuf {
-        self.root.join(file.as_str().replace('/', "+") + "~")
-    }
 }
 
 /// Returns options that create a file which only its owner can access.
@@ -310,17 +299,23 @@ fn write_whole(path: &Path, data: &[u8]) -> io::Result<()> {
     open.sync_all()
 }
 
-/// Atomically replaces a file. The change is durable when this returns.
-pub(crate) fn replace_file(path: &Path, data: &[u8]) -> io::Result<()> {
+/// Atomically replaces a file, without syncing its directory.
+fn write_and_rename(path: &Path, data: &[u8]) -> io::Result<()> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push("~");
     let written = write_whole(unfinished.as_ref(), data);
     let replaced = written.and_then(|()| fs::rename(&unfinished, path));
     if replaced.is_err() {
-        // Return the first error.
+        // Return the first error. A leftover file is never listed, and the next replacement
+        // overwrites it.
         drop(fs::remove_file(&unfinished));
     }
-    replaced?;
+    replaced
+}
+
+/// Atomically replaces a file. The change is durable when this returns.
+pub(super) fn replace_file(path: &Path, data: &[u8]) -> io::Result<()> {
+    write_and_rename(path, data)?;
     let parent = path
         .parent()
         .filter(|parent| !parent.as_os_str().is_empty());

@@ -11,7 +11,6 @@ use super::lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
 use super::table::{ChildKey, State};
 use super::{Answer, CAPACITY, Effect, Handling, Input, Machine, Moment, Reply};
 use crate::event::SupervisionEvent;
-use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::Timestamp;
@@ -86,24 +85,18 @@ impl<F: Clone> Pool<F> {
                 reply,
             } => {
                 if let Some((reply, result)) = self.terminate(&child, caller, reply, moment, fx) {
-                    fx.push(Effect::Answer(Answer::new(reply, result)));
+                    fx.push(Effect::respond(reply, result));
                 }
             }
             PoolCall::Reconfigure(flags, reply) => {
                 let result = self.reconfigure(flags, fx);
-                fx.push(Effect::Answer(Answer::new(reply, result)));
+                fx.push(Effect::respond(reply, result));
             }
             PoolCall::WhichAll(reply) => {
-                fx.push(Effect::Answer(Answer::new(
-                    reply,
-                    self.lifecycle.children.infos(),
-                )));
+                fx.push(Effect::respond(reply, self.lifecycle.children.infos()));
             }
             PoolCall::Count(reply) => {
-                fx.push(Effect::Answer(Answer::new(
-                    reply,
-                    self.lifecycle.children.count(),
-                )));
+                fx.push(Effect::respond(reply, self.lifecycle.children.count()));
             }
         }
     }
@@ -124,7 +117,7 @@ impl<F: Clone> Pool<F> {
             validation::dynamic_child(&policy).map_err(StartChildError::from)
         };
         if let Err(error) = checked {
-            fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+            fx.push(Effect::respond(reply, Err(error)));
             return;
         }
         let number = self.lifecycle.children.next_key().0 + 1;
@@ -241,11 +234,11 @@ impl<F: Clone> Pool<F> {
             } else {
                 StartChildError::Failed(ExitReason::SHUTDOWN)
             };
-            fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+            fx.push(Effect::respond(reply, Err(error)));
         }
         for reply in self.terminating.remove(&key).into_iter().flatten() {
             self.terminating_calls -= 1;
-            fx.push(Effect::Answer(Answer::new(reply, Ok(()))));
+            fx.push(Effect::respond(reply, Ok(())));
         }
     }
 
@@ -273,7 +266,7 @@ impl<F: Clone> Pool<F> {
                     fx.push(Effect::Settle(failure, Handling::ReturnToCaller));
                     self.forget(key, fx);
                 } else if self.stopping.is_some() || self.terminating.contains_key(&key) {
-                    fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+                    fx.push(Effect::report_error(failure));
                     self.forget(key, fx);
                 } else {
                     self.restart(key, failure, Duration::ZERO, true, moment, fx);
@@ -312,7 +305,7 @@ impl<F: Clone> Pool<F> {
             }
             AfterEnd::Keep | AfterEnd::Drop => {
                 if abnormal {
-                    fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+                    fx.push(Effect::report_error(failure));
                 }
                 self.forget(key, fx);
             }
@@ -333,7 +326,7 @@ impl<F: Clone> Pool<F> {
         let limits = (self.flags.limit, self.flags.backoff);
         match self.lifecycle.budget(key, failure, ran, limits, moment, fx) {
             Budget::Restart(Duration::ZERO) if !again => {
-                self.lifecycle.children.change(key, State::Stopped, None);
+                self.lifecycle.children.set_stopped(key);
                 self.lifecycle.start(key, fx);
             }
             Budget::Restart(delay) => {
@@ -362,7 +355,7 @@ impl<F: Clone> Pool<F> {
             if due > now {
                 return;
             }
-            self.lifecycle.children.change(key, State::Stopped, None);
+            self.lifecycle.children.set_stopped(key);
             self.lifecycle.start(key, fx);
         }
     }

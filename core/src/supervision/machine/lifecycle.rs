@@ -145,7 +145,7 @@ impl<F: Clone> ChildLifecycle<F> {
                 None
             }
             (Err(error), _) => {
-                self.children.change(key, State::Stopped, None);
+                self.children.set_stopped(key);
                 Some(self.start_failed(key, ExitReason::error(&error), fx))
             }
         }
@@ -235,7 +235,7 @@ impl<F: Clone> ChildLifecycle<F> {
             reason: reason.clone(),
             expected,
         }));
-        self.children.change(key, State::Stopped, None);
+        self.children.set_stopped(key);
         let end = match state {
             State::Starting { ignored, .. } if ignored && !reason.is_abnormal() => {
                 End::Start(self.start_ignored(key, fx))
@@ -353,7 +353,7 @@ impl<F: Clone> ChildLifecycle<F> {
             .limit
             .map(|limit| child.window.consider(limit, moment.now));
         if let Some(refused) = own.filter(|own| !own.allowed) {
-            fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+            fx.push(Effect::report_error(failure));
             fx.push(Effect::Announce(SupervisionEvent::ChildLimitExceeded {
                 supervisor,
                 child: label,
@@ -372,7 +372,7 @@ impl<F: Clone> ChildLifecycle<F> {
                  {failure}{cause}"
             );
             fx.push(Effect::GiveUp(why.into()));
-            fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+            fx.push(Effect::report_error(failure));
             fx.push(Effect::Announce(SupervisionEvent::IntensityExceeded {
                 supervisor,
                 child: label,
@@ -514,7 +514,7 @@ impl<F: Clone> ChildLifecycle<F> {
                 }
             }
         };
-        fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+        fx.push(Effect::report_error(failure));
     }
 }
 

@@ -89,6 +89,18 @@ pub(super) enum Effect<F> {
     End(ExitReason, Option<StartError>),
 }
 
+impl<F> Effect<F> {
+    /// Returns the effect that sends `value` to a caller.
+    fn respond<T: Send + 'static>(reply: Reply<T>, value: T) -> Self {
+        Self::Answer(Answer::new(reply, value))
+    }
+
+    /// Returns the effect that reports `failure` as an error.
+    const fn report_error(failure: ChildFailed) -> Self {
+        Self::Settle(failure, Handling::Report(Severity::Error))
+    }
+}
+
 /// A process to start.
 pub(super) struct Spawn<F> {
     pub(super) key: ChildKey,

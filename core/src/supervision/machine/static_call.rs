@@ -146,7 +146,7 @@ impl<F: Clone> Group<F> {
         match request.call {
             GroupCall::Start(policy, factory, reply) => {
                 if let Err(error) = self.check_new(&policy) {
-                    fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+                    fx.push(Effect::respond(reply, Err(error)));
                     return;
                 }
                 let label = policy.id.clone();
@@ -169,21 +169,21 @@ impl<F: Clone> Group<F> {
                 }
                 None => {
                     let error = RestartGroupError::NotFound;
-                    fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+                    fx.push(Effect::respond(reply, Err(error)));
                 }
             },
             GroupCall::Terminate(id, reply) => self.terminate(&id, reply, caller, fx),
             GroupCall::Delete(id, reply) => {
                 let result = self.delete(&id, fx);
-                fx.push(Effect::Answer(Answer::new(reply, result)));
+                fx.push(Effect::respond(reply, result));
             }
             GroupCall::Reconfigure(flags, reply) => {
                 let result = self.reconfigure(flags, fx);
-                fx.push(Effect::Answer(Answer::new(reply, result)));
+                fx.push(Effect::respond(reply, result));
             }
             GroupCall::Upgrade(flags, children, reply) => {
                 let result = self.upgrade(flags, children, fx);
-                fx.push(Effect::Answer(Answer::new(reply, result)));
+                fx.push(Effect::respond(reply, result));
             }
             // These are never queued.
             GroupCall::WhichAll(_)
@@ -205,7 +205,7 @@ impl<F: Clone> Group<F> {
         let found = key.and_then(|key| Some((key, self.lifecycle.children.get(key)?)));
         let Some((key, child)) = found else {
             let error = TerminateChildError::NotFound;
-            fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+            fx.push(Effect::respond(reply, Err(error)));
             return;
         };
         let waits = *child.state() == State::Restarting;
@@ -348,7 +348,7 @@ impl<F: Clone> Group<F> {
                 self.stop(key, moment, fx);
                 if caller.is_some_and(|caller| Some(caller.child) == process) {
                     let error = CallError::WouldDeadlock.into();
-                    fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+                    fx.push(Effect::respond(reply, Err(error)));
                 } else {
                     self.cancelled_start = Some(CancelledStart { key, reply });
                 }
@@ -363,12 +363,8 @@ impl<F: Clone> Group<F> {
 
     /// Replies to the caller that stopped a child during its start.
     pub(super) fn conclude_cancelled_start(&mut self, stopped: ChildKey, fx: &mut Vec<Effect<F>>) {
-        if let Some(CancelledStart { key, reply }) = self.cancelled_start.take() {
-            if key == stopped {
-                fx.push(Effect::Answer(Answer::new(reply, Ok(()))));
-            } else {
-                self.cancelled_start = Some(CancelledStart { key, reply });
-            }
+        if let Some(cancelled) = self.cancelled_start.take_if(|start| start.key == stopped) {
+            fx.push(Effect::respond(cancelled.reply, Ok(())));
         }
     }
 
@@ -383,11 +379,10 @@ impl<F: Clone> Group<F> {
         };
         let process = children.state(key).and_then(State::process);
         // A child that is being restarted counts as present, not as started.
-        Err(process
-            .filter(|_| !self.is_being_restarted(key))
-            .map_or(StartChildError::AlreadyPresent, |process| {
-                StartChildError::AlreadyStarted(process)
-            }))
+        Err(process.filter(|_| !self.is_being_restarted(key)).map_or(
+            StartChildError::AlreadyPresent,
+            StartChildError::AlreadyStarted,
+        ))
     }
 
     fn check_restart(&self, id: &Label) -> Result<ChildKey, RestartChildError> {

@@ -62,15 +62,14 @@ impl<F: Clone> Group<F> {
         }
     }
 
+    /// Returns the purpose of the current operation, if there is one.
+    fn purpose(&self) -> Option<&Purpose> {
+        self.operation.as_ref().map(|operation| &operation.purpose)
+    }
+
     /// Returns `true` if the supervisor is shutting down.
     pub(super) fn is_stopping(&self) -> bool {
-        matches!(
-            self.operation,
-            Some(Operation {
-                purpose: Purpose::Shutdown(..),
-                ..
-            })
-        )
+        matches!(self.purpose(), Some(Purpose::Shutdown(..)))
     }
 
     fn begin(&mut self, fx: &mut Vec<Effect<F>>) {
@@ -111,17 +110,6 @@ impl<F: Clone> Group<F> {
         self.operation = Some(Operation::new(Purpose::Shutdown(reason, error)).stop(stops));
     }
 
-    /// Returns `true` if a single child is being stopped on request.
-    fn is_stopping_one(&self) -> bool {
-        matches!(
-            self.operation,
-            Some(Operation {
-                purpose: Purpose::TerminateChild(..),
-                ..
-            })
-        )
-    }
-
     pub(super) fn stop_if_all_ended(&mut self, fx: &mut Vec<Effect<F>>) {
         if self.flags.stop_when_all_ended && decision::all_ended(&self.lifecycle.children) {
             self.shut_down(ExitReason::SHUTDOWN, None, fx);
@@ -131,11 +119,11 @@ impl<F: Clone> Group<F> {
     /// Advances until the next step needs an input.
     fn run(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
         loop {
-            let goes_on = match self.operation {
+            let progressed = match self.operation {
                 Some(_) => self.step(moment, fx),
                 None => self.next_work(moment, fx),
             };
-            if !goes_on {
+            if !progressed {
                 return;
             }
         }
@@ -167,8 +155,8 @@ impl<F: Clone> Group<F> {
             None => return true,
             Some(State::Stopped) => {}
             Some(State::Restarting) => {
-                self.lifecycle.children.change(key, State::Stopped, None);
-                if self.is_stopping_one() {
+                self.lifecycle.children.set_stopped(key);
+                if matches!(self.purpose(), Some(Purpose::TerminateChild(..))) {
                     self.lifecycle.restart_cancelled(key, fx);
                 }
             }
@@ -177,7 +165,7 @@ impl<F: Clone> Group<F> {
             }) => {
                 // The child exited on its own during the operation. The operation
                 // supersedes its restart, but its failure is still reported.
-                self.lifecycle.children.change(key, State::Stopped, None);
+                self.lifecycle.children.set_stopped(key);
                 if reason.is_abnormal() {
                     let child = self.lifecycle.label(key);
                     let failure = ChildFailed::Ended {
@@ -239,7 +227,7 @@ impl<F: Clone> Group<F> {
             }
             Purpose::Restart => self.stop_if_all_ended(fx),
             Purpose::RestartGroup(reply) => {
-                fx.push(Effect::Answer(Answer::new(reply, Ok(()))));
+                fx.push(Effect::respond(reply, Ok(())));
                 self.stop_if_all_ended(fx);
             }
             // `conclude_start` replies to these callers.
@@ -320,7 +308,7 @@ impl<F: Clone> Group<F> {
     /// another child's restart are left for that restart to start.
     pub(super) fn begin_restart(&mut self, key: ChildKey, purpose: Purpose) {
         if self.lifecycle.children.state(key) == Some(&State::Restarting) {
-            self.lifecycle.children.change(key, State::Stopped, None);
+            self.lifecycle.children.set_stopped(key);
         }
         let strategy = self.flags.strategy;
         let group = decision::group(strategy, &self.lifecycle.children, key);
@@ -353,27 +341,28 @@ impl<F: Clone> Group<F> {
         match decision::after_end(policy.restart, &reason) {
             AfterEnd::Restart => {
                 let ran = moment.now.since(since);
-                match self.ask_for_restart(key, failure, ran, moment, fx) {
+                let limits = (self.flags.limit, self.flags.backoff);
+                match self.lifecycle.budget(key, failure, ran, limits, moment, fx) {
                     Budget::Restart(Duration::ZERO) => {
-                        self.lifecycle.children.change(key, State::Stopped, None);
+                        self.lifecycle.children.set_stopped(key);
                         self.begin_restart(key, Purpose::Restart);
                     }
                     Budget::Restart(delay) => self.delay_restart(key, moment.now + delay),
                     Budget::ChildSpent => {
-                        self.lifecycle.children.change(key, State::Stopped, None);
+                        self.lifecycle.children.set_stopped(key);
                         self.ended_for_good(&policy, &label, Some(process), &reason, fx);
                     }
                     Budget::SupervisorSpent => {
-                        self.lifecycle.children.change(key, State::Stopped, None);
+                        self.lifecycle.children.set_stopped(key);
                         self.shut_down(ExitReason::SHUTDOWN, None, fx);
                     }
                 }
             }
             AfterEnd::Keep | AfterEnd::Drop => {
                 if abnormal {
-                    fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+                    fx.push(Effect::report_error(failure));
                 }
-                self.lifecycle.children.change(key, State::Stopped, None);
+                self.lifecycle.children.set_stopped(key);
                 if policy.restart == Restart::Temporary {
                     self.lifecycle.discard(key, fx);
                 }
@@ -396,7 +385,7 @@ impl<F: Clone> Group<F> {
             if let StartOutcome::Failed(reason) = outcome {
                 let child = self.lifecycle.label(key);
                 let failure = ChildFailed::Start { child, reason };
-                fx.push(Effect::Settle(failure, Handling::Report(Severity::Error)));
+                fx.push(Effect::report_error(failure));
             }
             return;
         };
@@ -433,18 +422,6 @@ impl<F: Clone> Group<F> {
                 fx.push(Effect::Notify { to, from, reason });
             }
         }
-    }
-
-    fn ask_for_restart(
-        &mut self,
-        key: ChildKey,
-        failure: ChildFailed,
-        ran: Duration,
-        moment: &Moment<'_>,
-        fx: &mut Vec<Effect<F>>,
-    ) -> Budget {
-        let limits = (self.flags.limit, self.flags.backoff);
-        self.lifecycle.budget(key, failure, ran, limits, moment, fx)
     }
 
     /// Schedules a child's restart, and immediately stops the siblings that will be
@@ -509,7 +486,7 @@ impl<F: Clone> Group<F> {
             child: child.clone(),
             reason: reason.clone(),
         };
-        match self.operation.as_ref().map(|operation| &operation.purpose) {
+        match self.purpose() {
             Some(Purpose::Begin) => {
                 fx.push(Effect::Settle(failure, Handling::Escalate));
                 let error = StartError::ChildFailed { child, reason };
@@ -534,7 +511,7 @@ impl<F: Clone> Group<F> {
                         child: child.clone(),
                         reason: reason.clone(),
                     };
-                    fx.push(Effect::Answer(Answer::new(reply, Err(error))));
+                    fx.push(Effect::respond(reply, Err(error)));
                 }
                 self.try_again(key, failure, &reason, moment, fx);
             }
@@ -558,7 +535,11 @@ impl<F: Clone> Group<F> {
         moment: &Moment<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
-        match self.ask_for_restart(key, failure, Duration::ZERO, moment, fx) {
+        let limits = (self.flags.limit, self.flags.backoff);
+        match self
+            .lifecycle
+            .budget(key, failure, Duration::ZERO, limits, moment, fx)
+        {
             Budget::Restart(delay) => {
                 // The next attempt also starts the rest of the group. Queued calls are
                 // served before it, as in OTP.

@@ -250,7 +250,7 @@ impl<F> Children<F> {
 
     /// Removes a child that has no process.
     pub(super) fn remove(&mut self, key: ChildKey) -> Option<Child<F>> {
-        self.change(key, State::Stopped, None);
+        self.set_stopped(key);
         let child = self.entries.remove(&key)?;
         self.labels.remove(&child.label);
         self.supervisors -= usize::from(child.policy.kind == ChildKind::Supervisor);
@@ -338,6 +338,11 @@ impl<F> Children<F> {
         for name in child.names().into_iter().flatten() {
             self.processes.insert(name, key);
         }
+    }
+
+    /// Marks a child as having no process and no deadline.
+    pub(super) fn set_stopped(&mut self, key: ChildKey) {
+        self.change(key, State::Stopped, None);
     }
 
     /// Returns the earliest scheduled restart.

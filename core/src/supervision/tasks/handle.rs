@@ -131,14 +131,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        TaskStream::new(
-            self.clone(),
-            caller,
-            inputs.into_iter(),
-            options,
-            true,
-            work,
-        )
+        let inputs = inputs.into_iter();
+        TaskStream::new(self.clone(), caller, inputs, options, true, work)
     }
 
     /// Like [`stream`](Self::stream), but the tasks are not linked. A failed task yields an
@@ -161,14 +155,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        TaskStream::new(
-            self.clone(),
-            caller,
-            inputs.into_iter(),
-            options,
-            false,
-            work,
-        )
+        let inputs = inputs.into_iter();
+        TaskStream::new(self.clone(), caller, inputs, options, false, work)
     }
 
     /// Returns the supervisor's process id, or `None` if it has not been started.

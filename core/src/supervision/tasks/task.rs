@@ -261,14 +261,12 @@ impl<R: Runtime, T> Task<R, T> {
     /// Creates the failure for a task that timed out.
     pub(super) fn timed_out(&self, limit: Duration) -> Failure<TaskError> {
         let (name, process) = (self.name.clone(), self.process);
-        self.shared.failure(
-            self.caller,
-            TaskError::TimedOut {
-                name,
-                process,
-                limit,
-            },
-        )
+        let error = TaskError::TimedOut {
+            name,
+            process,
+            limit,
+        };
+        self.shared.failure(self.caller, error)
     }
 
     /// Marks the result as received, so that dropping the handle does nothing.
@@ -359,20 +357,10 @@ fn answer_with<T: Send + 'static>(
             (Some(value), End::Exited { failure, .. }) => (Conclusion::Value(value), failure),
             (Some(value), End::SupervisorEnded) => (Conclusion::Value(value), None),
             (None, End::SupervisorEnded) => (Conclusion::SupervisorEnded, None),
-            (
+            (None, End::Exited { failure, reason }) => (
+                failure.map_or(Conclusion::Ended(reason), Conclusion::Failed),
                 None,
-                End::Exited {
-                    failure: Some(failure),
-                    ..
-                },
-            ) => (Conclusion::Failed(failure), None),
-            (
-                None,
-                End::Exited {
-                    failure: None,
-                    reason,
-                },
-            ) => (Conclusion::Ended(reason), None),
+            ),
         };
         match handle.send(conclusion) {
             Err(Conclusion::Failed(failure)) => Some(failure),
