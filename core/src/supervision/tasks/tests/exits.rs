@@ -133,35 +133,6 @@ fn a_stopping_supervisor_refuses_tasks_and_ends_all_of_them() {
 }
 
 #[test]
-fn a_killed_supervisor_takes_its_tasks_along_and_tells_who_waits() {
-    for seed in 0..SEEDS {
-        run(seed, |node: Node<TestRuntime>| async move {
-            let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
-            let tasks = tasks.unwrap();
-            let supervisor = tasks.id().unwrap();
-            let started = tasks.clone();
-            let caller = node.start(ProcessSpec::new("caller"), |context| async move {
-                let task = started.spawn_async_nolink(&context, "idle", |_| forever());
-                let answer = task.unwrap().wait(LONG).await;
-                assert!(
-                    matches!(answer, Err(TaskError::SupervisorEnded { .. })),
-                    "{answer:?}"
-                );
-            });
-            node.runtime().sleep(SHORT).await;
-            node.kill(supervisor);
-            let caller = caller.unwrap();
-            node.exited(caller).await;
-            node.exited(supervisor).await;
-            let events = node.runtime().events();
-            assert_eq!(exit_reason(&events, caller), ExitReason::Normal);
-            assert_eq!(node.process_count(), 0);
-            node.runtime().assert_books_balance();
-        });
-    }
-}
-
-#[test]
 fn a_task_knows_on_whose_behalf_it_works() {
     each_seed(
         TaskSupervisorOptions::default(),

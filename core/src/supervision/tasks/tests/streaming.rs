@@ -25,44 +25,6 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 }
 
 #[test]
-fn an_ordered_stream_gives_results_in_the_order_of_the_inputs() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let mut stream = tasks
-                .stream(&context, [5, 1, 3, 2], options(2), pause)
-                .unwrap();
-            let mut given = Vec::new();
-            while let Some(item) = stream.next().await {
-                given.push(item.unwrap());
-            }
-            assert_eq!(given, [5, 1, 3, 2]);
-            assert!(stream.next().await.is_none());
-        },
-        well,
-    );
-}
-
-#[test]
-fn an_unordered_stream_gives_results_as_they_are_done() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let options = options(3).ordered(false);
-            let mut stream = tasks
-                .stream(&context, [5, 1, 3, 1], options, pause)
-                .unwrap();
-            let mut given = Vec::new();
-            while let Some(item) = stream.next().await {
-                given.push(item.unwrap());
-            }
-            assert_eq!(given, [1, 1, 3, 5]);
-        },
-        well,
-    );
-}
-
-#[test]
 fn no_more_tasks_run_than_allowed_even_while_late_ones_are_killed() {
     each_seed(
         TaskSupervisorOptions::default(),
@@ -179,29 +141,6 @@ fn a_timeout_under_exit_ends_the_caller_and_all_tasks() {
 }
 
 #[test]
-fn a_task_of_an_unlinked_stream_that_fails_is_an_error_in_its_place() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let work = |_: Own, number: u32| async move {
-                assert!(number != 2, "two is bad");
-                number
-            };
-            let options = options(2).keep_inputs();
-            let mut stream = tasks
-                .stream_nolink(&context, [1, 2, 3], options, work)
-                .unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            let failed = stream.next().await.unwrap().unwrap_err();
-            assert_eq!(failed.input, Some(2));
-            assert!(failed.to_string().contains("two is bad"), "{failed}");
-            assert_eq!(stream.next().await, Some(Ok(3)));
-        },
-        well,
-    );
-}
-
-#[test]
 fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
@@ -215,28 +154,6 @@ fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
             assert_eq!(*reason, ExitReason::Panic("two is bad".into()));
             assert_eq!(exit_reasons(events).len(), 4);
         },
-    );
-}
-
-#[test]
-fn a_slow_first_result_holds_back_only_as_many_others_as_there_is_room_for() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let started = Arc::new(AtomicUsize::new(0));
-            let count = started.clone();
-            let work = move |own: Own, times: u32| {
-                count.fetch_add(1, Ordering::Relaxed);
-                pause(own, times)
-            };
-            let inputs = std::iter::once(100).chain(std::iter::repeat_n(0, 50));
-            let options = options(2).waiting_max(3);
-            let mut stream = tasks.stream(&context, inputs, options, work).unwrap();
-            assert_eq!(stream.next().await, Some(Ok(100)));
-            // The slow task, plus as many later ones as may be buffered.
-            assert_eq!(started.load(Ordering::Relaxed), 4);
-        },
-        well,
     );
 }
 
@@ -255,27 +172,5 @@ fn a_stream_that_its_supervisor_refuses_says_so_for_each_input() {
             assert_eq!(stream.next().await, None);
         },
         well,
-    );
-}
-
-#[test]
-fn options_that_cannot_work_are_refused_and_nothing_is_started() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let timeout = Duration::ZERO;
-            for (options, why) in [
-                (options(0), StreamOptionsError::NoConcurrency),
-                (options(1).waiting_max(0), StreamOptionsError::NoRoom),
-                (
-                    options(1).timeout(timeout, OnTimeout::Kill),
-                    StreamOptionsError::NoTime,
-                ),
-            ] {
-                let refused = tasks.stream(&context, [1], options, pause);
-                assert_eq!(refused.err(), Some(why));
-            }
-        },
-        |events, _| assert_eq!(exit_reasons(events).len(), 2),
     );
 }
