@@ -5,6 +5,7 @@
 //! randomly from the ready ones, so different seeds give different interleavings.
 
 mod fuzz;
+mod log;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::pin::{Pin, pin};
@@ -22,6 +23,7 @@ use crate::runtime::{
 };
 use crate::sync::Mutex;
 
+pub(crate) use self::log::{Log, LogLine};
 pub(crate) use fuzz::read_damaged;
 
 /// The maximum number of steps in a run. Exceeding it indicates a busy loop.
@@ -32,6 +34,7 @@ const MAIN: u64 = 0;
 
 type Job = Pin<Box<dyn Future<Output = ()> + Send>>;
 
+#[derive(Default)]
 struct Shared {
     now: Timestamp,
     ready: BTreeSet<u64>,
@@ -170,17 +173,7 @@ impl TestRuntime {
     fn new(seed: u64) -> Self {
         Self {
             seed,
-            shared: Arc::new(Mutex::new(Shared {
-                now: Timestamp::ZERO,
-                ready: BTreeSet::new(),
-                jobs: BTreeMap::new(),
-                jobs_started: 0,
-                timers: BTreeMap::new(),
-                timers_started: 0,
-                events: Vec::new(),
-                ports: BTreeMap::new(),
-                files: BTreeMap::new(),
-            })),
+            shared: Arc::default(),
         }
     }
 

@@ -1,6 +1,5 @@
 //! Tests of mailboxes of running processes.
 
-use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,13 +17,7 @@ const SHORT: Duration = Duration::from_millis(5);
 const SEEDS: u64 = 50;
 
 fn on_node<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
-    for seed in 0..SEEDS {
-        testing::run(seed, async |node| {
-            body(node.clone()).await;
-            assert!(node.stop(LONG).await);
-            node.runtime().assert_books_balance();
-        });
-    }
+    testing::story(SEEDS, LONG, body);
 }
 
 fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
@@ -169,6 +162,17 @@ fn a_call_to_a_process_that_is_gone_is_refused() {
     });
 }
 
+type Batches = Arc<Mutex<Vec<Vec<u32>>>>;
+
+/// Returns a durable mailbox, and the batches that its undelivered hook receives.
+fn durable_with_hook() -> (Arc<DurableMailbox<u32>>, Batches) {
+    let batches = Batches::default();
+    let writer = batches.clone();
+    let hook = move |messages| writer.lock().unwrap().push(messages);
+    let durable = DurableMailbox::new(8, FullPolicy::Reject).on_undelivered(hook);
+    (Arc::new(durable), batches)
+}
+
 /// Starts one incarnation of a worker that handles messages until it receives a poison
 /// message.
 fn start_worker(
@@ -214,11 +218,7 @@ fn c56_messages_survive_a_restart_except_the_one_that_killed_the_receiver() {
 #[test]
 fn c57_what_is_left_goes_to_the_hook_once_and_not_at_a_restart() {
     on_node(|node| async move {
-        let undelivered = Arc::new(Mutex::new(Vec::new()));
-        let seen = undelivered.clone();
-        let durable = DurableMailbox::new(8, FullPolicy::Reject)
-            .on_undelivered(move |left| seen.lock().unwrap().push(left));
-        let durable = Arc::new(durable);
+        let (durable, undelivered) = durable_with_hook();
         let handled = Arc::default();
         let address = durable.address();
         for message in [13, 13, 1, 2] {
@@ -239,11 +239,7 @@ fn c57_what_is_left_goes_to_the_hook_once_and_not_at_a_restart() {
 #[test]
 fn c57_a_loan_that_outlives_its_owner_hands_the_rest_over_when_it_ends() {
     on_node(|node| async move {
-        let undelivered = Arc::new(Mutex::new(Vec::new()));
-        let seen = undelivered.clone();
-        let durable = DurableMailbox::new(8, FullPolicy::Reject)
-            .on_undelivered(move |left| seen.lock().unwrap().push(left));
-        let durable = Arc::new(durable);
+        let (durable, undelivered) = durable_with_hook();
         for message in [1, 13, 2] {
             durable.address().try_send(message).unwrap();
         }

@@ -97,13 +97,7 @@ mod tests {
     #[test]
     fn intensity_zero_allows_no_restart() {
         let verdict = restart(&mut Window::default(), limit(0, 5), seconds(0));
-        assert_eq!(
-            verdict,
-            Verdict {
-                in_window: 1,
-                allowed: false
-            }
-        );
+        assert_eq!((verdict.in_window, verdict.allowed), (1, false));
     }
 
     #[test]
@@ -113,13 +107,7 @@ mod tests {
         assert!(restart(&mut window, limit, seconds(0)).allowed);
         assert!(restart(&mut window, limit, seconds(1)).allowed);
         let third = restart(&mut window, limit, seconds(2));
-        assert_eq!(
-            third,
-            Verdict {
-                in_window: 3,
-                allowed: false
-            }
-        );
+        assert_eq!((third.in_window, third.allowed), (3, false));
     }
 
     #[test]

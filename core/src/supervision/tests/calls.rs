@@ -4,14 +4,10 @@ use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec,
-    RestartChildError, StartChildError, Strategy, SupervisorFlags, SupervisorSpec, WhichChildError,
+    ChildKind, ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, RestartChildError,
+    StartChildError, Strategy, SupervisorFlags, SupervisorSpec, WhichChildError,
 };
 use crate::sync::join;
-
-fn one_for_one() -> SupervisorSpec<Rt> {
-    SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
-}
 
 #[test]
 fn hung_restart_does_not_block_calls() {
@@ -146,13 +142,7 @@ fn running_child_can_call_its_supervisor() {
 fn due_restarts_are_interleaved_with_calls() {
     for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let wait = Backoff {
-            base: millis(500),
-            factor: 1.0,
-            cap: millis(500),
-            jitter: 0.0,
-            reset_after: seconds(1),
-        };
+        let wait = constant_backoff(millis(500));
         let spec = one_for_one().child(control.worker("a").backoff(wait));
         let supervisor = start(&node, spec).await;
         control.end("a", crash());
@@ -186,13 +176,7 @@ fn call_racing_with_a_stop_starts_nothing() {
 fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
     for_all_seeds(|node| async move {
         let control = ChildControl::default();
-        let backoff = Backoff {
-            base: seconds(5),
-            factor: 1.0,
-            cap: seconds(5),
-            jitter: 0.0,
-            reset_after: seconds(60),
-        };
+        let backoff = constant_backoff(seconds(5));
         let spec = SupervisorSpec::new(Strategy::OneForAll)
             .intensity(3, seconds(60))
             .backoff(backoff)

@@ -94,34 +94,24 @@ fn tree(random: &mut EntropyStream, starts: &Starts, control: &ChildControl) -> 
 /// Makes one random call, which must return; the result is ignored.
 async fn call(random: &mut EntropyStream, supervisor: &SupervisorRef<Rt>, stopped: &mut Vec<&str>) {
     let id = IDS[random.below(6) as usize];
-    let returned = match random.below(6) {
+    let error = CallError::TimedOut { limit: seconds(30) };
+    match random.below(6) {
         0 => {
             let result = supervisor.terminate_child(id).await;
             if result.is_ok() {
                 stopped.push(id);
             }
-            !matches!(result, Err(error) if error == timed_out().into())
+            assert_ne!(result, Err(error.into()));
         }
-        1 => {
-            let result = supervisor.restart_child(id).await;
-            !matches!(result, Err(error) if error == timed_out().into())
-        }
-        2 => {
-            let result = supervisor.start_child(idle(id)).await;
-            !matches!(result, Err(error) if error == timed_out().into())
-        }
-        3 => {
-            let result = supervisor.restart_group(id).await;
-            !matches!(result, Err(error) if error == timed_out().into())
-        }
-        4 => supervisor.which_children().await != Err(timed_out()),
-        _ => supervisor.count_children().await != Err(timed_out()),
-    };
-    assert!(returned);
-}
-
-fn timed_out() -> CallError {
-    CallError::TimedOut { limit: seconds(30) }
+        1 => assert_ne!(supervisor.restart_child(id).await.err(), Some(error.into())),
+        2 => assert_ne!(
+            supervisor.start_child(idle(id)).await.err(),
+            Some(error.into())
+        ),
+        3 => assert_ne!(supervisor.restart_group(id).await, Err(error.into())),
+        4 => assert_ne!(supervisor.which_children().await, Err(error)),
+        _ => assert_ne!(supervisor.count_children().await, Err(error)),
+    }
 }
 
 #[test]

@@ -106,17 +106,11 @@ fn failed_start_delays_only_its_dependents() {
 fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
     for_all_seeds(|node| async move {
         let control = ChildControl::default();
-        let wait = |base| Backoff {
-            base,
-            factor: 1.0,
-            cap: base,
-            jitter: 0.0,
-            reset_after: seconds(99),
-        };
+
         let spec = SupervisorSpec::new(Strategy::DependentsForOne)
             .intensity(10, seconds(60))
-            .child(control.worker("a").backoff(wait(seconds(9))))
-            .child(control.worker("b").backoff(wait(seconds(5))))
+            .child(control.worker("a").backoff(constant_backoff(seconds(9))))
+            .child(control.worker("b").backoff(constant_backoff(seconds(5))))
             .child(idle("c").depends_on(["a", "b"]));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);

@@ -9,7 +9,7 @@ use crate::supervision::error::CallError;
 use crate::supervision::{
     ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor, DynamicSupervisorRef,
     DynamicSupervisorSpec, ReconfigureError, RestartChildError, RestartGroupError, ShutdownPolicy,
-    StartChildError, StopError, Strategy, SupervisorRef, SupervisorSpec, TerminateChildError,
+    StartChildError, StopError, SupervisorRef, SupervisorSpec, TerminateChildError,
 };
 
 /// The supervisor that a child calls, once it is known.
@@ -17,10 +17,6 @@ type Parent = Arc<OnceLock<SupervisorRef<Rt>>>;
 
 /// The results that callers received.
 type Results<T> = Arc<Mutex<Vec<T>>>;
-
-fn one_for_one() -> SupervisorSpec<Rt> {
-    SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
-}
 
 /// Starts a supervisor and publishes its handle.
 async fn start_parent(

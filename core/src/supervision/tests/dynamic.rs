@@ -6,7 +6,7 @@ use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
+    DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
     StartChildError,
 };
 use crate::sync::join;
@@ -60,13 +60,7 @@ fn failure_restarts_only_that_child() {
 fn max_children_counts_starting_and_restarting_children() {
     for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let never = Backoff {
-            base: seconds(100),
-            factor: 1.0,
-            cap: seconds(100),
-            jitter: 0.0,
-            reset_after: seconds(1),
-        };
+        let never = constant_backoff(seconds(100));
         let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
         pool.start_child(restarting).await.unwrap();
@@ -126,13 +120,7 @@ fn significant_or_peered_dynamic_child_is_rejected() {
 fn stop_during_starts_and_backoff_observes_every_exit() {
     for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let wait = Backoff {
-            base: seconds(10),
-            factor: 1.0,
-            cap: seconds(10),
-            jitter: 0.0,
-            reset_after: seconds(1),
-        };
+        let wait = constant_backoff(seconds(10));
         let pool = pool(&node, lenient().backoff(wait)).await;
         pool.start_child(control.worker("a")).await.unwrap();
         control.end("a", crash());

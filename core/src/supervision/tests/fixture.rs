@@ -10,7 +10,9 @@ use crate::event::{Event, FailureEvent, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Node, ProcessId, StartInfo};
 use crate::runtime::Clock;
-use crate::supervision::{ChildSpec, ChildStatus, Supervisor, SupervisorRef, SupervisorSpec};
+use crate::supervision::{
+    Backoff, ChildSpec, ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
+};
 use crate::testing::{self, TestRuntime};
 
 pub(super) type Rt = TestRuntime;
@@ -29,6 +31,28 @@ pub(super) const fn seconds(seconds: u64) -> Duration {
 
 pub(super) const fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
+}
+
+pub(super) const OTP_STRATEGIES: [Strategy; 3] = [
+    Strategy::OneForOne,
+    Strategy::OneForAll,
+    Strategy::RestForOne,
+];
+
+/// Returns a one-for-one spec whose restart limit no test reaches.
+pub(super) fn one_for_one() -> SupervisorSpec<Rt> {
+    SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
+}
+
+/// Returns a backoff with a fixed delay.
+pub(super) const fn constant_backoff(delay: Duration) -> Backoff {
+    Backoff {
+        base: delay,
+        factor: 1.0,
+        cap: delay,
+        jitter: 0.0,
+        reset_after: seconds(60),
+    }
 }
 
 /// Returns a child that runs until it is stopped.

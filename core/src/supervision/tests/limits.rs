@@ -115,11 +115,7 @@ fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
 
 #[test]
 fn child_over_its_own_limit_is_abandoned_alone() {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in OTP_STRATEGIES {
         for_all_seeds(|node| async move {
             let control = ChildControl::default();
             let own = RestartLimit {
@@ -280,11 +276,7 @@ fn maximum_durations_do_not_overflow() {
 
 #[test]
 fn concurrently_failed_children_all_restart() {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in OTP_STRATEGIES {
         for_all_seeds(|node| async move {
             let (control, starts) = (ChildControl::default(), Starts::default());
             let spec = spec(strategy)

@@ -4,13 +4,7 @@ use super::fixture::*;
 use crate::process::{Context, ExitReason};
 use crate::runtime::Clock;
 use crate::supervision::error::CallError;
-use crate::supervision::{
-    ChildSpec, ShutdownPolicy, StopError, Strategy, Supervisor, SupervisorSpec,
-};
-
-fn one_for_one() -> SupervisorSpec<Rt> {
-    SupervisorSpec::new(Strategy::OneForOne).intensity(100, seconds(60))
-}
+use crate::supervision::{ChildSpec, ShutdownPolicy, StopError, Supervisor, SupervisorSpec};
 
 /// Returns a child that takes `time` to stop and then exits with `reason`.
 fn slow(id: &str, time: std::time::Duration, reason: ExitReason) -> ChildSpec<Rt> {
@@ -47,11 +41,7 @@ fn children_stop_sequentially_in_reverse_order() {
 
 #[test]
 fn stop_succeeds_while_children_crash() {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in OTP_STRATEGIES {
         for_all_seeds(|node| async move {
             let control = ChildControl::default();
             let spec = SupervisorSpec::new(strategy)

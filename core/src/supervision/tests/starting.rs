@@ -27,7 +27,7 @@ fn supervisor_start_waits_for_each_child_in_order() {
         let _supervisor = start(&node, spec).await;
         assert_eq!(
             cursor.read(),
-            "supervisor [a [inner [b +a supervisor [deep +deep +inner +b]".trim_end_matches(']')
+            "supervisor [a [inner [b +a supervisor [deep +deep +inner +b"
         );
     });
 }

@@ -4,68 +4,18 @@
 mod outages;
 mod spans;
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::fmt;
+use std::collections::BTreeSet;
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Level, Metadata, Subscriber};
+use tracing::Level;
 
 use super::emit;
 use crate::event::{BootEvent, Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::failure::{FailureId, Severity};
 use crate::process::{ExitReason, ProcessId};
 use crate::runtime::{Incarnation, NodeId};
-
-#[derive(Debug, PartialEq)]
-struct Seen {
-    level: Level,
-    target: &'static str,
-    fields: BTreeMap<&'static str, String>,
-}
-
-impl Visit for Seen {
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        self.fields.insert(field.name(), format!("{value:?}"));
-    }
-
-    fn record_str(&mut self, field: &Field, value: &str) {
-        self.fields.insert(field.name(), value.to_owned());
-    }
-}
-
-struct Collector {
-    level_max: Level,
-    seen: Arc<Mutex<Vec<Seen>>>,
-}
-
-impl Subscriber for Collector {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        *metadata.level() <= self.level_max
-    }
-
-    fn event(&self, event: &tracing::Event<'_>) {
-        let metadata = event.metadata();
-        let mut seen = Seen {
-            level: *metadata.level(),
-            target: metadata.target(),
-            fields: BTreeMap::new(),
-        };
-        event.record(&mut seen);
-        self.seen.lock().unwrap().push(seen);
-    }
-
-    fn new_span(&self, _span: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
-    }
-    fn record(&self, _span: &Id, _values: &Record<'_>) {}
-    fn record_follows_from(&self, _span: &Id, _follows: &Id) {}
-    fn enter(&self, _span: &Id) {}
-    fn exit(&self, _span: &Id) {}
-}
+use crate::testing::{Log, LogLine};
 
 const PROCESS: ProcessId = ProcessId {
     node: NodeId(1),
@@ -73,22 +23,12 @@ const PROCESS: ProcessId = ProcessId {
     local: 7,
 };
 
-fn collect(level_max: Level, events: &[Event]) -> Vec<Seen> {
-    capture(level_max, || {
+fn collect(level_max: Level, events: &[Event]) -> Vec<LogLine> {
+    Log::capture(level_max, "", |_| {
         for event in events {
             emit(NodeId(1), Incarnation(2), event);
         }
     })
-}
-
-fn capture(level_max: Level, log: impl FnOnce()) -> Vec<Seen> {
-    let seen = Arc::default();
-    let collector = Collector {
-        level_max,
-        seen: Arc::clone(&seen),
-    };
-    tracing::subscriber::with_default(collector, log);
-    std::mem::take(&mut *seen.lock().unwrap())
 }
 
 fn spawned(parent: Option<ProcessId>) -> Event {
@@ -117,7 +57,7 @@ fn incident(severity: Severity, failure: Option<FailureId>) -> Event {
 }
 
 /// The fields of one event, sorted by name, without those that all events have.
-fn fields(seen: &Seen) -> String {
+fn fields(seen: &LogLine) -> String {
     let common = ["node", "incarnation"];
     let own = seen
         .fields
@@ -235,7 +175,7 @@ fn control_characters_are_escaped_in_every_kind_of_field() {
     let planned = Event::Boot(BootEvent::Planned {
         order: vec![TEXT.into()],
     });
-    let seen = capture(Level::TRACE, || {
+    let seen = Log::capture(Level::TRACE, "", |_| {
         let source = emit::Source(NodeId(1), Incarnation(2));
         super::events::process(source, &exited, Some(&TEXT.into()), Some(TEXT));
         emit(NodeId(1), Incarnation(2), &planned);

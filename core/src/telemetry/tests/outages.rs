@@ -1,14 +1,10 @@
 //! Tests of log output while a node is down.
 
-use std::fmt::{self, Write as _};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use tempfile::TempDir;
-use tracing::field::{Field, Visit};
-use tracing::span::{Attributes, Id, Record};
-use tracing::{Event, Level, Metadata, Subscriber};
+use tracing::Level;
 
 use crate::membership::MembershipConfig;
 use crate::process::Node;
@@ -17,47 +13,11 @@ use crate::registry::{BackendConfig, Keys, Registry, RegistryConfig};
 use crate::runtime::tokio::{TcpNetwork, TokioRuntime};
 use crate::runtime::{Clock as _, NodeId};
 use crate::store::{RaftOptions, RaftStore, Store};
+use crate::testing::Log;
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const STOP: Duration = Duration::from_secs(10);
-
-/// One line of the log.
-#[derive(Default)]
-struct Line(String);
-
-impl Visit for Line {
-    fn record_debug(&mut self, field: &Field, value: &dyn fmt::Debug) {
-        write!(self.0, " {}={value:?}", field.name()).expect("memory takes any text");
-    }
-}
-
-/// Captures events at or above a level.
-struct Log {
-    level: Level,
-    lines: Arc<Mutex<Vec<String>>>,
-}
-
-impl Subscriber for Log {
-    fn enabled(&self, metadata: &Metadata<'_>) -> bool {
-        metadata.is_event() && *metadata.level() <= self.level
-    }
-
-    fn event(&self, event: &Event<'_>) {
-        let metadata = event.metadata();
-        let mut line = Line(metadata.target().to_owned());
-        event.record(&mut line);
-        self.lines.lock().unwrap().push(line.0);
-    }
-
-    fn new_span(&self, _span: &Attributes<'_>) -> Id {
-        Id::from_u64(1)
-    }
-    fn record(&self, _span: &Id, _values: &Record<'_>) {}
-    fn record_follows_from(&self, _span: &Id, _follows: &Id) {}
-    fn enter(&self, _span: &Id) {}
-    fn exit(&self, _span: &Id) {}
-}
 
 /// Runs a program on one thread, logging at this level; `take` returns the lines since its
 /// last call.
@@ -66,13 +26,10 @@ fn logged(level: Level, program: impl AsyncFnOnce(&dyn Fn() -> Vec<String>)) {
         .enable_all()
         .build()
         .unwrap();
-    let lines = Arc::<Mutex<Vec<String>>>::default();
-    let log = Log {
-        level,
-        lines: lines.clone(),
-    };
-    let take = || std::mem::take(&mut *lines.lock().unwrap());
-    tracing::subscriber::with_default(log, || executor.block_on(program(&take)));
+    Log::capture(level, "", |log| {
+        let take = || log.lines().drain(..).map(|line| line.to_string()).collect();
+        executor.block_on(program(&take));
+    });
 }
 
 /// A node with a replicated store and a replicated registry.

@@ -9,6 +9,7 @@ use tempfile::TempDir;
 use tokio::runtime::{Builder, Handle, Runtime};
 use tokio::sync::Mutex;
 
+use super::on_current_thread;
 use crate::runtime::NodeId;
 use crate::runtime::contract::{self, Harness, NODES};
 #[cfg(feature = "tls")]
@@ -179,27 +180,22 @@ pub(in crate::runtime::tokio) async fn bind_again(address: SocketAddr) -> TcpNet
     }
 }
 
-pub(super) fn on_tokio<T>(body: impl Future<Output = T>) -> T {
-    let executor = Builder::new_current_thread().enable_all().build().unwrap();
-    executor.block_on(body)
-}
-
 #[test]
 fn the_promises_are_kept_over_the_local_network() {
-    let report = on_tokio(contract::run_all(async || TokioHarness::local()));
+    let report = on_current_thread(contract::run_all(async || TokioHarness::local()));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
 
 #[test]
 fn the_promises_are_kept_over_tcp() {
-    let report = on_tokio(contract::run_all(TokioHarness::tcp));
+    let report = on_current_thread(contract::run_all(TokioHarness::tcp));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
 
 #[cfg(feature = "tls")]
 #[test]
 fn the_promises_are_kept_over_tls() {
-    let report = on_tokio(contract::run_all(TokioHarness::tls));
+    let report = on_current_thread(contract::run_all(TokioHarness::tls));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
 

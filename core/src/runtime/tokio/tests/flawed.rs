@@ -10,7 +10,8 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use super::contract::{TokioHarness, on_tokio};
+use super::contract::TokioHarness;
+use super::on_current_thread;
 use crate::event::Event;
 use crate::label::Label;
 use crate::runtime::contract::{self, Harness, NODES};
@@ -91,7 +92,7 @@ fn the_wrapper_without_a_flaw_keeps_the_promises() {
 }
 
 fn check(flaw: Flaw, id: &str) -> Result<(), contract::Broken> {
-    on_tokio(async {
+    on_current_thread(async {
         let cases = contract::cases();
         let case = cases.iter().find(|case| case.id() == id);
         let harness = Arc::new(FlawedHarness::new(flaw));

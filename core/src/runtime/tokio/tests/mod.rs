@@ -7,6 +7,8 @@ mod requests;
 use std::sync::mpsc;
 use std::time::Duration;
 
+use tokio::runtime::Builder;
+
 use super::{BuildError, LocalNetwork, TokioRuntime};
 use crate::label::Label;
 use crate::process::{Context, Node, ProcessSpec};
@@ -15,8 +17,13 @@ use crate::runtime::{
     StorageError, TaskEnd, Timestamp,
 };
 
-fn on_tokio<T>(body: impl Future<Output = T>) -> T {
-    let executor = tokio::runtime::Builder::new_multi_thread()
+pub(super) fn on_current_thread<T>(body: impl Future<Output = T>) -> T {
+    let executor = Builder::new_current_thread().enable_all().build();
+    executor.unwrap().block_on(body)
+}
+
+pub(super) fn on_tokio<T>(body: impl Future<Output = T>) -> T {
+    let executor = Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
@@ -176,7 +183,7 @@ fn system_processes_run_beside_the_executor_and_so_do_their_children() {
 
 #[test]
 fn what_runs_beside_an_executor_ends_with_it() {
-    let executor = tokio::runtime::Builder::new_multi_thread()
+    let executor = Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
         .build()
@@ -252,10 +259,7 @@ fn storage_without_a_directory_says_so() {
 
 #[test]
 fn tasks_of_an_executor_that_goes_away_are_reported_as_aborted() {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .unwrap();
+    let executor = Builder::new_current_thread().enable_all().build().unwrap();
     let handle = executor.block_on(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         let clock = runtime.clone();

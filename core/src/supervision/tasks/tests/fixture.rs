@@ -15,7 +15,7 @@ pub(super) const SHORT: Duration = Duration::from_millis(10);
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
 /// Runs `body` as a process next to a task supervisor for each seed, then stops the node
-/// and checks both invariants. Returns how the process exited.
+/// and checks both invariants. `check` receives the events and the exit reason of the process.
 pub(super) fn each_seed<B, F>(
     options: TaskSupervisorOptions,
     body: B,
@@ -45,6 +45,23 @@ pub(super) fn each_seed<B, F>(
     }
 }
 
+/// Like [`each_seed`] with default options. The process must exit normally, and the failures
+/// must have been settled as in `expected`.
+pub(super) fn settles<B, F>(expected: &[Settlement], body: B)
+where
+    B: Fn(Context<TestRuntime>, Tasks) -> F,
+    F: Future<Output = ()> + Send + 'static,
+{
+    each_seed(TaskSupervisorOptions::default(), body, |events, reason| {
+        exits_normally(events, reason);
+        assert_eq!(settlements(events), expected);
+    });
+}
+
+pub(super) fn exits_normally(_: &[Event], reason: &ExitReason) {
+    assert_eq!(*reason, ExitReason::Normal);
+}
+
 /// Returns the exit reason of a process.
 pub(super) fn exit_reason(events: &[Event], process: ProcessId) -> ExitReason {
     let mut ends = exit_reasons(events).into_iter();
@@ -61,10 +78,6 @@ pub(super) fn exit_reasons(events: &[Event]) -> Vec<(ProcessId, ExitReason)> {
         }
     }
     reasons
-}
-
-pub(super) fn well(_: &[Event], reason: &ExitReason) {
-    assert_eq!(*reason, ExitReason::Normal);
 }
 
 pub(super) fn settlements(events: &[Event]) -> Vec<Settlement> {

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::fixture::{LONG, SHORT, each_seed, exit_reasons, forever, settlements, well};
+use super::fixture::{
+    LONG, SHORT, each_seed, exit_reasons, exits_normally, forever, settlements, settles,
+};
 use crate::event::{Event, ProcessEvent, SupervisionEvent};
 use crate::failure::Settlement;
 use crate::process::{Context, ExitReason};
@@ -82,42 +84,28 @@ impl Drop for Leaving {
 
 #[test]
 fn a_consumer_that_stops_early_ends_the_rest() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let mut stream = tasks.stream(&context, 1.., options(8), pause).unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            drop(stream);
-            context.runtime().sleep(Duration::from_nanos(1)).await;
-            assert_eq!(tasks.task_count(), 0);
-            assert_eq!(context.try_signal(), None);
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert!(settlements(events).is_empty());
-        },
-    );
+    settles(&[], |context, tasks| async move {
+        let mut stream = tasks.stream(&context, 1.., options(8), pause).unwrap();
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        drop(stream);
+        context.runtime().sleep(Duration::from_nanos(1)).await;
+        assert_eq!(tasks.task_count(), 0);
+        assert_eq!(context.try_signal(), None);
+    });
 }
 
 #[test]
 fn a_late_task_is_killed_and_its_place_says_so_with_its_input() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let options = options(2).timeout(SHORT * 2, OnTimeout::Kill).keep_inputs();
-            let mut stream = tasks.stream(&context, [1, 9, 1], options, pause).unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            let late = stream.next().await.unwrap().unwrap_err();
-            assert_eq!(late.input, Some(9));
-            assert!(matches!(late.error, TaskError::TimedOut { .. }), "{late:?}");
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            assert_eq!(stream.next().await, None);
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert_eq!(settlements(events), [Settlement::Returned]);
-        },
-    );
+    settles(&[Settlement::Returned], |context, tasks| async move {
+        let options = options(2).timeout(SHORT * 2, OnTimeout::Kill).keep_inputs();
+        let mut stream = tasks.stream(&context, [1, 9, 1], options, pause).unwrap();
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        let late = stream.next().await.unwrap().unwrap_err();
+        assert_eq!(late.input, Some(9));
+        assert!(matches!(late.error, TaskError::TimedOut { .. }), "{late:?}");
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        assert_eq!(stream.next().await, None);
+    });
 }
 
 #[test]
@@ -171,6 +159,6 @@ fn a_stream_that_its_supervisor_refuses_says_so_for_each_input() {
             assert_eq!(stream.next().await, Some(Ok(1)));
             assert_eq!(stream.next().await, None);
         },
-        well,
+        exits_normally,
     );
 }

@@ -26,54 +26,40 @@ fn a_linked_task_that_panics_fails_its_caller_with_the_reason() {
 
 #[test]
 fn an_unlinked_task_that_panics_is_an_error_for_who_waits_and_nothing_else() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let task = tasks
-                .spawn_async_nolink(&context, "bad", |_| async { panic!("broken") })
-                .unwrap();
-            let (name, process) = (task.name().clone(), task.id());
-            let answer: Result<(), _> = task.wait(LONG).await;
-            let reason = ExitReason::Panic("broken".into());
-            assert_eq!(
-                answer,
-                Err(TaskError::Exited {
-                    name,
-                    process,
-                    reason
-                })
-            );
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert_eq!(settlements(events), [Settlement::Returned]);
-        },
-    );
+    settles(&[Settlement::Returned], |context, tasks| async move {
+        let task = tasks
+            .spawn_async_nolink(&context, "bad", |_| async { panic!("broken") })
+            .unwrap();
+        let (name, process) = (task.name().clone(), task.id());
+        let answer: Result<(), _> = task.wait(LONG).await;
+        let reason = ExitReason::Panic("broken".into());
+        assert_eq!(
+            answer,
+            Err(TaskError::Exited {
+                name,
+                process,
+                reason
+            })
+        );
+    });
 }
 
 #[test]
 fn shutting_down_gives_a_value_that_is_there_or_comes_meanwhile() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let ready = tasks.spawn_async(&context, "ready", |_| async { 1 });
-            let obliging = tasks.spawn_async(&context, "obliging", |own| async move {
-                own.trap_exit(true);
-                own.exit_requested().await;
-                2
-            });
-            let idle = tasks.spawn_async(&context, "idle", |_| forever());
-            context.runtime().sleep(SHORT).await;
-            let policy = ShutdownPolicy::Timeout(SHORT);
-            assert_eq!(ready.unwrap().shutdown(policy).await, Ok(Some(1)));
-            assert_eq!(obliging.unwrap().shutdown(policy).await, Ok(Some(2)));
-            assert_eq!(idle.unwrap().shutdown(policy).await, Ok(None));
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert!(settlements(events).is_empty());
-        },
-    );
+    settles(&[], |context, tasks| async move {
+        let ready = tasks.spawn_async(&context, "ready", |_| async { 1 });
+        let obliging = tasks.spawn_async(&context, "obliging", |own| async move {
+            own.trap_exit(true);
+            own.exit_requested().await;
+            2
+        });
+        let idle = tasks.spawn_async(&context, "idle", |_| forever());
+        context.runtime().sleep(SHORT).await;
+        let policy = ShutdownPolicy::Timeout(SHORT);
+        assert_eq!(ready.unwrap().shutdown(policy).await, Ok(Some(1)));
+        assert_eq!(obliging.unwrap().shutdown(policy).await, Ok(Some(2)));
+        assert_eq!(idle.unwrap().shutdown(policy).await, Ok(None));
+    });
 }
 
 #[test]
@@ -115,37 +101,23 @@ fn a_task_that_does_not_stop_is_killed_at_its_deadline_and_not_before() {
 
 #[test]
 fn killing_is_no_failure() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
-            assert_eq!(task.kill().await, Ok(None));
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert!(settlements(events).is_empty());
-        },
-    );
+    settles(&[], |context, tasks| async move {
+        let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
+        assert_eq!(task.kill().await, Ok(None));
+    });
 }
 
 #[test]
 fn an_ignored_task_runs_on_and_its_failure_is_reported() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let task: Task<_, ()> = tasks
-                .spawn_async(&context, "late", |own| async move {
-                    own.runtime().sleep(SHORT).await;
-                    panic!("nobody listens")
-                })
-                .unwrap();
-            task.ignore();
-            assert_eq!(tasks.task_count(), 1);
-            context.runtime().sleep(SHORT * 2).await;
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert_eq!(settlements(events), [Settlement::Reported]);
-        },
-    );
+    settles(&[Settlement::Reported], |context, tasks| async move {
+        let task: Task<_, ()> = tasks
+            .spawn_async(&context, "late", |own| async move {
+                own.runtime().sleep(SHORT).await;
+                panic!("nobody listens")
+            })
+            .unwrap();
+        task.ignore();
+        assert_eq!(tasks.task_count(), 1);
+        context.runtime().sleep(SHORT * 2).await;
+    });
 }

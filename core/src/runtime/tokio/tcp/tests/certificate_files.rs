@@ -2,14 +2,10 @@
 
 use std::path::Path;
 
-use rcgen::ExtendedKeyUsagePurpose::{ClientAuth, ServerAuth};
-use rcgen::{
-    BasicConstraints, CertificateParams, DnType, ExtendedKeyUsagePurpose, IsCa, Issuer, KeyPair,
-    date_time_ymd,
-};
+use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
+use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
 use super::certificates::{Authority, write};
-use super::log::logged;
 use super::refusals::{Exchange, shop};
 use super::*;
 use crate::runtime::TlsFiles;

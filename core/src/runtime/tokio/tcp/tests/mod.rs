@@ -6,7 +6,6 @@ mod certificate_files;
 #[cfg(feature = "tls")]
 mod certificates;
 mod decoders;
-mod log;
 mod refusals;
 mod releases;
 #[cfg(feature = "tls")]
@@ -24,25 +23,43 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
+use tracing::Level;
 
 use super::connections::CONNECTIONS_MAX;
 use super::{TcpNetwork, frame};
 use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::tokio::tests::contract::bind_again;
+use crate::runtime::tokio::tests::{on_current_thread, on_tokio};
 use crate::runtime::{Clock, Inbox, Message, Network, NodeId, Port, SendError, timeout};
+use crate::testing::Log;
 
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const PORT: Port = Port(7);
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
-fn on_tokio<T>(body: impl Future<Output = T>) -> T {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    executor.block_on(body)
+impl Log {
+    /// Returns the number of lines that contain all of `parts`.
+    fn count(&self, parts: &[&str]) -> usize {
+        let matches = |line: &String| parts.iter().all(|part| line.contains(part));
+        self.lines()
+            .iter()
+            .map(ToString::to_string)
+            .filter(matches)
+            .count()
+    }
+
+    fn text(&self) -> String {
+        let lines: Vec<_> = self.lines().iter().map(ToString::to_string).collect();
+        lines.join("\n")
+    }
+}
+
+/// Runs a program on one thread and captures its log.
+fn logged(program: impl AsyncFnOnce(&Log)) {
+    Log::capture(Level::DEBUG, "steadfast::tokio", |log| {
+        on_current_thread(program(log));
+    });
 }
 
 fn build(node: NodeId, network: TcpNetwork) -> TokioRuntime {

@@ -1,6 +1,5 @@
 //! Invalid peers are rejected with a reason on both sides, without affecting other peers.
 
-use super::log::{Log, logged};
 use super::*;
 use crate::runtime::tokio::tcp::connections::LONG_MESSAGES_MAX;
 use crate::runtime::tokio::tcp::control::VERSIONS;

@@ -12,7 +12,6 @@ use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 
 use super::certificates::{Authority, write};
-use super::log::{Log, logged};
 use super::refusals::{Exchange, refused_on_both_sides, shop};
 use super::*;
 use crate::runtime::TlsFiles;
