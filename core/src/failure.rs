@@ -16,26 +16,27 @@ use crate::label::Label;
 use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{NodeId, RequestError, SendError};
 use crate::types::{ErrorCause, ExitReason, ProcessId};
+
 pub use crate::types::{FailureId, Settlement, Severity};
 
 /// The sink for failure events. Implemented by the node.
 pub(crate) trait FailureBook: Send + Sync {
     /// Emits an event.
-    fn announce(&self, event: Event);
+    fn emit(&self, event: Event);
 
-    /// Emits an incident. `known` indicates whether it has already been logged.
-    fn report(&self, incident: Event, known: Known);
+    /// Emits an incident. `log_state` indicates whether it has already been logged.
+    fn report(&self, incident: Event, log_state: LogState);
 
     /// Emits evidence if the runtime is audited.
     fn attest(&self, evidence: FailureEvidence);
 
     /// Returns the process that is being polled on this thread.
-    fn polled(&self) -> Option<ProcessId>;
+    fn current_process(&self) -> Option<ProcessId>;
 }
 
 /// The extent to which an incident has already been logged.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Known {
+pub(crate) enum LogState {
     /// Not logged yet.
     New,
     /// The incident only means that this peer is unreachable, so repeats can be suppressed.
@@ -46,25 +47,26 @@ pub(crate) enum Known {
 
 /// A flag shared with the process that holds the failure. It is set while the process's
 /// future is dropped externally, so that the failures it holds do not count as swallowed.
-pub(crate) type EndedFlag = Arc<AtomicBool>;
+pub(crate) type InterruptFlag = Arc<AtomicBool>;
 
-struct Book {
+/// The state of a failure that has not been settled yet.
+struct Unsettled {
     id: FailureId,
     what: Label,
     /// The unreachable peer, if that is the only cause of the failure.
     peer: Option<NodeId>,
-    ended: Option<EndedFlag>,
-    book: Arc<dyn FailureBook>,
+    interrupted: Option<InterruptFlag>,
+    sink: Arc<dyn FailureBook>,
 }
 
-impl Book {
-    fn report(&self, severity: Severity, known: Known) {
+impl Unsettled {
+    fn report(&self, severity: Severity, log_state: LogState) {
         let incident = Event::Failure(FailureEvent::Incident {
             severity,
             failure: Some(self.id),
             what: self.what.clone(),
         });
-        self.book.report(incident, known);
+        self.sink.report(incident, log_state);
     }
 }
 
@@ -77,19 +79,19 @@ impl Book {
 pub struct Failure<E> {
     error: E,
     // Taken when settled. Boxed, so that `Result<_, Failure<_>>` stays small.
-    open: Option<Box<Book>>,
+    unsettled: Option<Box<Unsettled>>,
 }
 
 impl<E: Error + 'static> Failure<E> {
     pub(crate) fn deliver(
         id: FailureId,
         process: Option<ProcessId>,
-        ended: Option<EndedFlag>,
-        book: Arc<dyn FailureBook>,
+        interrupted: Option<InterruptFlag>,
+        sink: Arc<dyn FailureBook>,
         error: E,
     ) -> Self {
         let what: Label = ErrorCause::new(&error).to_string().into();
-        book.announce(Event::Failure(FailureEvent::Delivered {
+        sink.emit(Event::Failure(FailureEvent::Delivered {
             failure: id,
             process,
             what: what.clone(),
@@ -97,12 +99,12 @@ impl<E: Error + 'static> Failure<E> {
         let peer = unreachable_peer(&error);
         Self {
             error,
-            open: Some(Box::new(Book {
+            unsettled: Some(Box::new(Unsettled {
                 id,
                 what,
                 peer,
-                ended,
-                book,
+                interrupted,
+                sink,
             })),
         }
     }
@@ -118,9 +120,11 @@ impl<E: Error + 'static> Failure<E> {
     /// Settles the failure of the process `from`, whose exit signal has already reached a
     /// linked process.
     pub(crate) fn escalate_by_link(mut self, from: ProcessId) {
-        if let Some(open) = &self.open {
-            let failure = open.id;
-            open.book.attest(FailureEvidence::Linked { failure, from });
+        if let Some(unsettled) = &self.unsettled {
+            let failure = unsettled.id;
+            unsettled
+                .sink
+                .attest(FailureEvidence::Linked { failure, from });
         }
         self.settle(Settlement::Escalated);
     }
@@ -136,7 +140,7 @@ impl<E> Failure<E> {
     /// can observe `None`.
     #[must_use]
     pub fn id(&self) -> Option<FailureId> {
-        self.open.as_ref().map(|open| open.id)
+        self.unsettled.as_ref().map(|unsettled| unsettled.id)
     }
 
     /// Settles the failure and returns the underlying error, which the caller is then
@@ -155,8 +159,10 @@ impl<E> Failure<E> {
     where
         E: Clone,
     {
-        if let Some(open) = &self.open {
-            open.book.attest(FailureEvidence::InTransit(open.id));
+        if let Some(unsettled) = &self.unsettled {
+            unsettled
+                .sink
+                .attest(FailureEvidence::InTransit(unsettled.id));
         }
         let transit = InTransit(self.settle(Settlement::Returned));
         let value = self.error.clone();
@@ -174,47 +180,47 @@ impl<E> Failure<E> {
 
     /// Settles the failure by reporting it as an incident.
     pub fn report(self, severity: Severity) {
-        self.report_as(severity, |open| match open.peer {
-            Some(peer) => Known::Unreachable(peer),
-            None => Known::New,
+        self.report_as(severity, |unsettled| match unsettled.peer {
+            Some(peer) => LogState::Unreachable(peer),
+            None => LogState::New,
         });
     }
 
     /// Like [`report`](Self::report), for a failure that an earlier event has already
     /// logged.
     pub(crate) fn report_logged(self, severity: Severity) {
-        self.report_as(severity, |_| Known::Logged);
+        self.report_as(severity, |_| LogState::Logged);
     }
 
-    fn report_as(mut self, severity: Severity, known: impl FnOnce(&Book) -> Known) {
-        if let Some(open) = &self.open {
-            open.report(severity, known(open));
+    fn report_as(mut self, severity: Severity, log_state: impl FnOnce(&Unsettled) -> LogState) {
+        if let Some(unsettled) = &self.unsettled {
+            unsettled.report(severity, log_state(unsettled));
         }
         self.settle(Settlement::Reported);
     }
 
-    fn settle(&mut self, how: Settlement) -> Option<Box<Book>> {
-        let open = self.open.take()?;
-        open.book.attest(FailureEvidence::Settling {
-            by: open.book.polled(),
+    fn settle(&mut self, how: Settlement) -> Option<Box<Unsettled>> {
+        let unsettled = self.unsettled.take()?;
+        unsettled.sink.attest(FailureEvidence::Settling {
+            by: unsettled.sink.current_process(),
             panicking: std::thread::panicking(),
         });
-        open.book.announce(Event::Failure(FailureEvent::Settled {
-            failure: open.id,
+        unsettled.sink.emit(Event::Failure(FailureEvent::Settled {
+            failure: unsettled.id,
             how,
         }));
-        Some(open)
+        Some(unsettled)
     }
 }
 
-/// A value on its way to a caller. If it carries a returned failure and is dropped unread,
+/// A value in transit to a caller. If it carries a returned failure and is dropped unread,
 /// the failure is reported as an incident.
 pub(crate) struct Unread<T> {
     value: T,
     transit: InTransit,
 }
 
-struct InTransit(Option<Box<Book>>);
+struct InTransit(Option<Box<Unsettled>>);
 
 impl<T> Unread<T> {
     /// Wraps a value that carries no failure.
@@ -228,7 +234,7 @@ impl<T> Unread<T> {
         Unread { value, transit }
     }
 
-    /// Separates the value from the duty to pass it to the caller.
+    /// Separates the value from the guard that reports its failure if it is never read.
     pub(crate) fn split(self) -> (T, Unread<()>) {
         let (value, transit) = (self.value, self.transit);
         (value, Unread { value: (), transit })
@@ -237,8 +243,10 @@ impl<T> Unread<T> {
     /// Returns the value. Call this on the caller's behalf, with no `await` before the
     /// caller has it.
     pub(crate) fn read(mut self) -> T {
-        if let Some(open) = self.transit.0.take() {
-            open.book.attest(FailureEvidence::Received(open.id));
+        if let Some(unsettled) = self.transit.0.take() {
+            unsettled
+                .sink
+                .attest(FailureEvidence::Received(unsettled.id));
         }
         self.value
     }
@@ -246,8 +254,8 @@ impl<T> Unread<T> {
 
 impl Drop for InTransit {
     fn drop(&mut self) {
-        if let Some(open) = &self.0 {
-            open.report(Severity::Error, Known::New);
+        if let Some(unsettled) = &self.0 {
+            unsettled.report(Severity::Error, LogState::New);
         }
     }
 }
@@ -265,17 +273,19 @@ fn unreachable_peer(error: &(dyn Error + 'static)) -> Option<NodeId> {
 
 impl<E> Drop for Failure<E> {
     fn drop(&mut self) {
-        let Some(open) = &self.open else { return };
-        let ended = open
-            .ended
+        let Some(unsettled) = &self.unsettled else {
+            return;
+        };
+        let interrupted = unsettled
+            .interrupted
             .as_ref()
-            .is_some_and(|ended| ended.load(Ordering::Acquire));
-        if ended || std::thread::panicking() {
+            .is_some_and(|interrupted| interrupted.load(Ordering::Acquire));
+        if interrupted || std::thread::panicking() {
             self.settle(Settlement::EndedWithHolder);
-        } else if let Some(open) = self.open.take() {
-            open.book.announce(Event::Failure(FailureEvent::Dropped {
-                failure: open.id,
-                what: open.what.clone(),
+        } else if let Some(unsettled) = self.unsettled.take() {
+            unsettled.sink.emit(Event::Failure(FailureEvent::Dropped {
+                failure: unsettled.id,
+                what: unsettled.what.clone(),
             }));
         }
     }

@@ -150,19 +150,19 @@ impl<R: Runtime> Context<R> {
     /// Notifies the supervisor that startup is complete. Required only if the child's spec
     /// requests an acknowledgement. Only the first acknowledgement has an effect.
     pub fn ready(&self) {
-        self.control.answer_start(Start::Ready(None));
+        self.control.acknowledge_start(Start::Ready(None));
     }
 
     /// Like [`ready`](Self::ready), but passes `info` to the caller that started the child.
     pub fn ready_with(&self, info: StartInfo) {
-        self.control.answer_start(Start::Ready(Some(info)));
+        self.control.acknowledge_start(Start::Ready(Some(info)));
     }
 
     /// Notifies the supervisor that this process declines to start. The body should return
     /// the resulting exit reason.
     #[must_use]
     pub fn ignore(&self) -> ExitReason {
-        self.control.answer_start(Start::Ignored);
+        self.control.acknowledge_start(Start::Ignored);
         ExitReason::Normal
     }
 
@@ -223,8 +223,8 @@ impl<R: Runtime> Context<R> {
     /// exited, the signal is delivered immediately with [`ExitReason::NoProcess`].
     pub fn monitor(&self, target: ProcessId) -> MonitorRef {
         self.node.with_table(|table, wakers| {
-            let (monitor, refused) = table.watch(target, Watcher::Process(self.process));
-            if refused.is_some() {
+            let (monitor, rejected) = table.watch(target, Watcher::Process(self.process));
+            if rejected.is_some() {
                 let reason = ExitReason::NoProcess;
                 let signal = Signal::Down {
                     monitor,
@@ -239,7 +239,7 @@ impl<R: Runtime> Context<R> {
 
     /// Removes a monitor, and discards its signal if that is already queued.
     pub fn demonitor(&self, monitor: MonitorRef) {
-        self.node.lock().unwatch(self.process, monitor);
+        self.node.table().unwatch(self.process, monitor);
     }
 
     /// Sends an exit signal to another process. See [`Node::exit`].
@@ -267,10 +267,10 @@ impl<R: Runtime> Context<R> {
     {
         result.map_err(|error| {
             Failure::deliver(
-                self.node.next_failure(),
+                self.node.next_failure_id(),
                 Some(self.process),
-                Some(self.control.ended.clone()),
-                self.node.book(),
+                Some(self.control.interrupted.clone()),
+                self.node.sink(),
                 error,
             )
         })

@@ -10,7 +10,7 @@ use std::task::{Poll, Waker};
 
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
-use crate::failure::EndedFlag;
+use crate::failure::InterruptFlag;
 use crate::runtime::AnyRuntime;
 use crate::runtime::audit::FailureEvidence;
 use crate::sync::{Mutex, register_waker};
@@ -64,7 +64,7 @@ struct State {
 pub(crate) struct Control {
     state: Mutex<State>,
     /// Set while the body is dropped externally. See `failure`.
-    pub(crate) ended: EndedFlag,
+    pub(crate) interrupted: InterruptFlag,
     /// The runtime and this process, if the runtime is audited.
     pub(super) audited: OnceLock<Box<(AnyRuntime, ProcessId)>>,
 }
@@ -81,7 +81,7 @@ impl Control {
                 receiver: None,
                 task: None,
             }),
-            ended: Arc::new(AtomicBool::new(false)),
+            interrupted: Arc::new(AtomicBool::new(false)),
             audited: OnceLock::new(),
         }
     }
@@ -158,15 +158,14 @@ impl Control {
         state.receiver.take()
     }
 
-    pub(super) fn forget_monitor(&self, gone: MonitorRef) {
-        self.state
-            .lock()
-            .signals
-            .retain(|signal| !matches!(signal, Signal::Down { monitor, .. } if *monitor == gone));
+    pub(super) fn discard_down_signal(&self, removed: MonitorRef) {
+        self.state.lock().signals.retain(
+            |signal| !matches!(signal, Signal::Down { monitor, .. } if *monitor == removed),
+        );
     }
 
     /// Removes the queued signal for the normal exit of a linked process.
-    pub(super) fn forget_normal_end(&self, of: ProcessId) {
+    pub(super) fn discard_normal_exit(&self, of: ProcessId) {
         let normal_exit = Signal::Exit {
             from: Some(of),
             reason: ExitReason::Normal,
@@ -190,7 +189,7 @@ impl Control {
     }
 
     /// Like `poll_signal`, but gives priority to exit requests.
-    pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
+    pub(super) fn poll_priority_signal(&self, waker: &Waker) -> Poll<Signal> {
         let request = {
             let mut state = self.state.lock();
             let is_request = |signal: &Signal| matches!(signal, Signal::Exit { linked: false, .. });
@@ -201,7 +200,7 @@ impl Control {
     }
 
     /// Returns `true` if the process is about to be terminated, regardless of its body.
-    pub(super) fn is_ending(&self) -> bool {
+    pub(super) fn is_terminating(&self) -> bool {
         let state = self.state.lock();
         state.kill || state.exit.is_some()
     }
@@ -222,7 +221,7 @@ impl Control {
 
     /// Sends the start acknowledgement, unless one was already sent. Returns `true` if it
     /// was delivered; the supervisor may have stopped waiting.
-    pub(super) fn answer_start(&self, start: Start) -> bool {
+    pub(super) fn acknowledge_start(&self, start: Start) -> bool {
         let reply = self.state.lock().start.take();
         reply.is_some_and(|reply| reply.send(start).is_ok())
     }

@@ -19,20 +19,20 @@ thread_local! {
 
 /// Returns the process being polled, if it belongs to this table.
 pub(super) fn current(table: *const ()) -> Option<ProcessId> {
-    let current = CURRENT.get().filter(|(_, place)| *place == table);
+    let current = CURRENT.get().filter(|(_, address)| *address == table);
     current.map(|(process, _)| process)
 }
 
 /// A guard that marks a process as being polled.
-pub(super) struct Polled(Option<Current>);
+pub(super) struct PollGuard(Option<Current>);
 
-impl Polled {
+impl PollGuard {
     pub(super) fn begin(process: ProcessId, table: *const ()) -> Self {
         Self(CURRENT.replace(Some((process, table))))
     }
 }
 
-impl Drop for Polled {
+impl Drop for PollGuard {
     fn drop(&mut self) {
         CURRENT.set(self.0);
     }

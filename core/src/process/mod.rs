@@ -42,4 +42,4 @@ pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
 pub(crate) use panic_location as panic_place;
 pub use signal::{MonitorRef, Signal};
-pub(crate) use table::{Below, Link};
+pub(crate) use table::{Descendant, Link};

@@ -17,10 +17,10 @@ use super::control::{Control, Start};
 use super::current::current;
 use super::reply::{ReplyReceiver, ReplySender, reply};
 use super::signal::MonitorRef;
-use super::table::{Below, Table, Wakers, Watcher};
+use super::table::{Descendant, Table, Wakers, Watcher};
 use super::task::{Body, ProcessTask};
 use crate::event::{Event, ProcessEvent};
-use crate::failure::{Failure, FailureBook, FailureId, Known, Severity};
+use crate::failure::{Failure, FailureBook, FailureId, LogState, Severity};
 use crate::label::Label;
 use crate::runtime::audit::FailureEvidence;
 use crate::runtime::{
@@ -33,7 +33,7 @@ use crate::types::{ExitReason, IntoExit, ProcessId};
 struct Shared {
     runtime: AnyRuntime,
     table: Mutex<Table>,
-    failures: AtomicU64,
+    failure_count: AtomicU64,
     exit_hooks: RwLock<Vec<Weak<dyn ExitHook>>>,
     claims: Claims,
     /// Whether a call to `stop` has completed.
@@ -100,7 +100,7 @@ impl<R: Runtime> Node<R> {
         let shared = Arc::new(Shared {
             runtime: AnyRuntime::new(runtime),
             table: Mutex::default(),
-            failures: AtomicU64::new(0),
+            failure_count: AtomicU64::new(0),
             exit_hooks: RwLock::default(),
             claims: Claims::default(),
             stopped: AtomicBool::new(false),
@@ -164,20 +164,20 @@ impl<R: Runtime> Node<R> {
     /// Returns `true` if the process exists, even if it is exiting.
     #[must_use]
     pub fn is_alive(&self, process: ProcessId) -> bool {
-        self.lock().entry(process).is_some()
+        self.table().entry(process).is_some()
     }
 
     /// Returns the number of processes.
     #[must_use]
     pub fn process_count(&self) -> usize {
-        self.lock().len()
+        self.table().len()
     }
 
     /// Returns the path of a process (the names from the root down to it), or `None` if it
     /// has exited.
     #[must_use]
     pub fn path(&self, process: ProcessId) -> Option<Label> {
-        self.lock().path(process)
+        self.table().path(process)
     }
 
     /// Waits for a process to exit and returns its exit reason, or
@@ -215,12 +215,12 @@ impl<R: Runtime> Node<R> {
     where
         E: std::error::Error + 'static,
     {
-        Failure::deliver(self.next_failure(), None, None, self.book(), error)
+        Failure::deliver(self.next_failure_id(), None, None, self.sink(), error)
     }
 
     /// Emits an event to the observer and to `tracing`.
     pub(crate) fn announce(&self, event: &Event) {
-        self.0.reporter.announce(&self.0.runtime, event);
+        self.0.reporter.log(&self.0.runtime, event);
         self.0.runtime.observe(event);
     }
 
@@ -243,37 +243,33 @@ impl<R: Runtime> Node<R> {
         self.0.reporter.heard_of(&self.0.runtime, peer);
     }
 
-    /// Builds and emits an event only if there is a consumer. For high-volume events.
-    pub(crate) fn announce_if_heard(&self, event: impl FnOnce() -> Event) {
-        if self.is_heard() {
+    /// Builds and emits an event only if an observer or a `tracing` subscriber may consume
+    /// it. For high-volume events.
+    pub(crate) fn emit_if_observed(&self, event: impl FnOnce() -> Event) {
+        if self.0.runtime.is_observed() || crate::telemetry::is_enabled() {
             self.announce(&event());
         }
-    }
-
-    /// Returns `true` if an observer or a `tracing` subscriber may consume events.
-    pub(crate) fn is_heard(&self) -> bool {
-        self.0.runtime.is_observed() || crate::telemetry::is_heard()
     }
 
     /// Claims exclusive use of a named resource of this node. Returns `None` if it is
     /// already claimed.
     #[cfg_attr(
         not(feature = "raft"),
-        expect(dead_code, reason = "only that store has files")
+        expect(dead_code, reason = "only the Raft store claims files")
     )]
     pub(crate) fn claim(&self, name: impl Into<Label>) -> Option<Claim> {
         self.0.claims.take(name.into())
     }
 
-    pub(crate) fn next_failure(&self) -> FailureId {
+    pub(crate) fn next_failure_id(&self) -> FailureId {
         FailureId {
             node: self.0.runtime.node(),
             incarnation: self.0.runtime.incarnation(),
-            ordinal: self.0.failures.fetch_add(1, Ordering::Relaxed) + 1,
+            ordinal: self.0.failure_count.fetch_add(1, Ordering::Relaxed) + 1,
         }
     }
 
-    pub(crate) fn book(&self) -> Arc<dyn FailureBook> {
+    pub(crate) fn sink(&self) -> Arc<dyn FailureBook> {
         Arc::new(self.erased())
     }
 
@@ -290,7 +286,7 @@ impl<R: Runtime> Node<R> {
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
-        let on_behalf = spec.callers.is_some();
+        let has_callers = spec.callers.is_some();
         let (context, system) = self.erased().admit(parent, spec, start)?;
         let (process, path) = (context.id(), context.path().clone());
         // The process already exists, so a panic must terminate it and not the caller.
@@ -303,13 +299,13 @@ impl<R: Runtime> Node<R> {
                 Err(payload) => std::panic::resume_unwind(payload),
             }
         };
-        let body: Body = match spans::process(process, &path, on_behalf) {
+        let body: Body = match spans::process(process, &path, has_callers) {
             None => Box::pin(body),
             Some(span) => Box::pin(body.instrument(span)),
         };
-        let place = Location::caller();
+        let location = Location::caller();
         self.erased()
-            .launch(process, path.clone(), place, system, control, body);
+            .launch(process, path.clone(), location, system, control, body);
         Ok((process, path))
     }
 
@@ -324,32 +320,37 @@ impl<R: Runtime> Node<R> {
 
     /// Unlinks two processes.
     pub(crate) fn unlink(&self, process: ProcessId, other: ProcessId) {
-        self.lock().unlink(process, other);
+        self.table().unlink(process, other);
     }
 
     /// Removes the signal queued at `process` for the normal exit of the linked process
     /// `other`.
-    pub(crate) fn forget_normal_end(&self, process: ProcessId, other: ProcessId) {
-        if let Some(entry) = self.lock().entry(process) {
-            entry.control.forget_normal_end(other);
+    pub(crate) fn discard_normal_exit(&self, process: ProcessId, other: ProcessId) {
+        if let Some(entry) = self.table().entry(process) {
+            entry.control.discard_normal_exit(other);
         }
     }
 
     /// Sends `process` the exit signal that it would receive if it were linked to `peer`.
-    pub(crate) fn peer_ended(&self, peer: ProcessId, process: ProcessId, reason: &ExitReason) {
+    pub(crate) fn signal_peer_exit(
+        &self,
+        peer: ProcessId,
+        process: ProcessId,
+        reason: &ExitReason,
+    ) {
         self.with_table(|table, wakers| table.exit(process, Some(peer), reason, true, wakers));
     }
 
     pub(crate) fn watch_exit(&self, process: ProcessId) -> ReplyReceiver<ExitReason> {
-        self.watch(process, Watcher::Outside)
+        self.watch(process, Watcher::External)
     }
 
     /// Like [`exited`](Self::exited), but starts watching at once, and leaves nothing in
     /// the process table if the future is dropped.
     pub(crate) fn monitor_exit(&self, process: ProcessId) -> BoxFuture<'static, ExitReason> {
         let (sender, receiver) = reply();
-        let (monitor, refused) = self.lock().watch(process, Watcher::Outside(sender));
-        drop(refused);
+        let (monitor, rejected) = self.table().watch(process, Watcher::External(sender));
+        drop(rejected);
         let guard = Unwatch(self.erased(), process, monitor);
         Box::pin(async move {
             let _guard = guard;
@@ -363,9 +364,9 @@ impl<R: Runtime> Node<R> {
         watcher: fn(ReplySender<ExitReason>) -> Watcher,
     ) -> ReplyReceiver<ExitReason> {
         let (sender, receiver) = reply();
-        let (_, refused) = self.lock().watch(process, watcher(sender));
+        let (_, rejected) = self.table().watch(process, watcher(sender));
         // Dropping a rejected watcher resolves the receiver with `None`.
-        drop(refused);
+        drop(rejected);
         receiver
     }
 
@@ -380,14 +381,14 @@ impl<R: Runtime> Node<R> {
     /// Returns `true` if a process is alive and has not begun to exit. Once `false`, it
     /// stays `false`, and the exit hooks have run or will run.
     pub(crate) fn is_well(&self, process: ProcessId) -> bool {
-        self.lock().admits(Some(process))
+        self.table().admits(Some(process))
     }
 
     /// Returns `true` if a process has exited, or a signal or kill has terminated it.
     pub(crate) fn is_terminated(&self, process: ProcessId) -> bool {
-        let table = self.lock();
+        let table = self.table();
         let entry = table.entry(process);
-        entry.is_none_or(|entry| entry.control.is_ending())
+        entry.is_none_or(|entry| entry.control.is_terminating())
     }
 
     fn call_exit_hooks(&self, process: ProcessId) {
@@ -403,10 +404,10 @@ impl<R: Runtime> Node<R> {
     }
 
     /// Returns the position of the calling process (the one being polled on this thread)
-    /// under `above`, if it is a descendant.
-    pub(crate) fn caller_below(&self, above: ProcessId) -> Option<Below> {
+    /// under `ancestor`, if it is a descendant.
+    pub(crate) fn calling_descendant(&self, ancestor: ProcessId) -> Option<Descendant> {
         let caller = current(self.table_address())?;
-        self.lock().below(caller, above)
+        self.table().locate(caller, ancestor)
     }
 
     /// Returns an address that uniquely identifies this node's process table.
@@ -424,26 +425,26 @@ impl<R: Runtime> Node<R> {
     }
 
     pub(super) fn is_childless(&self, process: ProcessId, waker: &Waker) -> bool {
-        self.lock().is_childless(process, waker)
+        self.table().is_childless(process, waker)
     }
 
-    /// Publishes a process exit. `place` is the source location of the panic, if known.
+    /// Publishes a process exit. `location` is the source location of the panic, if known.
     pub(super) fn publish(
         &self,
         process: ProcessId,
         control: &Control,
         reason: &ExitReason,
-        place: Option<&str>,
+        location: Option<&str>,
     ) {
         // Run the hooks before the exit is observable, and without the table lock, which a
         // hook's owner may acquire while holding its own lock.
         self.call_exit_hooks(process);
-        let mut is_seen = control.answer_start(Start::Exited(reason.clone()));
-        let published = self.with_table(|table, wakers| {
+        let mut is_observed = control.acknowledge_start(Start::Exited(reason.clone()));
+        let effects = self.with_table(|table, wakers| {
             // Emit before any notification and under the lock, so that events are ordered
             // like the table's updates.
             let (runtime, reporter) = (&self.0.runtime, &self.0.reporter);
-            reporter.exited(runtime, process, || table.path(process), reason, place);
+            reporter.log_exit(runtime, process, || table.path(process), reason, location);
             if runtime.is_observed() {
                 runtime.observe(&Event::Process(ProcessEvent::Exited {
                     process,
@@ -452,9 +453,9 @@ impl<R: Runtime> Node<R> {
             }
             table.publish(process, reason, wakers)
         });
-        is_seen |= published.is_seen;
+        is_observed |= effects.is_observed;
         if let (Some(path), ExitReason::Error(_) | ExitReason::Panic(_), true) =
-            (&published.path, reason, published.is_parent_ending)
+            (&effects.path, reason, effects.is_parent_terminating)
         {
             let (path, reason) = (path.clone(), reason.clone());
             let unhandled = UnhandledExit {
@@ -464,29 +465,29 @@ impl<R: Runtime> Node<R> {
             };
             self.failure(unhandled).report(Severity::Error);
         }
-        for watcher in published.outside {
+        for watcher in effects.external {
             // The watcher may have stopped waiting.
-            is_seen |= watcher.send(reason.clone()).is_ok();
+            is_observed |= watcher.send(reason.clone()).is_ok();
         }
-        if let (Some(path), ExitReason::Panic(text), false) = (published.path, reason, is_seen) {
+        if let (Some(path), ExitReason::Panic(text), false) = (effects.path, reason, is_observed) {
             self.runtime().unseen_panic(process, &path, text);
         }
-        for stop in published.stopping {
+        for stop in effects.stop_waiters {
             drop(stop.send(reason.clone()));
         }
-        drop(published.task);
+        drop(effects.task);
     }
 
     /// Locks the process table. Observers are called under this lock, and must not panic.
-    pub(super) fn lock(&self) -> MutexGuard<'_, Table> {
+    pub(super) fn table(&self) -> MutexGuard<'_, Table> {
         self.0.table.lock()
     }
 
     pub(super) fn with_table<T>(&self, change: impl FnOnce(&mut Table, &mut Wakers) -> T) -> T {
         let mut wakers = Wakers::new();
-        let answer = change(&mut self.lock(), &mut wakers);
+        let result = change(&mut self.table(), &mut wakers);
         wakers.into_iter().for_each(Waker::wake);
-        answer
+        result
     }
 }
 
@@ -495,7 +496,7 @@ struct Unwatch(Node, ProcessId, MonitorRef);
 
 impl Drop for Unwatch {
     fn drop(&mut self) {
-        let watcher = self.0.lock().take_watcher(self.1, self.2);
+        let watcher = self.0.table().take_watcher(self.1, self.2);
         drop(watcher);
     }
 }
@@ -504,17 +505,17 @@ impl Drop for Unwatch {
 impl Node {
     fn stop_within(self, limit: Duration) -> BoxFuture<'static, bool> {
         Box::pin(async move {
-            self.lock().close();
+            self.table().close();
             let mut orderly = true;
-            let mut roots = self.lock().roots();
+            let mut roots = self.table().roots();
             while let Some(root) = roots.pop() {
-                let ended = self.watch(root, Watcher::Stop);
+                let exited = self.watch(root, Watcher::Stop);
                 self.exit(root, &ExitReason::SHUTDOWN);
-                if timeout(self.runtime(), limit, ended).await.is_err() {
+                if timeout(self.runtime(), limit, exited).await.is_err() {
                     orderly = false;
-                    let ended = self.watch(root, Watcher::Stop);
+                    let exited = self.watch(root, Watcher::Stop);
                     self.kill(root);
-                    ended.await;
+                    exited.await;
                 }
             }
             self.0.stopped.store(true, Ordering::Release);
@@ -532,7 +533,7 @@ impl Node {
     ) -> Result<(Context, bool), SpawnError> {
         let control = Arc::new(Control::new(spec.trap_exit, start));
         let (process, path, system) = {
-            let mut table = self.lock();
+            let mut table = self.table();
             if !table.admits(parent) {
                 return Err(SpawnError::ParentEnding);
             }
@@ -547,7 +548,7 @@ impl Node {
                 local: table.next_local(),
             };
             let path = match parent.and_then(|parent| table.path(parent)) {
-                Some(above) => format!("{above}/{}", spec.name).into(),
+                Some(prefix) => format!("{prefix}/{}", spec.name).into(),
                 None => spec.name,
             };
             let inherited = parent.and_then(|parent| table.entry(parent));
@@ -562,7 +563,7 @@ impl Node {
                 control.audited.get_or_init(audited);
             }
             // Emit under the lock, so that the process is not observable before its event.
-            self.announce_if_heard(|| {
+            self.emit_if_observed(|| {
                 Event::Process(ProcessEvent::Spawned {
                     process,
                     parent,
@@ -580,31 +581,33 @@ impl Node {
         self,
         process: ProcessId,
         path: Label,
-        place: &'static Location<'static>,
+        location: &'static Location<'static>,
         system: bool,
         control: Arc<Control>,
         body: Body,
     ) {
         let task = ProcessTask::new(self.clone(), process, control, body);
         let runtime = &self.0.runtime;
-        let handle = runtime.spawn_boxed(path, place, system, Box::pin(task));
+        let handle = runtime.spawn_boxed(path, location, system, Box::pin(task));
         // If the process has already exited, its task handle is not needed.
-        let spare = self.lock().attach(process, handle);
-        drop(spare);
+        let unused = self.table().attach(process, handle);
+        drop(unused);
     }
 }
 
 impl FailureBook for Node {
-    fn announce(&self, event: Event) {
+    fn emit(&self, event: Event) {
         Self::announce(self, &event);
     }
 
-    fn report(&self, incident: Event, known: Known) {
+    fn report(&self, incident: Event, log_state: LogState) {
         let runtime = self.runtime();
-        match known {
-            Known::New => self.0.reporter.announce(runtime, &incident),
-            Known::Unreachable(peer) => self.0.reporter.unreachable(runtime, &incident, peer),
-            Known::Logged => {}
+        match log_state {
+            LogState::New => self.0.reporter.log(runtime, &incident),
+            LogState::Unreachable(peer) => {
+                self.0.reporter.log_unreachable(runtime, &incident, peer);
+            }
+            LogState::Logged => {}
         }
         runtime.observe(&incident);
     }
@@ -613,7 +616,7 @@ impl FailureBook for Node {
         self.0.runtime.attest_failure(evidence);
     }
 
-    fn polled(&self) -> Option<ProcessId> {
+    fn current_process(&self) -> Option<ProcessId> {
         current(self.table_address())
     }
 }

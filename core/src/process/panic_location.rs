@@ -12,25 +12,25 @@ thread_local! {
 }
 
 /// Installs a panic hook that records locations and then calls the previous hook.
-#[allow(dead_code, reason = "only the runtime for production calls it")]
+#[allow(dead_code, reason = "only the production runtime calls it")]
 pub(crate) fn remember() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
-        let before = std::panic::take_hook();
+        let previous = std::panic::take_hook();
         std::panic::set_hook(Box::new(move |panic| {
-            if let Some(place) = panic.location() {
-                let place = format!("{}:{}", place.file(), place.line());
-                LAST.set(Some((panic_text(panic.payload()), place)));
+            if let Some(location) = panic.location() {
+                let location = format!("{}:{}", location.file(), location.line());
+                LAST.set(Some((panic_text(panic.payload()), location)));
             }
-            before(panic);
+            previous(panic);
         }));
     });
 }
 
 /// Returns the location of the last panic on this thread, if its message was `text`.
-pub(super) fn of(text: &str) -> Option<Box<str>> {
-    let (last, place) = LAST.take()?;
-    (last == text).then(|| place.into())
+pub(super) fn take(text: &str) -> Option<Box<str>> {
+    let (last, location) = LAST.take()?;
+    (last == text).then(|| location.into())
 }
 
 #[cfg(test)]
@@ -43,11 +43,11 @@ mod tests {
         let line = line!() + 1;
         let caught = std::panic::catch_unwind(|| panic!("no tea")).unwrap_err();
         let text = panic_text(&*caught);
-        let place = of(&text).unwrap();
+        let location = take(&text).unwrap();
         assert!(
-            place.ends_with(&format!("panic_location.rs:{line}")),
-            "{place}"
+            location.ends_with(&format!("panic_location.rs:{line}")),
+            "{location}"
         );
-        assert_eq!(of(&text), None);
+        assert_eq!(take(&text), None);
     }
 }

@@ -10,15 +10,15 @@ use crate::sync::{Mutex, register_waker};
 enum State<T> {
     Waiting(Option<Waker>),
     Sent(Unread<T>),
-    Over,
+    Closed,
 }
 
 impl<T> State<T> {
     /// Closes the channel, and returns the value if one was sent.
     fn close(&mut self) -> Option<T> {
-        match std::mem::replace(self, Self::Over) {
+        match std::mem::replace(self, Self::Closed) {
             Self::Sent(value) => Some(value.read()),
-            Self::Waiting(_) | Self::Over => None,
+            Self::Waiting(_) | Self::Closed => None,
         }
     }
 }
@@ -52,23 +52,23 @@ impl<T> ReplySender<T> {
     /// Like [`send`](Self::send), for a value that may carry a failure.
     pub(crate) fn send_unread(mut self, value: Unread<T>) -> Result<(), Unread<T>> {
         match self.0.take() {
-            Some(shared) => conclude(&shared, Some(value)),
+            Some(shared) => complete(&shared, Some(value)),
             None => Err(value),
         }
     }
 }
 
-fn conclude<T>(shared: &Shared<T>, value: Option<Unread<T>>) -> Result<(), Unread<T>> {
+fn complete<T>(shared: &Shared<T>, value: Option<Unread<T>>) -> Result<(), Unread<T>> {
     let waker = {
         let mut state = shared.lock();
         match (&mut *state, value) {
             (State::Waiting(waker), value) => {
                 let waker = waker.take();
-                *state = value.map_or(State::Over, State::Sent);
+                *state = value.map_or(State::Closed, State::Sent);
                 waker
             }
-            (State::Sent(_) | State::Over, Some(value)) => return Err(value),
-            (State::Sent(_) | State::Over, None) => None,
+            (State::Sent(_) | State::Closed, Some(value)) => return Err(value),
+            (State::Sent(_) | State::Closed, None) => None,
         }
     };
     if let Some(waker) = waker {
@@ -81,7 +81,7 @@ impl<T> Drop for ReplySender<T> {
     fn drop(&mut self) {
         if let Some(shared) = self.0.take() {
             // Cannot fail, because there is no value to return.
-            conclude(&shared, None).unwrap_or(());
+            complete(&shared, None).unwrap_or(());
         }
     }
 }
@@ -92,7 +92,7 @@ impl<T> ReplyReceiver<T> {
         let mut state = self.0.lock();
         match &*state {
             State::Waiting(_) => None,
-            State::Sent(_) | State::Over => state.close(),
+            State::Sent(_) | State::Closed => state.close(),
         }
     }
 
@@ -114,14 +114,14 @@ impl<T> Future for ReplyReceiver<T> {
                 register_waker(waker, context.waker());
                 Poll::Pending
             }
-            State::Sent(_) | State::Over => Poll::Ready(state.close()),
+            State::Sent(_) | State::Closed => Poll::Ready(state.close()),
         }
     }
 }
 
 impl<T> Drop for ReplyReceiver<T> {
     fn drop(&mut self) {
-        let unread = std::mem::replace(&mut *self.0.lock(), State::Over);
+        let unread = std::mem::replace(&mut *self.0.lock(), State::Closed);
         // The value may hold locks or replies of its own; drop it outside the lock.
         drop(unread);
     }

@@ -20,7 +20,7 @@ pub(super) enum Watcher {
     /// A process, through its signals.
     Process(ProcessId),
     /// Code outside any process.
-    Outside(ReplySender<ExitReason>),
+    External(ReplySender<ExitReason>),
     /// The node's shutdown, which waits for the exit but ignores its reason.
     Stop(ReplySender<ExitReason>),
 }
@@ -47,17 +47,17 @@ impl Link {
 
 /// The work for an exit that is deferred until the lock is released.
 #[derive(Default)]
-pub(super) struct Published {
+pub(super) struct ExitEffects {
     /// The process's path, or `None` if its exit was already published.
     pub(super) path: Option<Label>,
     pub(super) task: Option<TaskHandle>,
     /// External watchers that have yet to be notified.
-    pub(super) outside: Vec<ReplySender<ExitReason>>,
-    pub(super) stopping: Vec<ReplySender<ExitReason>>,
+    pub(super) external: Vec<ReplySender<ExitReason>>,
+    pub(super) stop_waiters: Vec<ReplySender<ExitReason>>,
     /// Whether any process was notified.
-    pub(super) is_seen: bool,
+    pub(super) is_observed: bool,
     /// Whether the exit is abnormal, and the parent can no longer act on it.
-    pub(super) is_parent_ending: bool,
+    pub(super) is_parent_terminating: bool,
 }
 
 pub(super) struct Entry {
@@ -72,20 +72,20 @@ pub(super) struct Entry {
     watchers: BTreeMap<MonitorRef, Watcher>,
     watching: BTreeMap<MonitorRef, ProcessId>,
     exiting: bool,
-    childless: Option<Waker>,
+    childless_waker: Option<Waker>,
     task: Option<TaskHandle>,
 }
 
 impl Entry {
     /// Returns `true` if the body will not be polled again.
-    fn is_ending(&self) -> bool {
-        self.exiting || self.control.is_ending()
+    fn is_terminating(&self) -> bool {
+        self.exiting || self.control.is_terminating()
     }
 }
 
 /// The position of a process under one of its ancestors.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Below {
+pub(crate) struct Descendant {
     /// The ancestor's direct child on the path to the process.
     pub(crate) child: ProcessId,
     /// Whether the process and all processes in between have yet to acknowledge their
@@ -99,8 +99,8 @@ pub(crate) struct Below {
 #[derive(Default)]
 pub(super) struct Table {
     entries: BTreeMap<ProcessId, Entry>,
-    locals: u64,
-    monitors: u64,
+    last_local: u64,
+    last_monitor: u64,
     closed: bool,
 }
 
@@ -124,8 +124,8 @@ impl Table {
     }
 
     pub(super) fn next_local(&mut self) -> u64 {
-        self.locals += 1;
-        self.locals
+        self.last_local += 1;
+        self.last_local
     }
 
     pub(super) fn insert(
@@ -150,7 +150,7 @@ impl Table {
             watchers: BTreeMap::new(),
             watching: BTreeMap::new(),
             exiting: false,
-            childless: None,
+            childless_waker: None,
             task: None,
         };
         self.entries.insert(process, entry);
@@ -185,16 +185,16 @@ impl Table {
         self.entries.get(&process).map(|entry| entry.path.clone())
     }
 
-    /// Returns the position of `process` under `above`, if it is a descendant.
-    pub(super) fn below(&self, process: ProcessId, above: ProcessId) -> Option<Below> {
+    /// Returns the position of `process` under `ancestor`, if it is a descendant.
+    pub(super) fn locate(&self, process: ProcessId, ancestor: ProcessId) -> Option<Descendant> {
         let traps_exits = self.entries.get(&process)?.control.traps_exits();
         let (mut child, mut is_starting) = (process, true);
         loop {
             let entry = self.entries.get(&child)?;
             is_starting = is_starting && entry.control.is_start_awaited();
             let parent = entry.parent?;
-            if parent == above {
-                return Some(Below {
+            if parent == ancestor {
+                return Some(Descendant {
                     child,
                     is_starting,
                     traps_exits,
@@ -244,8 +244,8 @@ impl Table {
         target: ProcessId,
         watcher: Watcher,
     ) -> (MonitorRef, Option<Watcher>) {
-        self.monitors += 1;
-        let monitor = MonitorRef(self.monitors);
+        self.last_monitor += 1;
+        let monitor = MonitorRef(self.last_monitor);
         if let Watcher::Process(process) = &watcher
             && self.entries.contains_key(&target)
             && let Some(entry) = self.entries.get_mut(process)
@@ -275,7 +275,7 @@ impl Table {
             entry.watchers.remove(&monitor);
         }
         if let Some(entry) = self.entries.get(&process) {
-            entry.control.forget_monitor(monitor);
+            entry.control.discard_down_signal(monitor);
         }
     }
 
@@ -320,7 +320,7 @@ impl Table {
     pub(super) fn is_childless(&mut self, process: ProcessId, waker: &Waker) -> bool {
         match self.entries.get_mut(&process) {
             Some(entry) if !entry.children.is_empty() => {
-                entry.childless = Some(waker.clone());
+                entry.childless_waker = Some(waker.clone());
                 false
             }
             _ => true,
@@ -333,14 +333,14 @@ impl Table {
         process: ProcessId,
         reason: &ExitReason,
         wakers: &mut Wakers,
-    ) -> Published {
+    ) -> ExitEffects {
         let Some(entry) = self.entries.remove(&process) else {
-            return Published::default();
+            return ExitEffects::default();
         };
-        let mut published = Published {
+        let mut effects = ExitEffects {
             path: Some(entry.path),
             task: entry.task,
-            ..Published::default()
+            ..ExitEffects::default()
         };
         for (monitor, target) in entry.watching {
             if let Some(target) = self.entries.get_mut(&target) {
@@ -350,11 +350,12 @@ impl Table {
         for partner in entry.links {
             if let Some(other) = self.entries.get_mut(&partner) {
                 other.links.remove(&process);
-                published.is_seen = true;
+                effects.is_observed = true;
                 if let Some(link) = &entry.spawn_link
                     && link.other == partner
                 {
-                    link.signalled.store(!other.is_ending(), Ordering::Release);
+                    link.signalled
+                        .store(!other.is_terminating(), Ordering::Release);
                 }
             }
             self.exit(partner, Some(process), reason, true, wakers);
@@ -371,11 +372,11 @@ impl Table {
                             reason,
                         };
                         wakers.extend(watcher.control.push(signal));
-                        published.is_seen = true;
+                        effects.is_observed = true;
                     }
                 }
-                Watcher::Outside(reply) => published.outside.push(reply),
-                Watcher::Stop(reply) => published.stopping.push(reply),
+                Watcher::External(reply) => effects.external.push(reply),
+                Watcher::Stop(reply) => effects.stop_waiters.push(reply),
             }
         }
         if let Some(parent) = entry
@@ -383,17 +384,17 @@ impl Table {
             .and_then(|parent| self.entries.get_mut(&parent))
         {
             parent.children.remove(&process);
-            published.is_parent_ending = reason.is_abnormal() && parent.is_ending();
+            effects.is_parent_terminating = reason.is_abnormal() && parent.is_terminating();
             let signal = Signal::ChildExited {
                 process,
                 reason: reason.clone(),
             };
             wakers.extend(parent.control.push(signal));
-            published.is_seen = true;
+            effects.is_observed = true;
             if parent.children.is_empty() {
-                wakers.extend(parent.childless.take());
+                wakers.extend(parent.childless_waker.take());
             }
         }
-        published
+        effects
     }
 }

@@ -8,7 +8,7 @@ use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 
 use super::control::Control;
-use super::current::Polled;
+use super::current::PollGuard;
 use super::node::Node;
 use super::panic_location;
 use crate::failure::FailureBook as _;
@@ -28,7 +28,7 @@ pub(super) struct ProcessTask {
     body: Option<Body>,
     reason: Option<ExitReason>,
     /// The source location of the panic, if known.
-    place: Option<Box<str>>,
+    location: Option<Box<str>>,
     published: bool,
 }
 
@@ -40,7 +40,7 @@ impl ProcessTask {
             control,
             body: Some(body),
             reason: None,
-            place: None,
+            location: None,
             published: false,
         }
     }
@@ -54,7 +54,7 @@ impl ProcessTask {
         };
         let (process, table) = (self.process, self.node.table_address());
         let poll = AssertUnwindSafe(|| {
-            let _polled = Polled::begin(process, table);
+            let _guard = PollGuard::begin(process, table);
             body.as_mut().poll(context)
         });
         match std::panic::catch_unwind(poll) {
@@ -74,7 +74,7 @@ impl ProcessTask {
     /// Drops an unfinished body. A panic in a destructor replaces the exit reason.
     fn drop_body(&mut self, reason: ExitReason) -> ExitReason {
         self.node.attest(FailureEvidence::Interrupted(self.process));
-        self.control.ended.store(true, Ordering::Release);
+        self.control.interrupted.store(true, Ordering::Release);
         let body = self.body.take();
         match std::panic::catch_unwind(AssertUnwindSafe(|| drop(body))) {
             Ok(()) => reason,
@@ -84,7 +84,7 @@ impl ProcessTask {
 
     fn panicked(&mut self, payload: &(dyn Any + Send)) -> ExitReason {
         let text = crate::runtime::panic_text(payload);
-        self.place = panic_location::of(&text);
+        self.location = panic_location::take(&text);
         ExitReason::Panic(text.into())
     }
 }
@@ -111,9 +111,9 @@ impl Future for ProcessTask {
         }
         if let (Some(reason), false) = (&this.reason, this.published) {
             this.published = true;
-            let place = this.place.as_deref();
+            let location = this.location.as_deref();
             this.node
-                .publish(this.process, &this.control, reason, place);
+                .publish(this.process, &this.control, reason, location);
         }
         Poll::Ready(())
     }
@@ -127,9 +127,9 @@ impl Drop for ProcessTask {
             let reason = self.drop_body(ExitReason::Killed);
             let reason = self.reason.take().unwrap_or(reason);
             self.node.begin_exit(self.process, Waker::noop());
-            let place = self.place.as_deref();
+            let location = self.location.as_deref();
             self.node
-                .publish(self.process, &self.control, &reason, place);
+                .publish(self.process, &self.control, &reason, location);
         }
     }
 }

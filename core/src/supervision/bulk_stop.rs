@@ -187,7 +187,7 @@ mod tests {
                 context.signal().await;
                 for _ in 0..MANY {
                     let node = context.node();
-                    node.peer_ended(context.id(), supervisor, &ExitReason::Normal);
+                    node.signal_peer_exit(context.id(), supervisor, &ExitReason::Normal);
                 }
                 context.runtime().block(TIMEOUT);
             };

@@ -78,7 +78,7 @@ impl<Q: Send> Client<Q> {
         Box::pin(async move {
             let ended = node.watch_exit(process);
             node.exit(process, &ExitReason::SHUTDOWN);
-            let caller = node.caller_below(process);
+            let caller = node.calling_descendant(process);
             if caller.is_some_and(|caller| caller.traps_exits) {
                 // The caller would wait for its own exit. A caller that does not trap exits
                 // is terminated while it waits.
@@ -120,7 +120,7 @@ impl Client<GroupRequest<Factory>> {
         &self,
         call: impl FnOnce(Reply<T>) -> GroupCall<Factory>,
     ) -> Answered<'_, T> {
-        let caller = self.node.caller_below(self.process);
+        let caller = self.node.calling_descendant(self.process);
         self.ask(|reply| GroupRequest {
             call: call(reply),
             caller,

@@ -265,7 +265,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             Effect::Announce(event) => self.announce(event),
             Effect::Settle(failure, fate) => self.settle(failure, fate),
             Effect::Notify { to, from, reason } => {
-                self.context.node().peer_ended(from, to, &reason);
+                self.context.node().signal_peer_exit(from, to, &reason);
             }
             Effect::Answer(answer) => answer.give(&mut self.returned),
             Effect::GiveUp(why) => self.requests.give_up(why),

@@ -396,7 +396,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     }
 
     fn terminate(&self, child: ChildName) -> Answered<'_, Result<(), TerminateChildError>> {
-        let caller = self.client.node.caller_below(self.id());
+        let caller = self.client.node.calling_descendant(self.id());
         let caller = caller.map(|caller| caller.child);
         self.client.ask(|reply| PoolCall::Terminate {
             child,

@@ -64,7 +64,7 @@ impl Reporter {
     }
 
     /// Logs and records an event.
-    pub(crate) fn announce(&self, runtime: &AnyRuntime, event: &Event) {
+    pub(crate) fn log(&self, runtime: &AnyRuntime, event: &Event) {
         if let Event::Membership(event) = event {
             self.membership(runtime, event);
         } else {
@@ -74,7 +74,7 @@ impl Reporter {
     }
 
     /// Logs a process exit. `place` is the source location of the panic, if known.
-    pub(crate) fn exited(
+    pub(crate) fn log_exit(
         &self,
         runtime: &AnyRuntime,
         process: ProcessId,
@@ -93,7 +93,7 @@ impl Reporter {
     }
 
     /// Logs that a peer is unreachable, unless that would be a repeat.
-    pub(crate) fn unreachable(&self, runtime: &AnyRuntime, incident: &Event, peer: NodeId) {
+    pub(crate) fn log_unreachable(&self, runtime: &AnyRuntime, incident: &Event, peer: NodeId) {
         if self.kept.get().is_none() && !super::is_heard() {
             return;
         }

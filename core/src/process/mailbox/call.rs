@@ -23,8 +23,8 @@ impl<T> Reply<T> {
     }
 
     /// Sends the reply. If the caller has stopped waiting, the reply is dropped.
-    pub fn answer(self, answer: T) {
-        drop(self.try_answer(answer));
+    pub fn answer(self, value: T) {
+        drop(self.try_answer(value));
     }
 
     /// Sends the reply, or returns it if it cannot be delivered.
@@ -32,8 +32,8 @@ impl<T> Reply<T> {
     /// # Errors
     ///
     /// Returns the reply if the caller has stopped waiting.
-    pub fn try_answer(self, answer: T) -> Result<(), T> {
-        self.0.send(answer)
+    pub fn try_answer(self, value: T) -> Result<(), T> {
+        self.0.send(value)
     }
 }
 
@@ -69,9 +69,9 @@ impl<M> Address<M> {
             let (sender, receiver) = reply();
             let message = message(Reply(sender));
             self.send_within(clock, limit, message).await?;
-            let rest = deadline.since(clock.now());
-            match timeout(clock, rest, receiver).await {
-                Ok(Some(answer)) => Ok(answer),
+            let remaining = deadline.since(clock.now());
+            match timeout(clock, remaining, receiver).await {
+                Ok(Some(value)) => Ok(value),
                 Ok(None) => Err(CallError::Unanswered),
                 Err(_) => Err(CallError::TimedOut { limit }),
             }

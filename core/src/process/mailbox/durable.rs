@@ -75,14 +75,14 @@ impl<M> DurableMailbox<M> {
     /// See [`LendError`].
     pub fn lend<R: Runtime>(&self, context: &Context<R>) -> Result<Mailbox<M>, LendError> {
         let queue = &self.address.0;
-        queue.lend(Some(context.discard_notice()))?;
+        queue.lend(Some(context.discard_callback()))?;
         Ok(Mailbox::new(queue.clone()))
     }
 }
 
 impl<M> Drop for DurableMailbox<M> {
     fn drop(&mut self) {
-        self.address.0.give_up();
+        self.address.0.orphan();
     }
 }
 

@@ -3,7 +3,7 @@
 use std::task::Poll;
 
 use super::address::Address;
-use super::queue::{DiscardNotice, FullPolicy};
+use super::queue::{DiscardCallback, FullPolicy};
 use super::receiver::Mailbox;
 use crate::event::{Event, ProcessEvent};
 use crate::process::{Context, Signal};
@@ -30,7 +30,7 @@ impl<R: Runtime> Context<R> {
     /// Panics if `capacity` is zero.
     #[must_use]
     pub fn mailbox<M>(&self, capacity: usize, policy: FullPolicy) -> (Address<M>, Mailbox<M>) {
-        Mailbox::open(capacity, policy, Some(self.discard_notice()))
+        Mailbox::open(capacity, policy, Some(self.discard_callback()))
     }
 
     /// Waits for the next signal or message.
@@ -45,11 +45,11 @@ impl<R: Runtime> Context<R> {
     /// message.
     pub async fn next<M>(&self, mailbox: &mut Mailbox<M>) -> Next<M> {
         std::future::poll_fn(|context| {
-            if self.control().is_ending() {
+            if self.control().is_terminating() {
                 // The process's task has already been woken and will drop this future.
                 return Poll::Pending;
             }
-            if let Poll::Ready(signal) = self.control().poll_urgent_signal(context.waker()) {
+            if let Poll::Ready(signal) = self.control().poll_priority_signal(context.waker()) {
                 return Poll::Ready(Next::Signal(signal));
             }
             let message = mailbox.poll_receive(context);
@@ -58,7 +58,7 @@ impl<R: Runtime> Context<R> {
         .await
     }
 
-    pub(super) fn discard_notice(&self) -> DiscardNotice {
+    pub(super) fn discard_callback(&self) -> DiscardCallback {
         let node = self.node().clone();
         let process = self.id();
         Box::new(move |discarded| {

@@ -35,7 +35,7 @@ fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
 #[test]
 fn c51_stop_goes_before_supervision_and_supervision_before_messages() {
     on_node(|node| async move {
-        let (order, answer) = reply::reply();
+        let (order, receiver) = reply::reply();
         let owner = node.clone();
         let body = async move |context: crate::process::Context<_>| {
             let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
@@ -58,7 +58,7 @@ fn c51_stop_goes_before_supervision_and_supervision_before_messages() {
         };
         let spec = ProcessSpec::new("worker").trap_exit(true);
         node.start(spec, body).unwrap();
-        assert_eq!(answer.await.unwrap(), ["stop", "supervision", "message"]);
+        assert_eq!(receiver.await.unwrap(), ["stop", "supervision", "message"]);
     });
 }
 
@@ -157,8 +157,8 @@ fn a_call_to_a_process_that_is_gone_is_refused() {
     on_node(|node| async move {
         let (address, mailbox) = mailbox::<Reply<u32>>(4, FullPolicy::Wait);
         drop(mailbox);
-        let refused = address.call(node.runtime(), LONG, |reply| reply).await;
-        assert!(matches!(refused, Err(CallError::Closed(_))));
+        let rejected = address.call(node.runtime(), LONG, |reply| reply).await;
+        assert!(matches!(rejected, Err(CallError::Closed(_))));
     });
 }
 
@@ -261,8 +261,8 @@ fn a_durable_mailbox_is_lent_to_one_process_at_a_time() {
         address.try_send(2).unwrap();
         let started = node.start(ProcessSpec::new("worker"), async move |context| {
             let first = durable.lend(&context).unwrap();
-            let refused = durable.lend(&context).map(drop);
-            assert_eq!(refused, Err(LendError::AlreadyLent));
+            let rejected = durable.lend(&context).map(drop);
+            assert_eq!(rejected, Err(LendError::AlreadyLent));
             drop(first);
             assert_eq!(durable.lend(&context).unwrap().try_receive(), Some(1));
         });

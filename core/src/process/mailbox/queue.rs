@@ -36,7 +36,7 @@ pub enum FullPolicy {
 
 /// A callback that reports the total number of discarded messages. Called with the queue
 /// locked, so that the counts are in order. Must not panic.
-pub(super) type DiscardNotice = Box<dyn Fn(u64) + Send>;
+pub(super) type DiscardCallback = Box<dyn Fn(u64) + Send>;
 
 /// A callback that receives the undelivered messages.
 pub(super) type UndeliveredHook<M> = Box<dyn FnOnce(Vec<M>) + Send>;
@@ -61,7 +61,7 @@ enum Ownership<M> {
     /// A durable mailbox owns the queue and lends it to receivers.
     Durable {
         lent: bool,
-        given_up: bool,
+        orphaned: bool,
         hook: Option<UndeliveredHook<M>>,
     },
 }
@@ -76,28 +76,28 @@ struct State<M> {
     // The waiting senders, in ticket order. Non-empty only while the queue is full, so a
     // new sender never overtakes a waiting one.
     waiting: VecDeque<Waiter<M>>,
-    tickets: u64,
+    last_ticket: u64,
     discarded: u64,
-    announced: u64,
-    notice: Option<DiscardNotice>,
+    reported: u64,
+    on_discard: Option<DiscardCallback>,
     ownership: Ownership<M>,
 }
 
 /// Work deferred until the lock is released.
-struct Leftovers<M> {
+struct Deferred<M> {
     messages: Vec<M>,
     hook: Option<UndeliveredHook<M>>,
     wakers: Vec<Waker>,
 }
 
-impl<M> Leftovers<M> {
+impl<M> Deferred<M> {
     const NONE: Self = Self {
         messages: Vec::new(),
         hook: None,
         wakers: Vec::new(),
     };
 
-    fn settle(self) {
+    fn run(self) {
         self.wakers.into_iter().for_each(Waker::wake);
         if let (Some(hook), false) = (self.hook, self.messages.is_empty()) {
             hook(self.messages);
@@ -115,14 +115,14 @@ impl<M> State<M> {
 
     fn discard(&mut self) {
         self.discarded += 1;
-        self.announce();
+        self.report_discards();
     }
 
     /// Reports new discards. Without a receiver, the report is deferred until there is one.
-    fn announce(&mut self) {
-        if let (Some(notice), true) = (&self.notice, self.discarded > self.announced) {
-            notice(self.discarded);
-            self.announced = self.discarded;
+    fn report_discards(&mut self) {
+        if let (Some(on_discard), true) = (&self.on_discard, self.discarded > self.reported) {
+            on_discard(self.discarded);
+            self.reported = self.discarded;
         }
     }
 
@@ -156,8 +156,8 @@ impl<M> State<M> {
     fn admit(&mut self, message: M) -> (Admission<M>, Option<M>) {
         match self.offer(message) {
             (Err(DeliveryError::Full(message)), _) if self.policy == FullPolicy::Wait => {
-                self.tickets += 1;
-                let ticket = self.tickets;
+                self.last_ticket += 1;
+                let ticket = self.last_ticket;
                 self.waiting.push_back(Waiter {
                     ticket,
                     message,
@@ -194,8 +194,8 @@ impl<M> State<M> {
     }
 
     /// Closes the queue and drains the undelivered messages.
-    fn finish(&mut self) -> Leftovers<M> {
-        Leftovers {
+    fn finish(&mut self) -> Deferred<M> {
+        Deferred {
             wakers: self.close(),
             messages: self.messages.drain(..).collect(),
             hook: match &mut self.ownership {
@@ -216,24 +216,28 @@ impl<M> Clone for Queue<M> {
 
 impl<M> Queue<M> {
     /// Creates a queue owned by its receiver.
-    pub(super) fn new(capacity: usize, policy: FullPolicy, notice: Option<DiscardNotice>) -> Self {
-        Self::with(capacity, policy, notice, Ownership::Receiver)
+    pub(super) fn new(
+        capacity: usize,
+        policy: FullPolicy,
+        on_discard: Option<DiscardCallback>,
+    ) -> Self {
+        Self::with_ownership(capacity, policy, on_discard, Ownership::Receiver)
     }
 
     /// Creates a queue owned by a durable mailbox.
     pub(super) fn durable(capacity: usize, policy: FullPolicy) -> Self {
         let ownership = Ownership::Durable {
             lent: false,
-            given_up: false,
+            orphaned: false,
             hook: None,
         };
-        Self::with(capacity, policy, None, ownership)
+        Self::with_ownership(capacity, policy, None, ownership)
     }
 
-    fn with(
+    fn with_ownership(
         capacity: usize,
         policy: FullPolicy,
-        notice: Option<DiscardNotice>,
+        on_discard: Option<DiscardCallback>,
         ownership: Ownership<M>,
     ) -> Self {
         assert!(
@@ -248,10 +252,10 @@ impl<M> Queue<M> {
             addresses: 0,
             receiver: None,
             waiting: VecDeque::new(),
-            tickets: 0,
+            last_ticket: 0,
             discarded: 0,
-            announced: 0,
-            notice,
+            reported: 0,
+            on_discard,
             ownership,
         })))
     }
@@ -385,56 +389,56 @@ impl<M> Queue<M> {
     }
 
     /// Lends the queue to a receiver.
-    pub(super) fn lend(&self, notice: Option<DiscardNotice>) -> Result<(), LendError> {
+    pub(super) fn lend(&self, on_discard: Option<DiscardCallback>) -> Result<(), LendError> {
         let mut state = self.0.lock();
         match &mut state.ownership {
             Ownership::Durable { lent, .. } if !*lent => *lent = true,
             Ownership::Durable { .. } | Ownership::Receiver => return Err(LendError::AlreadyLent),
         }
-        state.notice = notice;
-        state.announce();
+        state.on_discard = on_discard;
+        state.report_discards();
         Ok(())
     }
 
     /// Called when the receiver is dropped.
     pub(super) fn release(&self) {
-        let (leftovers, _receiver, _notice) = {
+        let (deferred, _receiver, _on_discard) = {
             let mut state = self.0.lock();
             let receiver = state.receiver.take();
-            let notice = state.notice.take();
-            let leftovers = match &mut state.ownership {
-                Ownership::Durable { lent, given_up, .. } if !*given_up => {
+            let on_discard = state.on_discard.take();
+            let deferred = match &mut state.ownership {
+                Ownership::Durable { lent, orphaned, .. } if !*orphaned => {
                     *lent = false;
-                    Leftovers::NONE
+                    Deferred::NONE
                 }
                 Ownership::Durable { .. } | Ownership::Receiver => state.finish(),
             };
-            (leftovers, receiver, notice)
+            (deferred, receiver, on_discard)
         };
-        leftovers.settle();
+        deferred.run();
     }
 
     /// Called when the durable mailbox is dropped. A current receiver can still drain the
     /// queue.
-    pub(super) fn give_up(&self) {
-        let leftovers = {
+    pub(super) fn orphan(&self) {
+        let deferred = {
             let mut state = self.0.lock();
             let receiving = match &mut state.ownership {
-                Ownership::Durable { lent, given_up, .. } => {
-                    *given_up = true;
+                Ownership::Durable { lent, orphaned, .. } => {
+                    *orphaned = true;
                     *lent
                 }
                 Ownership::Receiver => true,
             };
             if receiving {
-                Leftovers {
+                Deferred {
                     wakers: state.close(),
-                    ..Leftovers::NONE
+                    ..Deferred::NONE
                 }
             } else {
                 state.finish()
             }
         };
-        leftovers.settle();
+        deferred.run();
     }
 }

@@ -4,7 +4,7 @@ use std::fmt;
 use std::task::{Context, Poll};
 
 use super::address::Address;
-use super::queue::{DiscardNotice, FullPolicy, Queue};
+use super::queue::{DiscardCallback, FullPolicy, Queue};
 
 /// Receives the messages of one mailbox.
 ///
@@ -36,9 +36,9 @@ impl<M> Mailbox<M> {
     pub(super) fn open(
         capacity: usize,
         policy: FullPolicy,
-        notice: Option<DiscardNotice>,
+        on_discard: Option<DiscardCallback>,
     ) -> (Address<M>, Self) {
-        let queue = Queue::new(capacity, policy, notice);
+        let queue = Queue::new(capacity, policy, on_discard);
         (Address::new(queue.clone()), Self::new(queue))
     }
 

@@ -35,13 +35,14 @@ pub(crate) fn decoding<T>(decode: impl FnOnce() -> T) -> (T, Vec<EncodedReply>) 
     (result, DECODED.replace(outer).unwrap_or_default())
 }
 
-const OUTSIDE: &str = "a `Reply` can only be serialized as part of a call to another node";
+const NOT_IN_REMOTE_CALL: &str =
+    "a `Reply` can only be serialized as part of a call to another node";
 
 /// Succeeds only while a call to another node is being sent.
 impl<T> Serialize for Reply<T> {
     fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
         let count = ENCODED.get();
-        let count = count.ok_or_else(|| serde::ser::Error::custom(OUTSIDE))?;
+        let count = count.ok_or_else(|| serde::ser::Error::custom(NOT_IN_REMOTE_CALL))?;
         ENCODED.set(Some(count + 1));
         serializer.serialize_unit()
     }
@@ -66,7 +67,7 @@ impl<'de, T: Serialize + Send + 'static> Deserialize<'de> for Reply<T> {
                 replies.push(encoded);
                 Ok(reply)
             }
-            Some(_) | None => Err(D::Error::custom(OUTSIDE)),
+            Some(_) | None => Err(D::Error::custom(NOT_IN_REMOTE_CALL)),
         })
     }
 }

@@ -1,6 +1,5 @@
 //! Tests of the queue, its policies and its sending and receiving ends.
 
-use std::future::Future;
 use std::pin::{Pin, pin};
 use std::sync::{Arc, Mutex};
 use std::task::{Context, Poll, Waker};
@@ -79,13 +78,13 @@ fn wait_serves_senders_in_the_order_in_which_they_began() {
 fn a_dropped_send_withdraws_its_message_and_holds_up_nobody() {
     let (address, mut mailbox) = full(FullPolicy::Wait);
     {
-        let mut given_up = Box::pin(address.send(3));
-        let mut patient = pin!(address.send(4));
-        assert!(poll(given_up.as_mut()).is_pending());
-        assert!(poll(patient.as_mut()).is_pending());
-        drop(given_up);
+        let mut cancelled = Box::pin(address.send(3));
+        let mut waiting = pin!(address.send(4));
+        assert!(poll(cancelled.as_mut()).is_pending());
+        assert!(poll(waiting.as_mut()).is_pending());
+        drop(cancelled);
         assert_eq!(mailbox.try_receive(), Some(1));
-        assert_eq!(poll(patient), Poll::Ready(Ok(())));
+        assert_eq!(poll(waiting), Poll::Ready(Ok(())));
     }
     assert_eq!(drain(&mut mailbox), [2, 4]);
 }

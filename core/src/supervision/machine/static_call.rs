@@ -8,7 +8,7 @@ use super::table::{Child, ChildKey, State};
 use super::{Answer, CAPACITY, Effect, Moment, Reply, decision};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
-use crate::process::{Below, ProcessId, StartInfo};
+use crate::process::{Descendant, ProcessId, StartInfo};
 use crate::supervision::child_info::{ChildCount, ChildInfo, StartedChild};
 use crate::supervision::error::{
     CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
@@ -28,7 +28,7 @@ pub(super) struct CancelledStart {
 /// A call, and the caller's position in the tree if it is a descendant of the supervisor.
 pub(crate) struct GroupRequest<F> {
     pub(crate) call: GroupCall<F>,
-    pub(crate) caller: Option<Below>,
+    pub(crate) caller: Option<Descendant>,
 }
 
 impl<F> GroupRequest<F> {
@@ -249,7 +249,7 @@ impl<F: Clone> Group<F> {
     }
 
     /// Returns `true` if the supervisor is waiting for the caller to start or exit.
-    fn waits_for(&self, caller: Below) -> bool {
+    fn waits_for(&self, caller: Descendant) -> bool {
         let key = self.lifecycle.children.of_process(caller.child);
         match key.and_then(|key| self.lifecycle.children.state(key)) {
             Some(State::Starting { process, ignored }) if *process == caller.child => {

@@ -145,8 +145,8 @@ impl SharedState {
 
     /// Creates a failure that `holder` must settle.
     pub(super) fn failure(&self, holder: ProcessId, error: TaskError) -> Failure<TaskError> {
-        let id = self.node.next_failure();
-        Failure::deliver(id, Some(holder), None, self.node.book(), error)
+        let id = self.node.next_failure_id();
+        Failure::deliver(id, Some(holder), None, self.node.sink(), error)
     }
 
     pub(super) fn with_table<T>(&self, change: impl FnOnce(&mut TaskTable<TaskRecord>) -> T) -> T {
@@ -162,7 +162,7 @@ impl SharedState {
         Box::pin(async move {
             let ended = self.node.exited(self.supervisor);
             self.node.exit(self.supervisor, &ExitReason::SHUTDOWN);
-            let caller = self.node.caller_below(self.supervisor);
+            let caller = self.node.calling_descendant(self.supervisor);
             // A task that traps exits would wait for its own exit.
             if caller.is_none_or(|caller| !caller.traps_exits) {
                 // The reason does not matter.

@@ -272,14 +272,14 @@ impl<R: Runtime, T> Task<R, T> {
     /// Marks the result as received, so that dropping the handle does nothing.
     fn conclude(&mut self) {
         self.released = true;
-        self.forget_normal_end();
+        self.discard_normal_exit();
     }
 
     /// Removes the normal exit signal that the caller received through the link.
-    fn forget_normal_end(&mut self) {
+    fn discard_normal_exit(&mut self) {
         if std::mem::take(&mut self.notified) {
             let node = self.shared.node();
-            node.forget_normal_end(self.caller, self.process);
+            node.discard_normal_exit(self.caller, self.process);
         }
     }
 
@@ -316,7 +316,7 @@ impl<R: Runtime, T> Task<R, T> {
     /// Discards the result. Returns `true` if the task has exited.
     fn withdraw(&mut self) -> bool {
         self.unlink();
-        self.forget_normal_end();
+        self.discard_normal_exit();
         match self.answer.close() {
             Some(Conclusion::Failed(failure)) if self.has_signalled() => {
                 failure.escalate_by_link(self.process);
