@@ -17,12 +17,12 @@ struct Woken {
 
 /// A waker that records which child responded and wakes the supervisor, so that the cost of
 /// an acknowledgement is independent of the number outstanding.
-struct Mark {
+struct ChildWaker {
     process: ProcessId,
     shared: Arc<Mutex<Woken>>,
 }
 
-impl Wake for Mark {
+impl Wake for ChildWaker {
     fn wake(self: Arc<Self>) {
         let waker = {
             let mut woken = self.shared.lock();
@@ -48,8 +48,8 @@ impl Acknowledgements {
     /// Registers `process` as awaiting acknowledgement.
     pub(super) fn expect(&mut self, process: ProcessId, mut receiver: ReplyReceiver<Start>) {
         let shared = self.shared.clone();
-        let mark = Waker::from(Arc::new(Mark { process, shared }));
-        match Pin::new(&mut receiver).poll(&mut Context::from_waker(&mark)) {
+        let waker = Waker::from(Arc::new(ChildWaker { process, shared }));
+        match Pin::new(&mut receiver).poll(&mut Context::from_waker(&waker)) {
             Poll::Pending => {
                 self.receivers.insert(process, receiver);
             }
@@ -59,8 +59,8 @@ impl Acknowledgements {
 
     /// Removes an exited process and returns its acknowledgement, if it sent one.
     pub(super) fn close(&mut self, process: ProcessId) -> Option<Start> {
-        if let Some(place) = self.early.iter().position(|(early, _)| *early == process) {
-            return self.early.remove(place).map(|(_, start)| start);
+        if let Some(index) = self.early.iter().position(|(early, _)| *early == process) {
+            return self.early.remove(index).map(|(_, start)| start);
         }
         self.receivers.remove(&process)?.try_take()
     }

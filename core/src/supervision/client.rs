@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use super::child_spec::Factory;
 use super::error::{CallError, StopError};
-use super::machine::{CAPACITY, GroupCall, GroupRequest, Reply};
-use super::request::{Refused, RequestSender};
+use super::machine::{CAPACITY, Reply, StaticCall, StaticRequest};
+use super::request::{RequestSender, SendError};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{ExitReason, Node, ProcessId};
@@ -15,7 +15,7 @@ use crate::runtime::{BoxFuture, Elapsed, timeout};
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// The future of a response.
-pub(super) type Answered<'a, T> = BoxFuture<'a, Result<T, CallError>>;
+pub(super) type ResponseFuture<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
 /// Sends requests of type `Q` to one supervisor.
 pub(super) struct Client<Q> {
@@ -53,19 +53,19 @@ impl<Q: Send> Client<Q> {
     ///
     /// Dropping the future cancels the request, unless the supervisor has begun processing
     /// it.
-    pub(super) fn ask<T: Send + 'static>(
+    pub(super) fn request<T: Send + 'static>(
         &self,
         request: impl FnOnce(Reply<T>) -> Q,
-    ) -> Answered<'_, T> {
+    ) -> ResponseFuture<'_, T> {
         let (sender, receiver) = reply();
         let sent = self.requests.send(request(sender));
         Box::pin(async move {
-            sent.map_err(|refused| match refused {
-                Refused::Closed => CallError::Gone,
-                Refused::Full => CallError::Overloaded { limit: CAPACITY },
+            sent.map_err(|rejected| match rejected {
+                SendError::Closed => CallError::Gone,
+                SendError::Full => CallError::Overloaded { limit: CAPACITY },
             })?;
             match timeout(self.node.runtime(), self.limit, receiver).await {
-                Ok(answer) => answer.ok_or(CallError::Gone),
+                Ok(response) => response.ok_or(CallError::Gone),
                 Err(Elapsed { limit }) => Err(CallError::TimedOut { limit }),
             }
         })
@@ -76,7 +76,7 @@ impl<Q: Send> Client<Q> {
     pub(super) fn stop(&self, limit: Duration) -> BoxFuture<'_, Result<ExitReason, StopError>> {
         let (node, process) = (&self.node, self.process);
         Box::pin(async move {
-            let ended = node.watch_exit(process);
+            let exited = node.watch_exit(process);
             node.exit(process, &ExitReason::SHUTDOWN);
             let caller = node.calling_descendant(process);
             if caller.is_some_and(|caller| caller.traps_exits) {
@@ -84,15 +84,15 @@ impl<Q: Send> Client<Q> {
                 // is terminated while it waits.
                 return Err(StopError::WouldDeadlock);
             }
-            match timeout(node.runtime(), limit, ended).await {
+            match timeout(node.runtime(), limit, exited).await {
                 Ok(Some(reason)) => Ok(reason),
                 Ok(None) => Err(StopError::Gone),
                 Err(_) => {
-                    let ended = node.watch_exit(process);
+                    let exited = node.watch_exit(process);
                     node.kill(process);
                     // `None` means that the supervisor exited between the timeout and the
                     // kill.
-                    drop(ended.await);
+                    drop(exited.await);
                     Err(StopError::Killed { limit })
                 }
             }
@@ -104,24 +104,24 @@ impl<Q: Send> Client<Q> {
     pub(super) fn ended(&self) -> BoxFuture<'_, ExitReason> {
         Box::pin(async move {
             let reason = self.node.watch_exit(self.process).await;
-            self.requests.end_reason(reason)
+            self.requests.exit_reason(reason)
         })
     }
 
     /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
-        self.requests.gave_up()
+    pub(super) fn limit_exceeded(&self) -> Option<Label> {
+        self.requests.limit_exceeded()
     }
 }
 
-impl Client<GroupRequest<Factory>> {
+impl Client<StaticRequest<Factory>> {
     /// Sends a call to a static supervisor, with the caller's position in the tree.
     pub(super) fn call<T: Send + 'static>(
         &self,
-        call: impl FnOnce(Reply<T>) -> GroupCall<Factory>,
-    ) -> Answered<'_, T> {
+        call: impl FnOnce(Reply<T>) -> StaticCall<Factory>,
+    ) -> ResponseFuture<'_, T> {
         let caller = self.node.calling_descendant(self.process);
-        self.ask(|reply| GroupRequest {
+        self.request(|reply| StaticRequest {
             call: call(reply),
             caller,
         })

@@ -12,7 +12,7 @@ use super::bulk_stop::BulkStop;
 use super::child_spec::Factory;
 use super::error::{ChildFailed, StartError};
 use super::handle::{NestedRef, SupervisorRef};
-use super::machine::{Effect, Handling, Input, Machine, Moment, Spawn};
+use super::machine::{Effect, Env, Handling, Input, Machine, Spawn};
 use super::request::RequestReceiver;
 use crate::event::{Event, SupervisionEvent};
 use crate::failure::{Severity, Unread};
@@ -54,7 +54,7 @@ pub(super) struct Driver<M: Machine<Factory>> {
     listener: Option<Arc<dyn Listener>>,
     /// The failure that the next reply returns to its caller.
     returned: Option<Unread<()>>,
-    ended: Option<ExitReason>,
+    exit_reason: Option<ExitReason>,
 }
 
 impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
@@ -79,7 +79,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             error,
             listener: None,
             returned: None,
-            ended: None,
+            exit_reason: None,
         }
     }
 
@@ -96,8 +96,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         self.feed(Input::Begin);
         loop {
             for _ in 0..TURNS {
-                if let Some(reason) = self.ended.take() {
-                    self.requests.end(&reason);
+                if let Some(reason) = self.exit_reason.take() {
+                    self.requests.record_exit(&reason);
                     return reason;
                 }
                 poll_fn(|task| self.take_turn(task)).await;
@@ -126,7 +126,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             };
             progress = Poll::Ready(());
             has_backlog |= handled == BATCH;
-            self.feed(Input::Answered(process, start));
+            self.feed(Input::Acknowledged(process, start));
         }
         // A child whose exit or acknowledgement is in the backlog has not timed out. Requests
         // wait too, because they could add to the backlog.
@@ -147,7 +147,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             progress = Poll::Ready(());
             self.feed(Input::Tick);
         }
-        if self.ended.is_some() {
+        if self.exit_reason.is_some() {
             return Poll::Ready(());
         }
         progress
@@ -166,19 +166,19 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             Signal::ChildExited { process, reason } => {
                 // The child may have acknowledged its start just before it exited.
                 if let Some(start) = self.acknowledgements.close(process) {
-                    self.feed(Input::Answered(process, start));
+                    self.feed(Input::Acknowledged(process, start));
                 }
-                if let Some(why) = self.gave_up(process) {
-                    self.feed(Input::GaveUp(process, why));
+                if let Some(details) = self.limit_exceeded(process) {
+                    self.feed(Input::LimitExceeded(process, details));
                 }
-                self.feed(Input::Ended(process, reason));
+                self.feed(Input::Exited(process, reason));
             }
         }
     }
 
     /// Returns the details if a nested supervisor exceeded its restart limit.
-    fn gave_up(&self, process: ProcessId) -> Option<Label> {
-        NestedRef::find(self.machine.info(process)?)?.gave_up()
+    fn limit_exceeded(&self, process: ProcessId) -> Option<Label> {
+        NestedRef::find(self.machine.info(process)?)?.limit_exceeded()
     }
 
     fn is_due(&self) -> bool {
@@ -208,7 +208,7 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
 
     /// Feeds an input to the state machine and executes the resulting effects.
     fn feed(&mut self, input: Input<M::Call>) {
-        if self.ended.is_some() {
+        if self.exit_reason.is_some() {
             // The supervisor has finished.
             return;
         }
@@ -236,18 +236,18 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
     ) -> Timestamp {
         let runtime = self.context.runtime();
         let path = self.context.path();
-        let moment = Moment {
+        let env = Env {
             now: runtime.now(),
             // Use a separate random stream per sample, so that samples are independent.
-            draw: &|child, ordinal| {
+            random: &|child, ordinal| {
                 let label = format!("supervision/{path}/{child}/{ordinal}");
                 runtime.stream(&label).unit()
             },
         };
         let mut fx = Vec::new();
-        self.machine.handle(input, &moment, &mut fx);
+        self.machine.handle(input, &env, &mut fx);
         effects.extend(fx);
-        moment.now
+        env.now
     }
 
     fn perform(&mut self, effect: Effect<Factory>) -> Option<Input<M::Call>> {
@@ -259,32 +259,32 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
             Effect::Stop(step) => {
                 let bulk_stop = self.bulk_stop.as_ref();
                 if !bulk_stop.is_some_and(|bulk_stop| bulk_stop.skips(&step, &self.context)) {
-                    step.carry_out(&self.context, |event| self.announce(event));
+                    step.execute(&self.context, |event| self.emit(event));
                 }
             }
-            Effect::Announce(event) => self.announce(event),
-            Effect::Settle(failure, fate) => self.settle(failure, fate),
+            Effect::Emit(event) => self.emit(event),
+            Effect::Settle(failure, handling) => self.settle(failure, handling),
             Effect::Notify { to, from, reason } => {
                 self.context.node().signal_peer_exit(from, to, &reason);
             }
-            Effect::Answer(answer) => answer.give(&mut self.returned),
-            Effect::GiveUp(why) => self.requests.give_up(why),
+            Effect::Respond(response) => response.send(&mut self.returned),
+            Effect::RecordLimitExceeded(details) => self.requests.record_limit_exceeded(details),
             Effect::Ready => {
                 if let Some(ready) = self.ready.take() {
                     self.context.ready_with(ready);
                 }
             }
-            Effect::End(reason, error) => {
+            Effect::Exit(reason, error) => {
                 if let (Some(slot), Some(error)) = (&self.error, error) {
                     *slot.lock() = Some(error);
                 }
-                self.ended = Some(reason);
+                self.exit_reason = Some(reason);
             }
         }
         None
     }
 
-    fn announce(&self, event: SupervisionEvent) {
+    fn emit(&self, event: SupervisionEvent) {
         let event = Event::Supervision(event);
         self.context.announce(&event);
         if let (Some(listener), Event::Supervision(event)) = (&self.listener, &event) {
@@ -309,10 +309,10 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
         Ok(process)
     }
 
-    fn settle(&mut self, failure: ChildFailed, fate: Handling) {
+    fn settle(&mut self, failure: ChildFailed, handling: Handling) {
         let is_logged = failure.is_logged();
         let Err(failure) = self.context.track_failure::<Infallible, _>(Err(failure));
-        match fate {
+        match handling {
             Handling::Report(Severity::Warning) if is_logged => {
                 failure.report_logged(Severity::Warning);
             }

@@ -7,12 +7,12 @@ use std::time::Duration;
 
 use super::child_info::{ChildCount, ChildInfo, StartedChild};
 use super::child_spec::{ChildSpec, Factory, child_parts};
-use super::client::{Answered, Client};
+use super::client::{Client, ResponseFuture};
 use super::error::{
     CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
     StartChildError, StopError, TerminateChildError, WhichChildError,
 };
-use super::machine::{ChildName, GroupCall, GroupRequest, PoolCall};
+use super::machine::{ChildSelector, DynamicCall, StaticCall, StaticRequest};
 use super::policy::{DynamicSupervisorFlags, SupervisorFlags};
 use super::supervisor_spec::SupervisorSpec;
 use super::tasks::TaskSupervisorRef;
@@ -48,12 +48,12 @@ use crate::runtime::{AnyRuntime, Runtime};
 /// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
 pub struct SupervisorRef<R: Runtime = AnyRuntime> {
-    client: Client<GroupRequest<Factory>>,
+    client: Client<StaticRequest<Factory>>,
     runtime: PhantomData<fn() -> R>,
 }
 
 impl<R: Runtime> SupervisorRef<R> {
-    pub(super) const fn new(client: Client<GroupRequest<Factory>>) -> Self {
+    pub(super) const fn new(client: Client<StaticRequest<Factory>>) -> Self {
         Self {
             client,
             runtime: PhantomData,
@@ -94,7 +94,7 @@ impl<R: Runtime> SupervisorRef<R> {
         let (policy, factory) = (Box::new(spec.policy), spec.factory);
         let started = self
             .client
-            .call(|reply| GroupCall::Start(policy, factory, reply));
+            .call(|reply| StaticCall::Start(policy, factory, reply));
         Ok(started.await??.typed::<R>())
     }
 
@@ -106,7 +106,7 @@ impl<R: Runtime> SupervisorRef<R> {
     pub async fn restart_child(&self, id: &str) -> Result<StartedChild, RestartChildError> {
         let started = self
             .client
-            .call(|reply| GroupCall::Restart(id.into(), reply));
+            .call(|reply| StaticCall::Restart(id.into(), reply));
         Ok(started.await??.typed::<R>())
     }
 
@@ -121,7 +121,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`RestartGroupError`].
     pub async fn restart_group(&self, id: &str) -> Result<(), RestartGroupError> {
-        let call = |reply| GroupCall::RestartGroup(id.into(), reply);
+        let call = |reply| StaticCall::RestartGroup(id.into(), reply);
         self.client.call(call).await?
     }
 
@@ -135,7 +135,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`TerminateChildError`].
     pub async fn terminate_child(&self, id: &str) -> Result<(), TerminateChildError> {
-        let call = |reply| GroupCall::Terminate(id.into(), reply);
+        let call = |reply| StaticCall::Terminate(id.into(), reply);
         self.client.call(call).await?
     }
 
@@ -145,7 +145,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`DeleteChildError`].
     pub async fn delete_child(&self, id: &str) -> Result<(), DeleteChildError> {
-        let call = |reply| GroupCall::Delete(id.into(), reply);
+        let call = |reply| StaticCall::Delete(id.into(), reply);
         self.client.call(call).await?
     }
 
@@ -155,7 +155,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
-        self.client.call(GroupCall::WhichAll).await
+        self.client.call(StaticCall::List).await
     }
 
     /// Returns the state of one child. Once the start event of its new process has been
@@ -165,7 +165,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`WhichChildError`].
     pub async fn which_child(&self, id: &str) -> Result<ChildInfo, WhichChildError> {
-        let call = |reply| GroupCall::Which(id.into(), reply);
+        let call = |reply| StaticCall::Which(id.into(), reply);
         self.client.call(call).await?
     }
 
@@ -175,7 +175,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn count_children(&self) -> Result<ChildCount, CallError> {
-        self.client.call(GroupCall::Count).await
+        self.client.call(StaticCall::Count).await
     }
 
     /// Returns a printable snapshot of the tree rooted at this supervisor. Supervisors are
@@ -196,7 +196,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn reconfigure(&self, flags: SupervisorFlags) -> Result<(), ReconfigureError> {
-        let call = |reply| GroupCall::Reconfigure(flags, reply);
+        let call = |reply| StaticCall::Reconfigure(flags, reply);
         self.client.call(call).await?
     }
 
@@ -214,7 +214,7 @@ impl<R: Runtime> SupervisorRef<R> {
         spec.children
             .iter()
             .try_for_each(ChildSpec::validate_nested)?;
-        let call = |reply| GroupCall::Upgrade(spec.flags, child_parts(spec.children), reply);
+        let call = |reply| StaticCall::Upgrade(spec.flags, child_parts(spec.children), reply);
         self.client.call(call).await?
     }
 
@@ -279,8 +279,8 @@ impl<R: Runtime> SupervisorRef<R> {
     }
 
     /// Returns the start info of the child `id`, if it is a supervisor.
-    pub(crate) fn child_info(&self, id: Label) -> Answered<'_, Option<StartInfo>> {
-        self.client.call(|reply| GroupCall::Handle(id, reply))
+    pub(crate) fn child_info(&self, id: Label) -> ResponseFuture<'_, Option<StartInfo>> {
+        self.client.call(|reply| StaticCall::Handle(id, reply))
     }
 
     /// Returns the handle of the nested supervisor `id`, if it has the type `H`.
@@ -313,12 +313,12 @@ impl<R: Runtime> fmt::Debug for SupervisorRef<R> {
 /// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
 pub struct DynamicSupervisorRef<R: Runtime = AnyRuntime> {
-    client: Client<PoolCall<Factory>>,
+    client: Client<DynamicCall<Factory>>,
     runtime: PhantomData<fn() -> R>,
 }
 
 impl<R: Runtime> DynamicSupervisorRef<R> {
-    pub(super) const fn new(client: Client<PoolCall<Factory>>) -> Self {
+    pub(super) const fn new(client: Client<DynamicCall<Factory>>) -> Self {
         Self {
             client,
             runtime: PhantomData,
@@ -362,7 +362,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         let (policy, factory) = (Box::new(spec.policy), spec.factory);
         let started = self
             .client
-            .ask(|reply| PoolCall::Start(policy, factory, reply));
+            .request(|reply| DynamicCall::Start(policy, factory, reply));
         Ok(started.await??.typed::<R>())
     }
 
@@ -378,7 +378,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`TerminateChildError`].
     pub async fn terminate_child(&self, process: ProcessId) -> Result<(), TerminateChildError> {
-        self.terminate(ChildName::Process(process)).await?
+        self.terminate(ChildSelector::Process(process)).await?
     }
 
     /// Like [`terminate_child`](Self::terminate_child), for the child that is listed with
@@ -392,13 +392,16 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
         &self,
         id: impl Into<Label>,
     ) -> Result<(), TerminateChildError> {
-        self.terminate(ChildName::Id(id.into())).await?
+        self.terminate(ChildSelector::Id(id.into())).await?
     }
 
-    fn terminate(&self, child: ChildName) -> Answered<'_, Result<(), TerminateChildError>> {
+    fn terminate(
+        &self,
+        child: ChildSelector,
+    ) -> ResponseFuture<'_, Result<(), TerminateChildError>> {
         let caller = self.client.node.calling_descendant(self.id());
         let caller = caller.map(|caller| caller.child);
-        self.client.ask(|reply| PoolCall::Terminate {
+        self.client.request(|reply| DynamicCall::Terminate {
             child,
             caller,
             reply,
@@ -411,7 +414,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
-        self.client.ask(PoolCall::WhichAll).await
+        self.client.request(DynamicCall::List).await
     }
 
     /// Returns the child counts.
@@ -420,7 +423,7 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn count_children(&self) -> Result<ChildCount, CallError> {
-        self.client.ask(PoolCall::Count).await
+        self.client.request(DynamicCall::Count).await
     }
 
     /// Replaces the supervisor's settings. Lowering the maximum number of children does not
@@ -430,8 +433,8 @@ impl<R: Runtime> DynamicSupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn reconfigure(&self, flags: DynamicSupervisorFlags) -> Result<(), ReconfigureError> {
-        let call = |reply| PoolCall::Reconfigure(flags, reply);
-        self.client.ask(call).await?
+        let call = |reply| DynamicCall::Reconfigure(flags, reply);
+        self.client.request(call).await?
     }
 
     /// Shuts down the supervisor, waits until it and all its descendants have exited, and
@@ -490,10 +493,10 @@ impl NestedRef {
     }
 
     /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
+    pub(super) fn limit_exceeded(&self) -> Option<Label> {
         match self {
-            Self::Static(supervisor) => supervisor.client.gave_up(),
-            Self::Dynamic(supervisor) => supervisor.client.gave_up(),
+            Self::Static(supervisor) => supervisor.client.limit_exceeded(),
+            Self::Dynamic(supervisor) => supervisor.client.limit_exceeded(),
             Self::Tasks(_) => None,
         }
     }

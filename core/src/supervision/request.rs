@@ -14,15 +14,15 @@ struct Shared<T> {
     open: bool,
     /// Why the supervisor exceeded its restart limit. Its exit reason is a plain
     /// `shutdown`.
-    gave_up: Option<Label>,
+    limit_exceeded: Option<Label>,
     /// The exit reason, kept for queries after the supervisor has exited.
-    ended: Option<ExitReason>,
+    exit_reason: Option<ExitReason>,
     receiver: Option<Waker>,
 }
 
 /// The reason a request was rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refused {
+pub(super) enum SendError {
     /// The supervisor has exited.
     Closed,
     /// [`CAPACITY`] requests are waiting.
@@ -46,8 +46,8 @@ pub(super) fn requests<T>() -> (RequestSender<T>, RequestReceiver<T>) {
     let shared = Arc::new(Mutex::new(Shared {
         requests: VecDeque::new(),
         open: true,
-        gave_up: None,
-        ended: None,
+        limit_exceeded: None,
+        exit_reason: None,
         receiver: None,
     }));
     (RequestSender(shared.clone()), RequestReceiver(shared))
@@ -55,14 +55,14 @@ pub(super) fn requests<T>() -> (RequestSender<T>, RequestReceiver<T>) {
 
 impl<T> RequestSender<T> {
     /// Enqueues a request.
-    pub(super) fn send(&self, request: T) -> Result<(), Refused> {
+    pub(super) fn send(&self, request: T) -> Result<(), SendError> {
         let waker = {
             let mut shared = self.0.lock();
             if !shared.open {
-                return Err(Refused::Closed);
+                return Err(SendError::Closed);
             }
             if shared.requests.len() >= CAPACITY {
-                return Err(Refused::Full);
+                return Err(SendError::Full);
             }
             shared.requests.push_back(request);
             shared.receiver.take()
@@ -74,17 +74,22 @@ impl<T> RequestSender<T> {
     }
 
     /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
-        self.0.lock().gave_up.clone()
+    pub(super) fn limit_exceeded(&self) -> Option<Label> {
+        self.0.lock().limit_exceeded.clone()
     }
 
-    /// Returns the supervisor's exit reason. `told` is the result of watching its process,
+    /// Returns the supervisor's exit reason. `observed` is the result of watching its process,
     /// if that still existed.
-    pub(super) fn end_reason(&self, told: Option<ExitReason>) -> ExitReason {
+    pub(super) fn exit_reason(&self, observed: Option<ExitReason>) -> ExitReason {
         let shared = self.0.lock();
-        let reason = told.or_else(|| shared.ended.clone());
-        match (reason.unwrap_or(ExitReason::NoProcess), &shared.gave_up) {
-            (ExitReason::Shutdown(None), Some(why)) => ExitReason::Shutdown(Some(why.clone())),
+        let reason = observed.or_else(|| shared.exit_reason.clone());
+        match (
+            reason.unwrap_or(ExitReason::NoProcess),
+            &shared.limit_exceeded,
+        ) {
+            (ExitReason::Shutdown(None), Some(details)) => {
+                ExitReason::Shutdown(Some(details.clone()))
+            }
             (reason, _) => reason,
         }
     }
@@ -92,13 +97,13 @@ impl<T> RequestSender<T> {
 
 impl<T> RequestReceiver<T> {
     /// Records why the supervisor exceeded its restart limit.
-    pub(super) fn give_up(&self, why: Label) {
-        self.0.lock().gave_up = Some(why);
+    pub(super) fn record_limit_exceeded(&self, details: Label) {
+        self.0.lock().limit_exceeded = Some(details);
     }
 
     /// Records the exit reason.
-    pub(super) fn end(&self, reason: &ExitReason) {
-        self.0.lock().ended = Some(reason.clone());
+    pub(super) fn record_exit(&self, reason: &ExitReason) {
+        self.0.lock().exit_reason = Some(reason.clone());
     }
 
     /// Returns the next request, or registers `waker` if there is none.

@@ -7,7 +7,7 @@ use super::client::Client;
 use super::driver::{Driver, StartErrorSlot};
 use super::error::StartError;
 use super::handle::{DynamicSupervisorRef, SupervisorRef};
-use super::machine::{Group, Pool};
+use super::machine::{DynamicMachine, StaticMachine};
 use super::policy::DynamicSupervisorFlags;
 use super::request::requests;
 use super::supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
@@ -116,7 +116,7 @@ pub(super) async fn run_static(
         auto_shutdown: flags.auto_shutdown,
         dynamic: false,
     }));
-    let machine = Group::new(supervisor, flags, child_parts(spec.children));
+    let machine = StaticMachine::new(supervisor, flags, child_parts(spec.children));
     let (sender, receiver) = requests();
     let client = Client::new(context.node().clone(), supervisor, sender);
     let handle = SupervisorRef::new(client);
@@ -141,7 +141,7 @@ where
     let spec = ProcessSpec::new(name).trap_exit(true);
     let body = |context| async move { body(context, inside).await };
     let (process, _) = node.spawn(None, spec, Some(sender), body)?;
-    let mut guard = Unfinished {
+    let mut guard = StopOnDrop {
         node,
         process: Some(process),
     };
@@ -169,12 +169,12 @@ where
 }
 
 /// Stops the supervisor if the future that starts it is dropped.
-struct Unfinished<'a> {
+struct StopOnDrop<'a> {
     node: &'a Node,
     process: Option<ProcessId>,
 }
 
-impl Drop for Unfinished<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(process) = self.process {
             self.node.exit(process, &ExitReason::SHUTDOWN);
@@ -234,7 +234,7 @@ pub(super) async fn run_dynamic(
         auto_shutdown: AutoShutdown::Never,
         dynamic: true,
     }));
-    let machine = Pool::new(supervisor, flags);
+    let machine = DynamicMachine::new(supervisor, flags);
     let (sender, receiver) = requests();
     let client = Client::new(context.node().clone(), supervisor, sender);
     let handle: DynamicSupervisorRef = DynamicSupervisorRef::new(client);

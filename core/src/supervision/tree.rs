@@ -43,7 +43,7 @@ impl Tree {
                 process: Some(supervisor.id()),
                 status: ChildStatus::Running,
                 kind: ChildKind::Supervisor,
-                children: below(&supervisor).await?,
+                children: subtrees(&supervisor).await?,
             })
         })
     }
@@ -68,7 +68,7 @@ impl Tree {
         }
     }
 
-    fn line(&self, f: &mut fmt::Formatter<'_>, top: bool) -> fmt::Result {
+    fn write_line(&self, f: &mut fmt::Formatter<'_>, top: bool) -> fmt::Result {
         write!(f, "{}", self.name)?;
         if let Some(process) = self.process {
             write!(f, " {process}")?;
@@ -83,17 +83,17 @@ impl Tree {
         write!(f, ", {}", self.status)
     }
 
-    fn branches(&self, f: &mut fmt::Formatter<'_>, indent: &str) -> fmt::Result {
+    fn write_children(&self, f: &mut fmt::Formatter<'_>, indent: &str) -> fmt::Result {
         let last = self.children.len().saturating_sub(1);
-        for (place, child) in self.children.iter().enumerate() {
-            let (branch, below) = if place == last {
+        for (index, child) in self.children.iter().enumerate() {
+            let (branch, continuation) = if index == last {
                 ("└─ ", "   ")
             } else {
                 ("├─ ", "│  ")
             };
             write!(f, "\n{indent}{branch}")?;
-            child.line(f, false)?;
-            child.branches(f, &format!("{indent}{below}"))?;
+            child.write_line(f, false)?;
+            child.write_children(f, &format!("{indent}{continuation}"))?;
         }
         Ok(())
     }
@@ -101,13 +101,13 @@ impl Tree {
 
 impl fmt::Display for Tree {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.line(f, true)?;
-        self.branches(f, "")
+        self.write_line(f, true)?;
+        self.write_children(f, "")
     }
 }
 
 /// Returns a supervisor's subtrees, in start order.
-fn below(supervisor: &SupervisorRef) -> BoxFuture<'_, Result<Vec<Tree>, CallError>> {
+fn subtrees(supervisor: &SupervisorRef) -> BoxFuture<'_, Result<Vec<Tree>, CallError>> {
     Box::pin(async move {
         let mut trees = Vec::new();
         let children = supervisor.which_children().await?;
@@ -126,7 +126,7 @@ fn below(supervisor: &SupervisorRef) -> BoxFuture<'_, Result<Vec<Tree>, CallErro
 async fn nested(supervisor: &SupervisorRef, id: &Label) -> Result<Vec<Tree>, CallError> {
     let info = supervisor.child_info(id.clone()).await?;
     match info.as_ref().and_then(NestedRef::find) {
-        Some(NestedRef::Static(supervisor)) => below(&supervisor).await,
+        Some(NestedRef::Static(supervisor)) => subtrees(&supervisor).await,
         Some(NestedRef::Tasks(tasks)) => Ok(tasks.tasks().into_iter().map(Tree::task).collect()),
         Some(NestedRef::Dynamic(supervisor)) => {
             let children = supervisor.which_children().await?;

@@ -8,7 +8,7 @@ use crate::types::{AutoShutdown, Restart, Strategy};
 
 /// The action to take when a child exits on its own.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum AfterEnd {
+pub(super) enum ExitAction {
     /// Restart the child, if the limits allow it.
     Restart,
     /// Keep the child's spec, but leave it stopped.
@@ -18,12 +18,12 @@ pub(super) enum AfterEnd {
 }
 
 /// Returns the action for a child that exited on its own.
-pub(super) const fn after_end(restart: Restart, reason: &ExitReason) -> AfterEnd {
+pub(super) const fn exit_action(restart: Restart, reason: &ExitReason) -> ExitAction {
     match restart {
-        Restart::Permanent => AfterEnd::Restart,
-        Restart::Transient if reason.is_abnormal() => AfterEnd::Restart,
-        Restart::Transient => AfterEnd::Keep,
-        Restart::Temporary => AfterEnd::Drop,
+        Restart::Permanent => ExitAction::Restart,
+        Restart::Transient if reason.is_abnormal() => ExitAction::Restart,
+        Restart::Transient => ExitAction::Keep,
+        Restart::Temporary => ExitAction::Drop,
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) fn shuts_down<F>(
 }
 
 /// Returns `true` if no child is running or awaiting a restart.
-pub(super) fn all_ended<F>(children: &Children<F>) -> bool {
+pub(super) fn all_stopped<F>(children: &Children<F>) -> bool {
     children
         .iter()
         .all(|(_, child)| *child.state() == State::Stopped)
@@ -105,6 +105,6 @@ pub(super) fn all_ended<F>(children: &Children<F>) -> bool {
 
 /// Returns `true` if a stopping child exited abnormally for a reason other than the
 /// supervisor's kill.
-pub(super) fn stopped_badly(reason: &ExitReason, killed: bool) -> bool {
+pub(super) fn failed_while_stopping(reason: &ExitReason, killed: bool) -> bool {
     reason.is_abnormal() && !(killed && *reason == ExitReason::Killed)
 }

@@ -6,10 +6,10 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use super::decision::{self, AfterEnd};
-use super::lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
+use super::decision::{self, ExitAction};
+use super::lifecycle::{ChildLifecycle, ExitKind, RestartDecision, StartOutcome};
 use super::table::{ChildKey, State};
-use super::{Answer, CAPACITY, Effect, Handling, Input, Machine, Moment, Reply};
+use super::{CAPACITY, Effect, Env, Handling, Input, Machine, Reply, Response};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
@@ -25,28 +25,28 @@ type StartReply = Reply<Result<StartedChild, StartChildError>>;
 type TerminateReply = Reply<Result<(), TerminateChildError>>;
 
 /// The way a caller identifies a child.
-pub(crate) enum ChildName {
+pub(crate) enum ChildSelector {
     Process(ProcessId),
     /// The id under which the child is listed.
     Id(Label),
 }
 
 /// A call and its reply channel.
-pub(crate) enum PoolCall<F> {
+pub(crate) enum DynamicCall<F> {
     Start(Box<ChildPolicy>, F, StartReply),
     Terminate {
-        child: ChildName,
+        child: ChildSelector,
         /// The child that made the call, directly or through a descendant.
         caller: Option<ProcessId>,
         reply: TerminateReply,
     },
     Reconfigure(DynamicSupervisorFlags, Reply<Result<(), ReconfigureError>>),
-    WhichAll(Reply<Vec<ChildInfo>>),
+    List(Reply<Vec<ChildInfo>>),
     Count(Reply<ChildCount>),
 }
 
 /// A dynamic supervisor.
-pub(crate) struct Pool<F> {
+pub(crate) struct DynamicMachine<F> {
     lifecycle: ChildLifecycle<F>,
     flags: DynamicSupervisorFlags,
     /// Callers waiting for a child's first start.
@@ -59,7 +59,7 @@ pub(crate) struct Pool<F> {
     extension: Duration,
 }
 
-impl<F: Clone> Pool<F> {
+impl<F: Clone> DynamicMachine<F> {
     pub(crate) fn new(supervisor: ProcessId, flags: DynamicSupervisorFlags) -> Self {
         Self {
             lifecycle: ChildLifecycle::new(supervisor),
@@ -72,30 +72,30 @@ impl<F: Clone> Pool<F> {
         }
     }
 
-    fn take(&mut self, call: PoolCall<F>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    fn handle_call(&mut self, call: DynamicCall<F>, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         match call {
-            PoolCall::Start(policy, factory, reply) => {
+            DynamicCall::Start(policy, factory, reply) => {
                 if reply.is_awaited() {
                     self.start_child(*policy, factory, reply, fx);
                 }
             }
-            PoolCall::Terminate {
+            DynamicCall::Terminate {
                 child,
                 caller,
                 reply,
             } => {
-                if let Some((reply, result)) = self.terminate(&child, caller, reply, moment, fx) {
+                if let Some((reply, result)) = self.terminate(&child, caller, reply, env, fx) {
                     fx.push(Effect::respond(reply, result));
                 }
             }
-            PoolCall::Reconfigure(flags, reply) => {
+            DynamicCall::Reconfigure(flags, reply) => {
                 let result = self.reconfigure(flags, fx);
                 fx.push(Effect::respond(reply, result));
             }
-            PoolCall::WhichAll(reply) => {
+            DynamicCall::List(reply) => {
                 fx.push(Effect::respond(reply, self.lifecycle.children.infos()));
             }
-            PoolCall::Count(reply) => {
+            DynamicCall::Count(reply) => {
                 fx.push(Effect::respond(reply, self.lifecycle.children.count()));
             }
         }
@@ -130,18 +130,18 @@ impl<F: Clone> Pool<F> {
     /// Stops a child. Returns `None` if the reply is deferred until the child exits.
     fn terminate(
         &mut self,
-        child: &ChildName,
+        child: &ChildSelector,
         caller: Option<ProcessId>,
         reply: TerminateReply,
-        moment: &Moment<'_>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) -> Option<(TerminateReply, Result<(), TerminateChildError>)> {
         if self.stopping.is_some() {
             return Some((reply, Err(CallError::Stopping.into())));
         }
         let found = match child {
-            ChildName::Process(process) => self.lifecycle.children.of_process(*process),
-            ChildName::Id(id) => self.lifecycle.children.labelled(id),
+            ChildSelector::Process(process) => self.lifecycle.children.by_process(*process),
+            ChildSelector::Id(id) => self.lifecycle.children.by_label(id),
         };
         let found = found.and_then(|key| Some((key, self.lifecycle.children.state(key)?)));
         let result = match found {
@@ -155,11 +155,11 @@ impl<F: Clone> Pool<F> {
                 Err(CallError::Overloaded { limit: CAPACITY }.into())
             }
             Some((key, state)) => {
-                let own = state.process().is_some() && state.process() == caller;
+                let is_caller = state.process().is_some() && state.process() == caller;
                 if matches!(state, State::Starting { .. } | State::Running { .. }) {
-                    self.lifecycle.stop(key, moment.now, fx);
+                    self.lifecycle.stop(key, env.now, fx);
                 }
-                if own {
+                if is_caller {
                     // The child may wait for the reply before it exits.
                     return Some((reply, Err(CallError::WouldDeadlock.into())));
                 }
@@ -181,7 +181,7 @@ impl<F: Clone> Pool<F> {
         }
         validation::dynamic_flags(&flags)?;
         self.flags = flags;
-        fx.push(Effect::Announce(SupervisionEvent::SupervisorReconfigured {
+        fx.push(Effect::Emit(SupervisionEvent::SupervisorReconfigured {
             supervisor: self.lifecycle.supervisor,
             strategy: Strategy::OneForOne,
             intensity: flags.limit.intensity,
@@ -196,7 +196,7 @@ impl<F: Clone> Pool<F> {
         if self.stopping.is_some() {
             return;
         }
-        fx.push(Effect::Announce(SupervisionEvent::SupervisorStopping {
+        fx.push(Effect::Emit(SupervisionEvent::SupervisorStopping {
             supervisor: self.lifecycle.supervisor,
             reason: reason.clone(),
         }));
@@ -207,26 +207,26 @@ impl<F: Clone> Pool<F> {
                 Some(State::Starting { .. } | State::Running { .. }) => {
                     self.lifecycle.stop(key, now, fx);
                 }
-                Some(State::Stopped | State::Ended { .. } | State::Restarting) => {
-                    self.forget(key, fx);
+                Some(State::Stopped | State::Exited { .. } | State::Restarting) => {
+                    self.remove_child(key, fx);
                 }
                 Some(State::Spawning | State::Stopping { .. }) | None => {}
             }
         }
-        self.end_if_empty(fx);
+        self.exit_if_empty(fx);
     }
 
-    fn end_if_empty(&self, fx: &mut Vec<Effect<F>>) {
+    fn exit_if_empty(&self, fx: &mut Vec<Effect<F>>) {
         if let (Some(reason), 0) = (&self.stopping, self.lifecycle.children.len()) {
-            fx.push(Effect::Announce(SupervisionEvent::SupervisorStopped {
+            fx.push(Effect::Emit(SupervisionEvent::SupervisorStopped {
                 supervisor: self.lifecycle.supervisor,
             }));
-            fx.push(Effect::End(reason.clone(), None));
+            fx.push(Effect::Exit(reason.clone(), None));
         }
     }
 
     /// Removes a child and replies to all callers waiting for it.
-    fn forget(&mut self, key: ChildKey, fx: &mut Vec<Effect<F>>) {
+    fn remove_child(&mut self, key: ChildKey, fx: &mut Vec<Effect<F>>) {
         self.lifecycle.discard(key, fx);
         if let Some(reply) = self.starting.remove(&key) {
             let error = if self.stopping.is_some() {
@@ -242,19 +242,19 @@ impl<F: Clone> Pool<F> {
         }
     }
 
-    fn conclude_start(
+    fn complete_start(
         &mut self,
         key: ChildKey,
         outcome: StartOutcome,
-        moment: &Moment<'_>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
         let reply = self.starting.remove(&key);
         let has_failed = matches!(outcome, StartOutcome::Failed(_));
-        let answer = match outcome {
+        let response = match outcome {
             StartOutcome::Started { process, info } => Ok(StartedChild { process, info }),
             StartOutcome::Ignored => {
-                self.forget(key, fx);
+                self.remove_child(key, fx);
                 Err(StartChildError::Ignored)
             }
             StartOutcome::Failed(reason) => {
@@ -264,27 +264,27 @@ impl<F: Clone> Pool<F> {
                 };
                 if reply.is_some() {
                     fx.push(Effect::Settle(failure, Handling::ReturnToCaller));
-                    self.forget(key, fx);
+                    self.remove_child(key, fx);
                 } else if self.stopping.is_some() || self.terminating.contains_key(&key) {
                     fx.push(Effect::report_error(failure));
-                    self.forget(key, fx);
+                    self.remove_child(key, fx);
                 } else {
-                    self.restart(key, failure, Duration::ZERO, true, moment, fx);
+                    self.restart(key, failure, Duration::ZERO, true, env, fx);
                 }
                 Err(StartChildError::Failed(reason))
             }
         };
         if let Some(reply) = reply {
-            let answer = Answer::new(reply, answer).carries_failure(has_failed);
-            fx.push(Effect::Answer(answer));
+            let response = Response::new(reply, response).carries_failure(has_failed);
+            fx.push(Effect::Respond(response));
         }
     }
 
-    fn own_end(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    fn handle_exit(&mut self, key: ChildKey, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         let Some(child) = self.lifecycle.children.get(key) else {
             return;
         };
-        let State::Ended {
+        let State::Exited {
             process,
             since,
             reason,
@@ -293,65 +293,70 @@ impl<F: Clone> Pool<F> {
             return;
         };
         let abnormal = reason.is_abnormal();
-        let after = decision::after_end(child.policy.restart, &reason);
+        let action = decision::exit_action(child.policy.restart, &reason);
         let failure = ChildFailed::Ended {
             child: child.label.clone(),
             process,
             reason,
         };
-        match after {
-            AfterEnd::Restart => {
-                self.restart(key, failure, moment.now.since(since), false, moment, fx);
+        match action {
+            ExitAction::Restart => {
+                self.restart(key, failure, env.now.since(since), false, env, fx);
             }
-            AfterEnd::Keep | AfterEnd::Drop => {
+            ExitAction::Keep | ExitAction::Drop => {
                 if abnormal {
                     fx.push(Effect::report_error(failure));
                 }
-                self.forget(key, fx);
+                self.remove_child(key, fx);
             }
         }
     }
 
-    /// Restarts a child if the limits allow it. After a failed start (`again`) the restart
+    /// Restarts a child if the limits allow it. After a failed start (`is_retry`) the restart
     /// is scheduled even if there is no delay, so that queued calls are served first.
     fn restart(
         &mut self,
         key: ChildKey,
         failure: ChildFailed,
-        ran: Duration,
-        again: bool,
-        moment: &Moment<'_>,
+        uptime: Duration,
+        is_retry: bool,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
         let limits = (self.flags.limit, self.flags.backoff);
-        match self.lifecycle.budget(key, failure, ran, limits, moment, fx) {
-            Budget::Restart(Duration::ZERO) if !again => {
+        match self
+            .lifecycle
+            .decide_restart(key, failure, uptime, limits, env, fx)
+        {
+            RestartDecision::Restart(Duration::ZERO) if !is_retry => {
                 self.lifecycle.children.set_stopped(key);
                 self.lifecycle.start(key, fx);
             }
-            Budget::Restart(delay) => {
-                let due = Some(moment.now + delay);
-                self.lifecycle.children.change(key, State::Restarting, due);
+            RestartDecision::Restart(delay) => {
+                let due = Some(env.now + delay);
+                self.lifecycle
+                    .children
+                    .set_state(key, State::Restarting, due);
             }
-            Budget::ChildSpent => self.forget(key, fx),
-            Budget::SupervisorSpent => {
-                self.forget(key, fx);
-                self.shut_down(ExitReason::SHUTDOWN, moment.now, fx);
+            RestartDecision::ChildLimitExceeded => self.remove_child(key, fx),
+            RestartDecision::SupervisorLimitExceeded => {
+                self.remove_child(key, fx);
+                self.shut_down(ExitReason::SHUTDOWN, env.now, fx);
             }
         }
     }
 
     /// Returns the earliest start or stop deadline.
-    fn limit(&self) -> Option<Timestamp> {
-        let (limit, _) = self.lifecycle.children.first_limit()?;
+    fn next_timeout(&self) -> Option<Timestamp> {
+        let (limit, _) = self.lifecycle.children.next_timeout()?;
         Some(limit + self.extension)
     }
 
     fn tick(&mut self, now: Timestamp, fx: &mut Vec<Effect<F>>) {
-        while self.limit().is_some_and(|limit| limit <= now) {
-            self.lifecycle.enforce_limit(now, fx);
+        while self.next_timeout().is_some_and(|limit| limit <= now) {
+            self.lifecycle.enforce_timeout(now, fx);
         }
-        while let Some((due, key)) = self.lifecycle.children.first_due() {
+        while let Some((due, key)) = self.lifecycle.children.next_restart() {
             if due > now {
                 return;
             }
@@ -361,48 +366,50 @@ impl<F: Clone> Pool<F> {
     }
 }
 
-impl<F: Clone> Machine<F> for Pool<F> {
-    type Call = PoolCall<F>;
+impl<F: Clone> Machine<F> for DynamicMachine<F> {
+    type Call = DynamicCall<F>;
 
-    fn handle(&mut self, input: Input<Self::Call>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    fn handle(&mut self, input: Input<Self::Call>, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         match input {
             Input::Begin => fx.push(Effect::Ready),
-            Input::Exit(reason) => self.shut_down(reason, moment.now, fx),
+            Input::Exit(reason) => self.shut_down(reason, env.now, fx),
             Input::Spawned(key, spawned) => {
                 let was_stopping = self.stopping.is_some();
-                if let Some(outcome) = self.lifecycle.spawned(key, spawned, moment.now, fx) {
-                    self.conclude_start(key, outcome, moment, fx);
+                if let Some(outcome) = self.lifecycle.spawned(key, spawned, env.now, fx) {
+                    self.complete_start(key, outcome, env, fx);
                 }
                 if was_stopping {
                     // Its start had begun when the supervisor began to stop.
-                    self.lifecycle.stop(key, moment.now, fx);
-                    self.end_if_empty(fx);
+                    self.lifecycle.stop(key, env.now, fx);
+                    self.exit_if_empty(fx);
                 }
             }
-            Input::Answered(process, start) => {
+            Input::Acknowledged(process, start) => {
                 if let Some((key, outcome)) =
-                    self.lifecycle.answered(process, start, moment.now, fx)
+                    self.lifecycle.acknowledged(process, start, env.now, fx)
                 {
-                    self.conclude_start(key, outcome, moment, fx);
+                    self.complete_start(key, outcome, env, fx);
                 }
             }
-            Input::GaveUp(process, why) => self.lifecycle.gave_up(process, why),
-            Input::Ended(process, reason) => {
+            Input::LimitExceeded(process, details) => {
+                self.lifecycle.limit_exceeded(process, details);
+            }
+            Input::Exited(process, reason) => {
                 let was_stopping = self.stopping.is_some();
-                match self.lifecycle.ended(process, reason, fx) {
-                    Some((key, End::Start(outcome))) => {
-                        self.conclude_start(key, outcome, moment, fx);
+                match self.lifecycle.exited(process, reason, fx) {
+                    Some((key, ExitKind::Start(outcome))) => {
+                        self.complete_start(key, outcome, env, fx);
                     }
-                    Some((key, End::Own)) => self.own_end(key, moment, fx),
-                    Some((key, End::Stopped)) => self.forget(key, fx),
+                    Some((key, ExitKind::Unrequested)) => self.handle_exit(key, env, fx),
+                    Some((key, ExitKind::Stopped)) => self.remove_child(key, fx),
                     None => {}
                 }
                 if was_stopping {
-                    self.end_if_empty(fx);
+                    self.exit_if_empty(fx);
                 }
             }
-            Input::Tick => self.tick(moment.now, fx),
-            Input::Call(call) => self.take(call, moment, fx),
+            Input::Tick => self.tick(env.now, fx),
+            Input::Call(call) => self.handle_call(call, env, fx),
         }
     }
 
@@ -411,8 +418,8 @@ impl<F: Clone> Machine<F> for Pool<F> {
     }
 
     fn deadline(&self) -> Option<Timestamp> {
-        let due = self.lifecycle.children.first_due().map(|(due, _)| due);
-        self.limit().into_iter().chain(due).min()
+        let due = self.lifecycle.children.next_restart().map(|(due, _)| due);
+        self.next_timeout().into_iter().chain(due).min()
     }
 
     fn extend_timeouts(&mut self, by: Duration) {

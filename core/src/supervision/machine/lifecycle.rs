@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::stop_step::StopStep;
 use super::table::{Child, ChildKey, Children, State, StopCause};
-use super::{Effect, Handling, Moment, Spawn, decision};
+use super::{Effect, Env, Handling, Spawn, decision};
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -29,24 +29,24 @@ pub(super) enum StartOutcome {
 
 /// The meaning of a process exit for its child.
 #[derive(Debug)]
-pub(super) enum End {
+pub(super) enum ExitKind {
     /// The child was starting.
     Start(StartOutcome),
     /// The child was being stopped.
     Stopped,
-    /// The child exited on its own. It stays in [`State::Ended`] until the exit is handled.
-    Own,
+    /// The child exited on its own. It stays in [`State::Exited`] until the exit is handled.
+    Unrequested,
 }
 
 /// The result of checking a restart against the restart limits.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Budget {
+pub(super) enum RestartDecision {
     /// The restart is allowed after this delay.
     Restart(Duration),
     /// The child's own limit is exceeded.
-    ChildSpent,
+    ChildLimitExceeded,
     /// The supervisor's limit is exceeded.
-    SupervisorSpent,
+    SupervisorLimitExceeded,
 }
 
 /// The children of one supervisor, and their restarts.
@@ -79,7 +79,7 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 
     /// Replaces a child's spec.
-    pub(super) fn respecify(
+    pub(super) fn replace_spec(
         &mut self,
         key: ChildKey,
         policy: ChildPolicy,
@@ -91,13 +91,13 @@ impl<F: Clone> ChildLifecycle<F> {
         let retained = policy.restart != Restart::Temporary || !started;
         let factory = retained.then_some(factory);
         let is_held = decision::waits_for_dependency(&self.children, key);
-        self.children.respecify(key, policy, factory, is_held);
+        self.children.replace_spec(key, policy, factory, is_held);
     }
 
     /// Removes a child that has no process.
     pub(super) fn discard(&mut self, key: ChildKey, fx: &mut Vec<Effect<F>>) {
         if let Some(child) = self.children.remove(key) {
-            fx.push(Effect::Announce(SupervisionEvent::ChildRemoved {
+            fx.push(Effect::Emit(SupervisionEvent::ChildRemoved {
                 supervisor: self.supervisor,
                 child: child.label,
             }));
@@ -123,7 +123,7 @@ impl<F: Clone> ChildLifecycle<F> {
             acknowledged: child.policy.acknowledgement != Acknowledgement::None,
             factory,
         }));
-        self.children.change(key, State::Spawning, None);
+        self.children.set_state(key, State::Spawning, None);
     }
 
     /// Handles the result of [`Effect::Spawn`].
@@ -141,7 +141,7 @@ impl<F: Clone> ChildLifecycle<F> {
                 let ignored = false;
                 let deadline = limit.map(|limit| now + limit);
                 let state = State::Starting { process, ignored };
-                self.children.change(key, state, deadline);
+                self.children.set_state(key, state, deadline);
                 None
             }
             (Err(error), _) => {
@@ -153,14 +153,14 @@ impl<F: Clone> ChildLifecycle<F> {
 
     /// Handles a child's acknowledging or declining its start. Returns `None` if the start
     /// is not complete.
-    pub(super) fn answered(
+    pub(super) fn acknowledged(
         &mut self,
         process: ProcessId,
         start: Start,
         now: Timestamp,
         fx: &mut Vec<Effect<F>>,
     ) -> Option<(ChildKey, StartOutcome)> {
-        let key = self.children.of_process(process)?;
+        let key = self.children.by_process(process)?;
         let State::Starting {
             process: current,
             ignored: false,
@@ -187,7 +187,7 @@ impl<F: Clone> ChildLifecycle<F> {
                 let deadline = self.children.get(key)?.deadline();
                 let ignored = true;
                 let state = State::Starting { process, ignored };
-                self.children.change(key, state, deadline);
+                self.children.set_state(key, state, deadline);
                 None
             }
             // The exit arrives as a separate input.
@@ -197,7 +197,7 @@ impl<F: Clone> ChildLifecycle<F> {
 
     /// Returns the start info of the nested supervisor that runs as `process`.
     pub(super) fn info(&self, process: ProcessId) -> Option<&StartInfo> {
-        let child = self.children.get(self.children.of_process(process)?)?;
+        let child = self.children.get(self.children.by_process(process)?)?;
         // Until the child is running, `info` belongs to its previous process.
         let runs =
             matches!(child.state(), State::Running { process: runs, .. } if *runs == process);
@@ -205,21 +205,21 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 
     /// Records why a nested supervisor exceeded its restart limit, just before it exits.
-    pub(super) fn gave_up(&mut self, process: ProcessId, why: Label) {
-        let key = self.children.of_process(process);
+    pub(super) fn limit_exceeded(&mut self, process: ProcessId, details: Label) {
+        let key = self.children.by_process(process);
         if let Some(child) = key.and_then(|key| self.children.get_mut(key)) {
-            child.gave_up = Some(why);
+            child.limit_exceeded = Some(details);
         }
     }
 
     /// Handles the exit of a child's process.
-    pub(super) fn ended(
+    pub(super) fn exited(
         &mut self,
         process: ProcessId,
         reason: ExitReason,
         fx: &mut Vec<Effect<F>>,
-    ) -> Option<(ChildKey, End)> {
-        let key = self.children.of_process(process)?;
+    ) -> Option<(ChildKey, ExitKind)> {
+        let key = self.children.by_process(process)?;
         let state = self.children.state(key)?.clone();
         if state.process() != Some(process) {
             return None;
@@ -228,7 +228,7 @@ impl<F: Clone> ChildLifecycle<F> {
             state,
             State::Stopping { .. } | State::Starting { ignored: true, .. }
         );
-        fx.push(Effect::Announce(SupervisionEvent::ChildExited {
+        fx.push(Effect::Emit(SupervisionEvent::ChildExited {
             supervisor: self.supervisor,
             child: self.label(key),
             process,
@@ -236,45 +236,45 @@ impl<F: Clone> ChildLifecycle<F> {
             expected,
         }));
         self.children.set_stopped(key);
-        let end = match state {
+        let kind = match state {
             State::Starting { ignored, .. } if ignored && !reason.is_abnormal() => {
-                End::Start(self.start_ignored(key, fx))
+                ExitKind::Start(self.start_ignored(key, fx))
             }
-            State::Starting { .. } => End::Start(self.start_failed(key, reason, fx)),
+            State::Starting { .. } => ExitKind::Start(self.start_failed(key, reason, fx)),
             State::Stopping {
                 cause: StopCause::StartTimedOut,
                 ..
             } => {
-                let late = "the start was not acknowledged in time";
-                let reason = if decision::stopped_badly(&reason, true) {
-                    ExitReason::failed(format!("{late}, and the child then failed: {reason}"))
+                let message = "the start was not acknowledged in time";
+                let reason = if decision::failed_while_stopping(&reason, true) {
+                    ExitReason::failed(format!("{message}, and the child then failed: {reason}"))
                 } else {
-                    ExitReason::failed(late)
+                    ExitReason::failed(message)
                 };
-                End::Start(self.start_failed(key, reason, fx))
+                ExitKind::Start(self.start_failed(key, reason, fx))
             }
             State::Stopping {
-                cause: StopCause::Wanted(shutdown),
+                cause: StopCause::Requested(shutdown),
                 killed,
                 ..
             } => {
                 self.report_stop(key, process, &reason, shutdown, killed, fx);
-                End::Stopped
+                ExitKind::Stopped
             }
             State::Running { since, .. } => {
-                let state = State::Ended {
+                let state = State::Exited {
                     process,
                     since,
                     reason,
                 };
-                self.children.change(key, state, None);
-                End::Own
+                self.children.set_state(key, state, None);
+                ExitKind::Unrequested
             }
-            State::Stopped | State::Spawning | State::Ended { .. } | State::Restarting => {
-                End::Stopped
+            State::Stopped | State::Spawning | State::Exited { .. } | State::Restarting => {
+                ExitKind::Stopped
             }
         };
-        Some((key, end))
+        Some((key, kind))
     }
 
     /// Begins stopping a child that has a process and is not already stopping.
@@ -282,12 +282,12 @@ impl<F: Clone> ChildLifecycle<F> {
         let Some(shutdown) = self.children.get(key).map(|child| child.policy.shutdown) else {
             return;
         };
-        self.begin_stop(key, shutdown, StopCause::Wanted(shutdown), now, fx);
+        self.begin_stop(key, shutdown, StopCause::Requested(shutdown), now, fx);
     }
 
     /// Emits the event for a cancelled restart.
     pub(super) fn restart_cancelled(&self, key: ChildKey, fx: &mut Vec<Effect<F>>) {
-        fx.push(Effect::Announce(SupervisionEvent::RestartCancelled {
+        fx.push(Effect::Emit(SupervisionEvent::RestartCancelled {
             supervisor: self.supervisor,
             child: self.label(key),
         }));
@@ -295,10 +295,10 @@ impl<F: Clone> ChildLifecycle<F> {
 
     /// Kills the first child whose start or stop has timed out. Returns `false` if there is
     /// none.
-    pub(super) fn enforce_limit(&mut self, now: Timestamp, fx: &mut Vec<Effect<F>>) -> bool {
+    pub(super) fn enforce_timeout(&mut self, now: Timestamp, fx: &mut Vec<Effect<F>>) -> bool {
         let Some((_, key)) = self
             .children
-            .first_limit()
+            .next_timeout()
             .filter(|(limit, _)| *limit <= now)
         else {
             return false;
@@ -318,13 +318,13 @@ impl<F: Clone> ChildLifecycle<F> {
                     cause,
                     killed,
                 };
-                self.children.change(key, state, None);
+                self.children.set_state(key, state, None);
             }
             Some(
                 State::Stopped
                 | State::Spawning
                 | State::Running { .. }
-                | State::Ended { .. }
+                | State::Exited { .. }
                 | State::Restarting,
             )
             | None => {}
@@ -333,69 +333,69 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 
     /// Decides whether and when to restart a child after `failure`, reports the failure,
-    /// and emits the decision. `ran` is the child's uptime.
-    pub(super) fn budget(
+    /// and emits the decision. `uptime` is the child's uptime.
+    pub(super) fn decide_restart(
         &mut self,
         key: ChildKey,
         failure: ChildFailed,
-        ran: Duration,
+        uptime: Duration,
         (limit, backoff): (RestartLimit, Option<Backoff>),
-        moment: &Moment<'_>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
-    ) -> Budget {
+    ) -> RestartDecision {
         let supervisor = self.supervisor;
         let Some(child) = self.children.get_mut(key) else {
-            return Budget::ChildSpent;
+            return RestartDecision::ChildLimitExceeded;
         };
         let label = child.label.clone();
         let own = child
             .policy
             .limit
-            .map(|limit| child.window.consider(limit, moment.now));
-        if let Some(refused) = own.filter(|own| !own.allowed) {
+            .map(|limit| child.window.check(limit, env.now));
+        if let Some(rejected) = own.filter(|own| !own.allowed) {
             fx.push(Effect::report_error(failure));
-            fx.push(Effect::Announce(SupervisionEvent::ChildLimitExceeded {
+            fx.push(Effect::Emit(SupervisionEvent::ChildLimitExceeded {
                 supervisor,
                 child: label,
-                in_window: refused.in_window,
+                in_window: rejected.in_window,
             }));
-            return Budget::ChildSpent;
+            return RestartDecision::ChildLimitExceeded;
         }
-        let shared = self.window.consider(limit, moment.now);
+        let shared = self.window.check(limit, env.now);
         if !shared.allowed {
             let RestartLimit { intensity, period } = limit;
             let number = shared.in_window;
-            let cause = child.gave_up.take();
+            let cause = child.limit_exceeded.take();
             let cause = cause.map_or_else(String::new, |cause| format!(": {cause}"));
-            let why = format!(
+            let details = format!(
                 "restart {number} within {period:?} is above the limit of {intensity}: \
                  {failure}{cause}"
             );
-            fx.push(Effect::GiveUp(why.into()));
+            fx.push(Effect::RecordLimitExceeded(details.into()));
             fx.push(Effect::report_error(failure));
-            fx.push(Effect::Announce(SupervisionEvent::IntensityExceeded {
+            fx.push(Effect::Emit(SupervisionEvent::IntensityExceeded {
                 supervisor,
                 child: label,
                 in_window: shared.in_window,
             }));
-            return Budget::SupervisorSpent;
+            return RestartDecision::SupervisorLimitExceeded;
         }
-        self.window.record(moment.now);
+        self.window.record(env.now);
         if own.is_some() {
-            child.window.record(moment.now);
+            child.window.record(env.now);
         }
         child.restarts += 1;
-        let delay = restart_delay(child, backoff, ran, moment);
+        let delay = restart_delay(child, backoff, uptime, env);
         if failure.is_abnormal() {
             fx.push(Effect::Settle(failure, Handling::Report(Severity::Warning)));
         }
-        fx.push(Effect::Announce(SupervisionEvent::RestartScheduled {
+        fx.push(Effect::Emit(SupervisionEvent::RestartScheduled {
             supervisor,
             child: label,
             delay,
             in_window: shared.in_window,
         }));
-        Budget::Restart(delay)
+        RestartDecision::Restart(delay)
     }
 
     /// Returns the child's name as it appears in events.
@@ -405,7 +405,7 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 
     fn added(&self, policy: &ChildPolicy, child: Label, index: usize) -> Effect<F> {
-        Effect::Announce(SupervisionEvent::ChildAdded {
+        Effect::Emit(SupervisionEvent::ChildAdded {
             supervisor: self.supervisor,
             child,
             index: u32::try_from(index).unwrap_or(u32::MAX),
@@ -425,11 +425,11 @@ impl<F: Clone> ChildLifecycle<F> {
     ) -> StartOutcome {
         let since = now;
         self.children
-            .change(key, State::Running { process, since }, None);
+            .set_state(key, State::Running { process, since }, None);
         if let Some(child) = self.children.get_mut(key) {
             child.starts += 1;
-            child.gave_up = None;
-            fx.push(Effect::Announce(SupervisionEvent::ChildStarted {
+            child.limit_exceeded = None;
+            fx.push(Effect::Emit(SupervisionEvent::ChildStarted {
                 supervisor: self.supervisor,
                 child: child.label.clone(),
                 process,
@@ -440,7 +440,7 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 
     fn start_ignored(&self, key: ChildKey, fx: &mut Vec<Effect<F>>) -> StartOutcome {
-        fx.push(Effect::Announce(SupervisionEvent::ChildIgnored {
+        fx.push(Effect::Emit(SupervisionEvent::ChildIgnored {
             supervisor: self.supervisor,
             child: self.label(key),
         }));
@@ -453,7 +453,7 @@ impl<F: Clone> ChildLifecycle<F> {
         reason: ExitReason,
         fx: &mut Vec<Effect<F>>,
     ) -> StartOutcome {
-        fx.push(Effect::Announce(SupervisionEvent::ChildStartFailed {
+        fx.push(Effect::Emit(SupervisionEvent::ChildStartFailed {
             supervisor: self.supervisor,
             child: self.label(key),
             reason: reason.clone(),
@@ -481,7 +481,7 @@ impl<F: Clone> ChildLifecycle<F> {
             cause,
             killed,
         };
-        self.children.change(key, state, deadline);
+        self.children.set_state(key, state, deadline);
     }
 
     fn report_stop(
@@ -503,7 +503,7 @@ impl<F: Clone> ChildLifecycle<F> {
                 }
             }
             ShutdownPolicy::Brutal | ShutdownPolicy::Timeout(_) | ShutdownPolicy::Infinite => {
-                if !decision::stopped_badly(reason, killed) {
+                if !decision::failed_while_stopping(reason, killed) {
                     return;
                 }
                 let reason = reason.clone();
@@ -518,25 +518,25 @@ impl<F: Clone> ChildLifecycle<F> {
     }
 }
 
-/// Returns the restart delay for a child whose uptime was `ran`. `backoff` is the
+/// Returns the restart delay for a child whose uptime was `uptime`. `backoff` is the
 /// supervisor's default.
 fn restart_delay<F>(
     child: &mut Child<F>,
     backoff: Option<Backoff>,
-    ran: Duration,
-    moment: &Moment<'_>,
+    uptime: Duration,
+    env: &Env<'_>,
 ) -> Duration {
     let Some(backoff) = child.policy.backoff.or(backoff) else {
         return Duration::ZERO;
     };
-    if ran >= backoff.reset_after {
+    if uptime >= backoff.reset_after {
         child.attempts = 0;
     }
     child.attempts = child.attempts.saturating_add(1);
-    let draw = if backoff.jitter > 0.0 {
-        (moment.draw)(&child.label, child.restarts)
+    let random = if backoff.jitter > 0.0 {
+        (env.random)(&child.label, child.restarts)
     } else {
         0.0
     };
-    backoff.delay(child.attempts, draw)
+    backoff.delay(child.attempts, random)
 }

@@ -32,9 +32,9 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start, StartInfo};
 use crate::runtime::Timestamp;
 
-pub(super) use dynamic_machine::{ChildName, Pool, PoolCall};
-pub(super) use static_call::{GroupCall, GroupRequest};
-pub(super) use static_machine::Group;
+pub(super) use dynamic_machine::{ChildSelector, DynamicCall, DynamicMachine};
+pub(super) use static_call::{StaticCall, StaticRequest};
+pub(super) use static_machine::StaticMachine;
 pub(super) use stop_step::StopStep;
 pub(super) use table::ChildKey;
 
@@ -51,12 +51,12 @@ pub(super) enum Input<C> {
     /// The result of [`Effect::Spawn`]. Follows it directly, before any other input.
     Spawned(ChildKey, Result<ProcessId, SpawnError>),
     /// A child acknowledged its start, or declined it.
-    Answered(ProcessId, Start),
+    Acknowledged(ProcessId, Start),
     /// A nested supervisor exceeded its restart limit, with these details.
-    /// [`Ended`](Self::Ended) follows, with a plain `shutdown` as the exit reason.
-    GaveUp(ProcessId, Label),
+    /// [`Exited`](Self::Exited) follows, with a plain `shutdown` as the exit reason.
+    LimitExceeded(ProcessId, Label),
     /// A child's process has exited.
-    Ended(ProcessId, ExitReason),
+    Exited(ProcessId, ExitReason),
     /// The deadline of the machine may have passed.
     Tick,
     /// A call.
@@ -70,7 +70,7 @@ pub(super) enum Effect<F> {
     /// Send a child a shutdown signal, or kill it.
     Stop(StopStep),
     /// Emit an event.
-    Announce(SupervisionEvent),
+    Emit(SupervisionEvent),
     /// Settle a failure.
     Settle(ChildFailed, Handling),
     /// Send `to` the exit signal of its peer `from`.
@@ -80,19 +80,19 @@ pub(super) enum Effect<F> {
         reason: ExitReason,
     },
     /// Reply to a call.
-    Answer(Answer),
+    Respond(Response),
     /// Record why the supervisor exceeded its restart limit.
-    GiveUp(Label),
+    RecordLimitExceeded(Label),
     /// All initial children have started.
     Ready,
     /// Exit with this reason, and with the start error if there is one.
-    End(ExitReason, Option<StartError>),
+    Exit(ExitReason, Option<StartError>),
 }
 
 impl<F> Effect<F> {
     /// Returns the effect that sends `value` to a caller.
     fn respond<T: Send + 'static>(reply: Reply<T>, value: T) -> Self {
-        Self::Answer(Answer::new(reply, value))
+        Self::Respond(Response::new(reply, value))
     }
 
     /// Returns the effect that reports `failure` as an error.
@@ -116,20 +116,20 @@ pub(super) struct Spawn<F> {
 pub(super) enum Handling {
     /// Reported as an incident.
     Report(Severity),
-    /// Returned to the caller that requested the start, by the next [`Answer`] that
-    /// [carries a failure](Answer::carries_failure).
+    /// Returned to the caller that requested the start, by the next [`Response`] that
+    /// [carries a failure](Response::carries_failure).
     ReturnToCaller,
     /// Escalated as the supervisor's exit reason.
     Escalate,
 }
 
 /// A reply to a call, ready to be sent.
-pub(super) struct Answer {
+pub(super) struct Response {
     send: Box<dyn FnOnce(Unread<()>) + Send>,
     carries_failure: bool,
 }
 
-impl Answer {
+impl Response {
     pub(super) fn new<T: Send + 'static>(reply: Reply<T>, value: T) -> Self {
         // The caller may have stopped waiting.
         let send = move |unread: Unread<()>| drop(reply.send_unread(unread.map(|()| value)));
@@ -146,15 +146,15 @@ impl Answer {
     }
 
     /// Sends the reply, with the `returned` failure if the reply carries it.
-    pub(super) fn give(self, returned: &mut Option<Unread<()>>) {
+    pub(super) fn send(self, returned: &mut Option<Unread<()>>) {
         let unread = returned.take_if(|_| self.carries_failure);
         (self.send)(unread.unwrap_or(Unread::new(())));
     }
 }
 
-impl fmt::Debug for Answer {
+impl fmt::Debug for Response {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str("Answer")
+        f.write_str("Response")
     }
 }
 
@@ -162,11 +162,11 @@ impl fmt::Debug for Answer {
 pub(super) type Reply<T> = crate::process::reply::ReplySender<T>;
 
 /// The time and the random numbers that decisions depend on.
-pub(super) struct Moment<'a> {
+pub(super) struct Env<'a> {
     /// The current time on the node's clock.
     pub(super) now: Timestamp,
     /// Returns a random number in `[0, 1)` for the given child and restart ordinal.
-    pub(super) draw: &'a dyn Fn(&Label, u64) -> f64,
+    pub(super) random: &'a dyn Fn(&Label, u64) -> f64,
 }
 
 /// The state machine of a supervisor.
@@ -175,7 +175,7 @@ pub(super) trait Machine<F> {
     type Call;
 
     /// Handles an input.
-    fn handle(&mut self, input: Input<Self::Call>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>);
+    fn handle(&mut self, input: Input<Self::Call>, env: &Env<'_>, fx: &mut Vec<Effect<F>>);
 
     /// Returns the time at which the machine next needs an [`Input::Tick`].
     fn deadline(&self) -> Option<Timestamp>;

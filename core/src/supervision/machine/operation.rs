@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use super::table::ChildKey;
-use super::{Answer, Reply};
+use super::{Reply, Response};
 use crate::process::{ExitReason, ProcessId};
 use crate::supervision::child_info::StartedChild;
 use crate::supervision::error::{
@@ -48,24 +48,24 @@ pub(super) struct Termination {
 
 impl Purpose {
     /// Builds an error reply for the caller of an interrupted operation, if there is one.
-    pub(super) fn abandon(self, error: CallError) -> Option<Answer> {
+    pub(super) fn abandon(self, error: CallError) -> Option<Response> {
         match self {
             Self::Begin | Self::Restart | Self::StopSiblings | Self::Shutdown(..) => None,
-            Self::StartChild(reply) => Some(Answer::new(reply, Err(error.into()))),
-            Self::RestartGroup(reply) => Some(Answer::new(reply, Err(error.into()))),
-            Self::RestartChild(reply) => Some(Answer::new(reply, Err(error.into()))),
+            Self::StartChild(reply) => Some(Response::new(reply, Err(error.into()))),
+            Self::RestartGroup(reply) => Some(Response::new(reply, Err(error.into()))),
+            Self::RestartChild(reply) => Some(Response::new(reply, Err(error.into()))),
             Self::TerminateChild(_, reply) => {
-                reply.map(|reply| Answer::new(reply, Err(error.into())))
+                reply.map(|reply| Response::new(reply, Err(error.into())))
             }
         }
     }
 
     /// Builds an error reply for the caller that requested a stop. The operation continues.
-    pub(super) fn answer_early(&mut self, error: CallError) -> Option<Answer> {
+    pub(super) fn respond_early(&mut self, error: CallError) -> Option<Response> {
         match self {
             Self::TerminateChild(_, reply) => {
                 let reply = reply.take();
-                reply.map(|reply| Answer::new(reply, Err(error.into())))
+                reply.map(|reply| Response::new(reply, Err(error.into())))
             }
             Self::RestartGroup(_) => {
                 let before = std::mem::replace(self, Self::Restart);

@@ -3,9 +3,9 @@
 use std::collections::VecDeque;
 
 use super::operation::{Operation, Purpose, Termination};
-use super::static_machine::Group;
+use super::static_machine::StaticMachine;
 use super::table::{Child, ChildKey, State};
-use super::{Answer, CAPACITY, Effect, Moment, Reply, decision};
+use super::{CAPACITY, Effect, Env, Reply, Response, decision};
 use crate::event::SupervisionEvent;
 use crate::label::Label;
 use crate::process::{Descendant, ProcessId, StartInfo};
@@ -26,12 +26,12 @@ pub(super) struct CancelledStart {
 }
 
 /// A call, and the caller's position in the tree if it is a descendant of the supervisor.
-pub(crate) struct GroupRequest<F> {
-    pub(crate) call: GroupCall<F>,
+pub(crate) struct StaticRequest<F> {
+    pub(crate) call: StaticCall<F>,
     pub(crate) caller: Option<Descendant>,
 }
 
-impl<F> GroupRequest<F> {
+impl<F> StaticRequest<F> {
     /// Returns the child that made the call, directly or through a descendant.
     fn caller(&self) -> Option<ProcessId> {
         self.caller.map(|below| below.child)
@@ -39,7 +39,7 @@ impl<F> GroupRequest<F> {
 }
 
 /// A call and its reply channel.
-pub(crate) enum GroupCall<F> {
+pub(crate) enum StaticCall<F> {
     Start(
         Box<ChildPolicy>,
         F,
@@ -55,25 +55,25 @@ pub(crate) enum GroupCall<F> {
         Vec<(ChildPolicy, F)>,
         Reply<Result<(), ReconfigureError>>,
     ),
-    WhichAll(Reply<Vec<ChildInfo>>),
+    List(Reply<Vec<ChildInfo>>),
     Which(Label, Reply<Result<ChildInfo, WhichChildError>>),
     Handle(Label, Reply<Option<StartInfo>>),
     Count(Reply<ChildCount>),
 }
 
-impl<F> GroupCall<F> {
+impl<F> StaticCall<F> {
     /// Builds an error reply. Returns `None` for read-only calls, which are never rejected.
-    pub(super) fn refuse(self, error: CallError) -> Option<Answer> {
+    pub(super) fn reject(self, error: CallError) -> Option<Response> {
         match self {
-            Self::Start(_, _, reply) => Some(Answer::new(reply, Err(error.into()))),
-            Self::Restart(_, reply) => Some(Answer::new(reply, Err(error.into()))),
-            Self::RestartGroup(_, reply) => Some(Answer::new(reply, Err(error.into()))),
-            Self::Terminate(_, reply) => Some(Answer::new(reply, Err(error.into()))),
-            Self::Delete(_, reply) => Some(Answer::new(reply, Err(error.into()))),
+            Self::Start(_, _, reply) => Some(Response::new(reply, Err(error.into()))),
+            Self::Restart(_, reply) => Some(Response::new(reply, Err(error.into()))),
+            Self::RestartGroup(_, reply) => Some(Response::new(reply, Err(error.into()))),
+            Self::Terminate(_, reply) => Some(Response::new(reply, Err(error.into()))),
+            Self::Delete(_, reply) => Some(Response::new(reply, Err(error.into()))),
             Self::Reconfigure(_, reply) | Self::Upgrade(_, _, reply) => {
-                Some(Answer::new(reply, Err(error.into())))
+                Some(Response::new(reply, Err(error.into())))
             }
-            Self::WhichAll(_) | Self::Which(..) | Self::Handle(..) | Self::Count(_) => None,
+            Self::List(_) | Self::Which(..) | Self::Handle(..) | Self::Count(_) => None,
         }
     }
 
@@ -86,7 +86,7 @@ impl<F> GroupCall<F> {
             Self::Terminate(_, reply) => reply.is_awaited(),
             Self::Delete(_, reply) => reply.is_awaited(),
             Self::Reconfigure(_, reply) | Self::Upgrade(_, _, reply) => reply.is_awaited(),
-            Self::WhichAll(reply) => reply.is_awaited(),
+            Self::List(reply) => reply.is_awaited(),
             Self::Which(_, reply) => reply.is_awaited(),
             Self::Handle(_, reply) => reply.is_awaited(),
             Self::Count(reply) => reply.is_awaited(),
@@ -94,48 +94,48 @@ impl<F> GroupCall<F> {
     }
 }
 
-impl<F: Clone> Group<F> {
+impl<F: Clone> StaticMachine<F> {
     /// Serves a read-only call immediately, and queues any other call.
-    pub(super) fn take(
+    pub(super) fn handle_call(
         &mut self,
-        request: GroupRequest<F>,
-        moment: &Moment<'_>,
+        request: StaticRequest<F>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
-        let GroupRequest { call, caller } = request;
+        let StaticRequest { call, caller } = request;
         let children = &self.lifecycle.children;
-        let find = |id: &Label| children.labelled(id).and_then(|key| children.get(key));
-        let answer = match call {
-            GroupCall::WhichAll(reply) => Answer::new(reply, children.infos()),
-            GroupCall::Which(id, reply) => {
+        let find = |id: &Label| children.by_label(id).and_then(|key| children.get(key));
+        let response = match call {
+            StaticCall::List(reply) => Response::new(reply, children.infos()),
+            StaticCall::Which(id, reply) => {
                 let found = find(&id).map(Child::info);
-                Answer::new(reply, found.ok_or(WhichChildError::NotFound))
+                Response::new(reply, found.ok_or(WhichChildError::NotFound))
             }
-            GroupCall::Handle(id, reply) => {
+            StaticCall::Handle(id, reply) => {
                 let running =
                     find(&id).filter(|child| matches!(child.state(), State::Running { .. }));
-                Answer::new(reply, running.and_then(|child| child.info.clone()))
+                Response::new(reply, running.and_then(|child| child.info.clone()))
             }
-            GroupCall::Count(reply) => Answer::new(reply, children.count()),
-            GroupCall::Start(..)
-            | GroupCall::Restart(..)
-            | GroupCall::RestartGroup(..)
-            | GroupCall::Terminate(..)
-            | GroupCall::Delete(..)
-            | GroupCall::Reconfigure(..)
-            | GroupCall::Upgrade(..) => {
-                self.queue(GroupRequest { call, caller }, moment, fx);
+            StaticCall::Count(reply) => Response::new(reply, children.count()),
+            StaticCall::Start(..)
+            | StaticCall::Restart(..)
+            | StaticCall::RestartGroup(..)
+            | StaticCall::Terminate(..)
+            | StaticCall::Delete(..)
+            | StaticCall::Reconfigure(..)
+            | StaticCall::Upgrade(..) => {
+                self.queue(StaticRequest { call, caller }, env, fx);
                 return;
             }
         };
-        fx.push(Effect::Answer(answer));
+        fx.push(Effect::Respond(response));
     }
 
     /// Executes a call. No operation is in progress.
     pub(super) fn perform(
         &mut self,
-        request: GroupRequest<F>,
-        moment: &Moment<'_>,
+        request: StaticRequest<F>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
         if !request.call.is_awaited() {
@@ -144,7 +144,7 @@ impl<F: Clone> Group<F> {
         }
         let caller = request.caller();
         match request.call {
-            GroupCall::Start(policy, factory, reply) => {
+            StaticCall::Start(policy, factory, reply) => {
                 if let Err(error) = self.check_new(&policy) {
                     fx.push(Effect::respond(reply, Err(error)));
                     return;
@@ -153,14 +153,14 @@ impl<F: Clone> Group<F> {
                 let key = self.lifecycle.add(*policy, label, factory, fx);
                 self.operation = Some(Operation::new(Purpose::StartChild(reply)).start([key]));
             }
-            GroupCall::Restart(id, reply) => match self.check_restart(&id) {
+            StaticCall::Restart(id, reply) => match self.check_restart(&id) {
                 Ok(key) => {
                     let operation = Operation::new(Purpose::RestartChild(reply));
                     self.operation = Some(operation.start([key]));
                 }
-                Err(error) => fx.push(Effect::Answer(Answer::new(reply, Err(error)))),
+                Err(error) => fx.push(Effect::Respond(Response::new(reply, Err(error)))),
             },
-            GroupCall::RestartGroup(id, reply) => match self.lifecycle.children.labelled(&id) {
+            StaticCall::RestartGroup(id, reply) => match self.lifecycle.children.by_label(&id) {
                 Some(key) => {
                     self.begin_restart(key, Purpose::RestartGroup(reply));
                     if let Some(operation) = &mut self.operation {
@@ -172,24 +172,24 @@ impl<F: Clone> Group<F> {
                     fx.push(Effect::respond(reply, Err(error)));
                 }
             },
-            GroupCall::Terminate(id, reply) => self.terminate(&id, reply, caller, fx),
-            GroupCall::Delete(id, reply) => {
+            StaticCall::Terminate(id, reply) => self.terminate(&id, reply, caller, fx),
+            StaticCall::Delete(id, reply) => {
                 let result = self.delete(&id, fx);
                 fx.push(Effect::respond(reply, result));
             }
-            GroupCall::Reconfigure(flags, reply) => {
+            StaticCall::Reconfigure(flags, reply) => {
                 let result = self.reconfigure(flags, fx);
                 fx.push(Effect::respond(reply, result));
             }
-            GroupCall::Upgrade(flags, children, reply) => {
+            StaticCall::Upgrade(flags, children, reply) => {
                 let result = self.upgrade(flags, children, fx);
                 fx.push(Effect::respond(reply, result));
             }
             // These are never queued.
-            GroupCall::WhichAll(_)
-            | GroupCall::Which(..)
-            | GroupCall::Handle(..)
-            | GroupCall::Count(_) => self.take(request, moment, fx),
+            StaticCall::List(_)
+            | StaticCall::Which(..)
+            | StaticCall::Handle(..)
+            | StaticCall::Count(_) => self.handle_call(request, env, fx),
         }
     }
 
@@ -201,7 +201,7 @@ impl<F: Clone> Group<F> {
         caller: Option<ProcessId>,
         fx: &mut Vec<Effect<F>>,
     ) {
-        let key = self.lifecycle.children.labelled(id);
+        let key = self.lifecycle.children.by_label(id);
         let found = key.and_then(|key| Some((key, self.lifecycle.children.get(key)?)));
         let Some((key, child)) = found else {
             let error = TerminateChildError::NotFound;
@@ -216,7 +216,7 @@ impl<F: Clone> Group<F> {
         }
         let termination = Termination {
             policy: child.policy.clone(),
-            process: child.present(),
+            process: child.current_or_previous(),
             siblings,
         };
         let purpose = Purpose::TerminateChild(Box::new(termination), Some(reply));
@@ -226,23 +226,28 @@ impl<F: Clone> Group<F> {
     }
 
     /// Queues a call, unless its result is already known.
-    fn queue(&mut self, request: GroupRequest<F>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    fn queue(&mut self, request: StaticRequest<F>, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         if self.is_stopping() {
-            fx.extend(request.call.refuse(CallError::Stopping).map(Effect::Answer));
+            fx.extend(
+                request
+                    .call
+                    .reject(CallError::Stopping)
+                    .map(Effect::Respond),
+            );
             return;
         }
-        let Some(request) = self.cancel_start(request, moment, fx) else {
+        let Some(request) = self.cancel_start(request, env, fx) else {
             return;
         };
-        if self.is_about_a_restart(&request.call) {
+        if self.conflicts_with_restart(&request.call) {
             // The operation cannot change the result.
-            self.perform(request, moment, fx);
+            self.perform(request, env, fx);
         } else if request.caller.is_some_and(|caller| self.waits_for(caller)) {
-            let answer = request.call.refuse(CallError::WouldDeadlock);
-            fx.extend(answer.map(Effect::Answer));
+            let response = request.call.reject(CallError::WouldDeadlock);
+            fx.extend(response.map(Effect::Respond));
         } else if self.waiting.len() >= CAPACITY {
             let error = CallError::Overloaded { limit: CAPACITY };
-            fx.extend(request.call.refuse(error).map(Effect::Answer));
+            fx.extend(request.call.reject(error).map(Effect::Respond));
         } else {
             self.waiting.push_back(request);
         }
@@ -250,7 +255,7 @@ impl<F: Clone> Group<F> {
 
     /// Returns `true` if the supervisor is waiting for the caller to start or exit.
     fn waits_for(&self, caller: Descendant) -> bool {
-        let key = self.lifecycle.children.of_process(caller.child);
+        let key = self.lifecycle.children.by_process(caller.child);
         match key.and_then(|key| self.lifecycle.children.state(key)) {
             Some(State::Starting { process, ignored }) if *process == caller.child => {
                 *ignored || caller.is_starting
@@ -261,7 +266,7 @@ impl<F: Clone> Group<F> {
                 | State::Spawning
                 | State::Starting { .. }
                 | State::Running { .. }
-                | State::Ended { .. }
+                | State::Exited { .. }
                 | State::Restarting,
             )
             | None => false,
@@ -270,42 +275,42 @@ impl<F: Clone> Group<F> {
 
     /// Begins stopping a child. Pending calls from the child or its descendants fail
     /// immediately, because the child may wait for the reply before it exits.
-    pub(super) fn stop(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    pub(super) fn stop(&mut self, key: ChildKey, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         let process = self.lifecycle.children.state(key).and_then(State::process);
-        self.lifecycle.stop(key, moment.now, fx);
+        self.lifecycle.stop(key, env.now, fx);
         let Some(process) = process else { return };
         let error = CallError::WouldDeadlock;
         let waiting = std::mem::take(&mut self.waiting).into_iter();
         let (own, others): (VecDeque<_>, _) =
             waiting.partition(|request| request.caller() == Some(process));
         self.waiting = others;
-        let refused = own.into_iter();
-        let refused = refused.filter_map(|request| request.call.refuse(error));
-        fx.extend(refused.map(Effect::Answer));
+        let rejected = own.into_iter();
+        let rejected = rejected.filter_map(|request| request.call.reject(error));
+        fx.extend(rejected.map(Effect::Respond));
         if let Some(operation) = &mut self.operation
             && operation.caller == Some(process)
         {
-            fx.extend(operation.purpose.answer_early(error).map(Effect::Answer));
+            fx.extend(operation.purpose.respond_early(error).map(Effect::Respond));
         }
     }
 
     /// Returns `true` if the call must be rejected because its child is being restarted. It
     /// is rejected immediately, so that the caller does not wait for a child that hangs
     /// during startup.
-    fn is_about_a_restart(&self, call: &GroupCall<F>) -> bool {
+    fn conflicts_with_restart(&self, call: &StaticCall<F>) -> bool {
         let id = match call {
-            GroupCall::Start(policy, ..) => &policy.id,
-            GroupCall::Restart(id, _) | GroupCall::Delete(id, _) => id,
-            GroupCall::Terminate(..)
-            | GroupCall::RestartGroup(..)
-            | GroupCall::Reconfigure(..)
-            | GroupCall::Upgrade(..)
-            | GroupCall::WhichAll(_)
-            | GroupCall::Which(..)
-            | GroupCall::Handle(..)
-            | GroupCall::Count(_) => return false,
+            StaticCall::Start(policy, ..) => &policy.id,
+            StaticCall::Restart(id, _) | StaticCall::Delete(id, _) => id,
+            StaticCall::Terminate(..)
+            | StaticCall::RestartGroup(..)
+            | StaticCall::Reconfigure(..)
+            | StaticCall::Upgrade(..)
+            | StaticCall::List(_)
+            | StaticCall::Which(..)
+            | StaticCall::Handle(..)
+            | StaticCall::Count(_) => return false,
         };
-        let key = self.lifecycle.children.labelled(id);
+        let key = self.lifecycle.children.by_label(id);
         key.is_some_and(|key| self.is_being_restarted(key))
     }
 
@@ -323,15 +328,15 @@ impl<F: Clone> Group<F> {
     /// that hangs during startup could not be stopped. Returns any other request unchanged.
     fn cancel_start(
         &mut self,
-        request: GroupRequest<F>,
-        moment: &Moment<'_>,
+        request: StaticRequest<F>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
-    ) -> Option<GroupRequest<F>> {
+    ) -> Option<StaticRequest<F>> {
         let caller = request.caller;
-        let GroupCall::Terminate(id, reply) = request.call else {
+        let StaticCall::Terminate(id, reply) = request.call else {
             return Some(request);
         };
-        let key = self.lifecycle.children.labelled(&id);
+        let key = self.lifecycle.children.by_label(&id);
         let key = key.filter(|key| {
             self.is_being_restarted(*key)
                 && matches!(
@@ -345,7 +350,7 @@ impl<F: Clone> Group<F> {
                 operation.stops.push_front(key);
                 let process = self.lifecycle.children.state(key).and_then(State::process);
                 self.lifecycle.restart_cancelled(key, fx);
-                self.stop(key, moment, fx);
+                self.stop(key, env, fx);
                 if caller.is_some_and(|caller| Some(caller.child) == process) {
                     let error = CallError::WouldDeadlock.into();
                     fx.push(Effect::respond(reply, Err(error)));
@@ -355,14 +360,14 @@ impl<F: Clone> Group<F> {
                 None
             }
             (None, _) | (_, None) => {
-                let call = GroupCall::Terminate(id, reply);
-                Some(GroupRequest { call, caller })
+                let call = StaticCall::Terminate(id, reply);
+                Some(StaticRequest { call, caller })
             }
         }
     }
 
     /// Replies to the caller that stopped a child during its start.
-    pub(super) fn conclude_cancelled_start(&mut self, stopped: ChildKey, fx: &mut Vec<Effect<F>>) {
+    pub(super) fn complete_cancelled_start(&mut self, stopped: ChildKey, fx: &mut Vec<Effect<F>>) {
         if let Some(cancelled) = self.cancelled_start.take_if(|start| start.key == stopped) {
             fx.push(Effect::respond(cancelled.reply, Ok(())));
         }
@@ -370,9 +375,9 @@ impl<F: Clone> Group<F> {
 
     fn check_new(&self, policy: &ChildPolicy) -> Result<(), StartChildError> {
         let children = &self.lifecycle.children;
-        let Some(key) = children.labelled(&policy.id) else {
+        let Some(key) = children.by_label(&policy.id) else {
             validation::child(policy, &self.flags)?;
-            let is_sibling = |id: &Label| children.labelled(id).is_some();
+            let is_sibling = |id: &Label| children.by_label(id).is_some();
             validation::peers(policy, is_sibling)?;
             validation::dependencies(policy, is_sibling)?;
             return Ok(());
@@ -386,14 +391,14 @@ impl<F: Clone> Group<F> {
     }
 
     fn check_restart(&self, id: &Label) -> Result<ChildKey, RestartChildError> {
-        let key = self.lifecycle.children.labelled(id);
+        let key = self.lifecycle.children.by_label(id);
         let key = key.ok_or(RestartChildError::NotFound)?;
         if self.is_being_restarted(key) {
             return Err(RestartChildError::Restarting);
         }
         match self.lifecycle.children.state(key) {
             Some(State::Stopped) => Ok(key),
-            Some(State::Restarting | State::Ended { .. }) => Err(RestartChildError::Restarting),
+            Some(State::Restarting | State::Exited { .. }) => Err(RestartChildError::Restarting),
             Some(
                 State::Spawning
                 | State::Starting { .. }
@@ -405,7 +410,7 @@ impl<F: Clone> Group<F> {
     }
 
     fn delete(&mut self, id: &Label, fx: &mut Vec<Effect<F>>) -> Result<(), DeleteChildError> {
-        let key = self.lifecycle.children.labelled(id);
+        let key = self.lifecycle.children.by_label(id);
         let key = key.ok_or(DeleteChildError::NotFound)?;
         if self.is_being_restarted(key) {
             return Err(DeleteChildError::Restarting);
@@ -415,7 +420,7 @@ impl<F: Clone> Group<F> {
                 self.lifecycle.discard(key, fx);
                 Ok(())
             }
-            Some(State::Restarting | State::Ended { .. }) => Err(DeleteChildError::Restarting),
+            Some(State::Restarting | State::Exited { .. }) => Err(DeleteChildError::Restarting),
             Some(
                 State::Spawning
                 | State::Starting { .. }
@@ -434,10 +439,10 @@ impl<F: Clone> Group<F> {
         for (_, child) in self.lifecycle.children.iter() {
             validation::child(&child.policy, &flags)?;
         }
-        self.take_over(flags, fx)
+        self.apply_flags(flags, fx)
     }
 
-    fn take_over(
+    fn apply_flags(
         &mut self,
         flags: SupervisorFlags,
         fx: &mut Vec<Effect<F>>,
@@ -456,7 +461,7 @@ impl<F: Clone> Group<F> {
             self.operation = Some(Operation::new(Purpose::Restart).start(free));
         }
         self.flags = flags;
-        fx.push(Effect::Announce(SupervisionEvent::SupervisorReconfigured {
+        fx.push(Effect::Emit(SupervisionEvent::SupervisorReconfigured {
             supervisor: self.lifecycle.supervisor,
             strategy: flags.strategy,
             intensity: flags.limit.intensity,
@@ -476,22 +481,22 @@ impl<F: Clone> Group<F> {
         fx: &mut Vec<Effect<F>>,
     ) -> Result<(), ReconfigureError> {
         // Validate in the resulting order: replaced specs in place, new specs last.
-        let present = self
+        let existing = self
             .lifecycle
             .children
             .iter()
             .map(|(_, child)| &child.policy);
         let new = |id: &Label| children.iter().find(|(policy, _)| policy.id == *id);
-        let replaced = present.map(|old| new(&old.id).map_or(old, |(policy, _)| policy));
-        let is_new = |policy: &&ChildPolicy| self.lifecycle.children.labelled(&policy.id).is_none();
+        let replaced = existing.map(|old| new(&old.id).map_or(old, |(policy, _)| policy));
+        let is_new = |policy: &&ChildPolicy| self.lifecycle.children.by_label(&policy.id).is_none();
         let added = children.iter().map(|(policy, _)| policy).filter(is_new);
         validation::unique(children.iter().map(|(policy, _)| policy))?;
         let all = replaced.chain(added).collect::<Vec<_>>();
         validation::children(all.into_iter(), &flags)?;
-        self.take_over(flags, fx)?;
+        self.apply_flags(flags, fx)?;
         for (policy, factory) in children {
-            match self.lifecycle.children.labelled(&policy.id) {
-                Some(key) => self.lifecycle.respecify(key, policy, factory, fx),
+            match self.lifecycle.children.by_label(&policy.id) {
+                Some(key) => self.lifecycle.replace_spec(key, policy, factory, fx),
                 None => {
                     let label = policy.id.clone();
                     self.lifecycle.add(policy, label, factory, fx);

@@ -7,12 +7,12 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use super::decision::{self, AfterEnd};
-use super::lifecycle::{Budget, ChildLifecycle, End, StartOutcome};
+use super::decision::{self, ExitAction};
+use super::lifecycle::{ChildLifecycle, ExitKind, RestartDecision, StartOutcome};
 use super::operation::{Operation, Purpose};
-use super::static_call::{CancelledStart, GroupRequest};
+use super::static_call::{CancelledStart, StaticRequest};
 use super::table::{ChildKey, State};
-use super::{Answer, Effect, Handling, Input, Machine, Moment};
+use super::{Effect, Env, Handling, Input, Machine, Response};
 use crate::event::SupervisionEvent;
 use crate::failure::Severity;
 use crate::label::Label;
@@ -26,36 +26,36 @@ use crate::supervision::policy::{ChildPolicy, SupervisorFlags};
 use crate::types::{Restart, Strategy};
 
 /// A static supervisor.
-pub(crate) struct Group<F> {
+pub(crate) struct StaticMachine<F> {
     pub(super) lifecycle: ChildLifecycle<F>,
     pub(super) flags: SupervisorFlags,
     /// The initial children.
-    first: Vec<(ChildPolicy, F)>,
+    initial_children: Vec<(ChildPolicy, F)>,
     pub(super) operation: Option<Operation>,
     /// Children that exited on their own during an operation. An entry is skipped if the
     /// operation has since stopped or restarted the child.
-    ended: VecDeque<ChildKey>,
+    exited: VecDeque<ChildKey>,
     /// A child that a caller stops while a restart is starting it.
     pub(super) cancelled_start: Option<CancelledStart>,
     /// Calls queued until the operation completes; at most
     /// [`CAPACITY`](super::CAPACITY).
-    pub(super) waiting: VecDeque<GroupRequest<F>>,
+    pub(super) waiting: VecDeque<StaticRequest<F>>,
     /// Whether due restarts run before queued calls. Alternates so that neither starves.
     restarts_next: bool,
 }
 
-impl<F: Clone> Group<F> {
+impl<F: Clone> StaticMachine<F> {
     pub(crate) fn new(
         supervisor: ProcessId,
         flags: SupervisorFlags,
-        first: Vec<(ChildPolicy, F)>,
+        initial_children: Vec<(ChildPolicy, F)>,
     ) -> Self {
         Self {
             lifecycle: ChildLifecycle::new(supervisor),
             flags,
-            first,
+            initial_children,
             operation: None,
-            ended: VecDeque::new(),
+            exited: VecDeque::new(),
             cancelled_start: None,
             waiting: VecDeque::new(),
             restarts_next: false,
@@ -73,7 +73,7 @@ impl<F: Clone> Group<F> {
     }
 
     fn begin(&mut self, fx: &mut Vec<Effect<F>>) {
-        for (policy, factory) in std::mem::take(&mut self.first) {
+        for (policy, factory) in std::mem::take(&mut self.initial_children) {
             let label = policy.id.clone();
             self.lifecycle.add(policy, label, factory, fx);
         }
@@ -94,15 +94,15 @@ impl<F: Clone> Group<F> {
         let abandoned = self.operation.take();
         let abandoned =
             abandoned.and_then(|operation| operation.purpose.abandon(CallError::Stopping));
-        fx.extend(abandoned.map(Effect::Answer));
+        fx.extend(abandoned.map(Effect::Respond));
         let waiting = std::mem::take(&mut self.waiting);
         fx.extend(
             waiting
                 .into_iter()
-                .filter_map(|request| request.call.refuse(CallError::Stopping))
-                .map(Effect::Answer),
+                .filter_map(|request| request.call.reject(CallError::Stopping))
+                .map(Effect::Respond),
         );
-        fx.push(Effect::Announce(SupervisionEvent::SupervisorStopping {
+        fx.push(Effect::Emit(SupervisionEvent::SupervisorStopping {
             supervisor: self.lifecycle.supervisor,
             reason: reason.clone(),
         }));
@@ -110,18 +110,18 @@ impl<F: Clone> Group<F> {
         self.operation = Some(Operation::new(Purpose::Shutdown(reason, error)).stop(stops));
     }
 
-    pub(super) fn stop_if_all_ended(&mut self, fx: &mut Vec<Effect<F>>) {
-        if self.flags.stop_when_all_ended && decision::all_ended(&self.lifecycle.children) {
+    pub(super) fn stop_if_all_stopped(&mut self, fx: &mut Vec<Effect<F>>) {
+        if self.flags.stop_when_all_ended && decision::all_stopped(&self.lifecycle.children) {
             self.shut_down(ExitReason::SHUTDOWN, None, fx);
         }
     }
 
     /// Advances until the next step needs an input.
-    fn run(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    fn run(&mut self, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         loop {
             let progressed = match self.operation {
-                Some(_) => self.step(moment, fx),
-                None => self.next_work(moment, fx),
+                Some(_) => self.step(env, fx),
+                None => self.next_work(env, fx),
             };
             if !progressed {
                 return;
@@ -130,12 +130,12 @@ impl<F: Clone> Group<F> {
     }
 
     /// Performs one step of the operation. Returns `false` if it needs an input.
-    fn step(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) -> bool {
+    fn step(&mut self, env: &Env<'_>, fx: &mut Vec<Effect<F>>) -> bool {
         let Some(operation) = &mut self.operation else {
             return true;
         };
         if let Some(key) = operation.stops.front().copied() {
-            if !self.stop_step(key, moment, fx) {
+            if !self.stop_step(key, env, fx) {
                 return false;
             }
             if let Some(operation) = &mut self.operation {
@@ -150,7 +150,7 @@ impl<F: Clone> Group<F> {
     }
 
     /// Returns `true` if the child is stopped, and otherwise ensures that it is stopping.
-    fn stop_step(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) -> bool {
+    fn stop_step(&mut self, key: ChildKey, env: &Env<'_>, fx: &mut Vec<Effect<F>>) -> bool {
         match self.lifecycle.children.state(key).cloned() {
             None => return true,
             Some(State::Stopped) => {}
@@ -160,7 +160,7 @@ impl<F: Clone> Group<F> {
                     self.lifecycle.restart_cancelled(key, fx);
                 }
             }
-            Some(State::Ended {
+            Some(State::Exited {
                 process, reason, ..
             }) => {
                 // The child exited on its own during the operation. The operation
@@ -173,16 +173,16 @@ impl<F: Clone> Group<F> {
                         process,
                         reason,
                     };
-                    let how_bad = if self.is_stopping() {
+                    let severity = if self.is_stopping() {
                         Severity::Error
                     } else {
                         Severity::Warning
                     };
-                    fx.push(Effect::Settle(failure, Handling::Report(how_bad)));
+                    fx.push(Effect::Settle(failure, Handling::Report(severity)));
                 }
             }
             Some(State::Starting { .. } | State::Running { .. }) => {
-                self.stop(key, moment, fx);
+                self.stop(key, env, fx);
                 return false;
             }
             Some(State::Spawning | State::Stopping { .. }) => return false,
@@ -206,7 +206,7 @@ impl<F: Clone> Group<F> {
                 false
             }
             Some(State::Spawning | State::Starting { .. } | State::Stopping { .. }) => false,
-            Some(State::Running { .. } | State::Ended { .. } | State::Restarting) | None => {
+            Some(State::Running { .. } | State::Exited { .. } | State::Restarting) | None => {
                 if let Some(operation) = &mut self.operation {
                     operation.starts.pop_front();
                 }
@@ -223,19 +223,19 @@ impl<F: Clone> Group<F> {
         match operation.purpose {
             Purpose::Begin => {
                 fx.push(Effect::Ready);
-                self.stop_if_all_ended(fx);
+                self.stop_if_all_stopped(fx);
             }
-            Purpose::Restart => self.stop_if_all_ended(fx),
+            Purpose::Restart => self.stop_if_all_stopped(fx),
             Purpose::RestartGroup(reply) => {
                 fx.push(Effect::respond(reply, Ok(())));
-                self.stop_if_all_ended(fx);
+                self.stop_if_all_stopped(fx);
             }
-            // `conclude_start` replies to these callers.
+            // `complete_start` replies to these callers.
             Purpose::StopSiblings | Purpose::StartChild(_) | Purpose::RestartChild(_) => {}
             Purpose::TerminateChild(done, reply) => {
                 self.notify_peers(&done.policy, done.process, &ExitReason::SHUTDOWN, fx);
-                let answer = reply.map(|reply| Answer::new(reply, Ok(())));
-                fx.extend(answer.map(Effect::Answer));
+                let response = reply.map(|reply| Response::new(reply, Ok(())));
+                fx.extend(response.map(Effect::Respond));
                 if !done.siblings.is_empty() {
                     let children = &self.lifecycle.children;
                     let held = decision::held(self.flags.strategy, children, &done.siblings);
@@ -244,10 +244,10 @@ impl<F: Clone> Group<F> {
                 }
             }
             Purpose::Shutdown(reason, error) => {
-                fx.push(Effect::Announce(SupervisionEvent::SupervisorStopped {
+                fx.push(Effect::Emit(SupervisionEvent::SupervisorStopped {
                     supervisor: self.lifecycle.supervisor,
                 }));
-                fx.push(Effect::End(reason, error));
+                fx.push(Effect::Exit(reason, error));
                 return false;
             }
         }
@@ -255,25 +255,25 @@ impl<F: Clone> Group<F> {
     }
 
     /// Begins the next queued work. Returns `false` if there is none.
-    fn next_work(&mut self, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) -> bool {
-        if let Some(key) = self.ended.pop_front() {
-            self.own_end(key, moment, fx);
+    fn next_work(&mut self, env: &Env<'_>, fx: &mut Vec<Effect<F>>) -> bool {
+        if let Some(key) = self.exited.pop_front() {
+            self.handle_exit(key, env, fx);
             return true;
         }
-        if std::mem::take(&mut self.restarts_next) && self.restart_due(moment.now) {
+        if std::mem::take(&mut self.restarts_next) && self.restart_due(env.now) {
             return true;
         }
         let Some(request) = self.waiting.pop_front() else {
             return false;
         };
         self.restarts_next = true;
-        self.perform(request, moment, fx);
+        self.perform(request, env, fx);
         true
     }
 
     /// Begins the restart that is due, if there is one.
     fn restart_due(&mut self, now: Timestamp) -> bool {
-        let due = self.lifecycle.children.first_due();
+        let due = self.lifecycle.children.next_restart();
         let Some((_, key)) = due.filter(|(due, _)| *due <= now) else {
             return false;
         };
@@ -283,7 +283,7 @@ impl<F: Clone> Group<F> {
 
     /// Handles a child that exited and is not restarted: notifies its peers, and shuts down
     /// the supervisor if configured to.
-    pub(super) fn ended_for_good(
+    pub(super) fn handle_final_exit(
         &mut self,
         policy: &ChildPolicy,
         label: &Label,
@@ -294,13 +294,13 @@ impl<F: Clone> Group<F> {
         self.notify_peers(policy, process, reason, fx);
         let children = &self.lifecycle.children;
         if decision::shuts_down(self.flags.auto_shutdown, policy.significant, children) {
-            fx.push(Effect::Announce(SupervisionEvent::AutoShutdown {
+            fx.push(Effect::Emit(SupervisionEvent::AutoShutdown {
                 supervisor: self.lifecycle.supervisor,
                 child: label.clone(),
             }));
             self.shut_down(ExitReason::SHUTDOWN, None, fx);
         } else if self.operation.is_none() {
-            self.stop_if_all_ended(fx);
+            self.stop_if_all_stopped(fx);
         }
     }
 
@@ -319,11 +319,11 @@ impl<F: Clone> Group<F> {
     }
 
     /// Handles an exit that was not requested.
-    pub(super) fn own_end(&mut self, key: ChildKey, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    pub(super) fn handle_exit(&mut self, key: ChildKey, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         let Some(child) = self.lifecycle.children.get(key) else {
             return;
         };
-        let State::Ended {
+        let State::Exited {
             process,
             since,
             reason,
@@ -338,27 +338,30 @@ impl<F: Clone> Group<F> {
             reason: reason.clone(),
         };
         let abnormal = reason.is_abnormal();
-        match decision::after_end(policy.restart, &reason) {
-            AfterEnd::Restart => {
-                let ran = moment.now.since(since);
+        match decision::exit_action(policy.restart, &reason) {
+            ExitAction::Restart => {
+                let uptime = env.now.since(since);
                 let limits = (self.flags.limit, self.flags.backoff);
-                match self.lifecycle.budget(key, failure, ran, limits, moment, fx) {
-                    Budget::Restart(Duration::ZERO) => {
+                match self
+                    .lifecycle
+                    .decide_restart(key, failure, uptime, limits, env, fx)
+                {
+                    RestartDecision::Restart(Duration::ZERO) => {
                         self.lifecycle.children.set_stopped(key);
                         self.begin_restart(key, Purpose::Restart);
                     }
-                    Budget::Restart(delay) => self.delay_restart(key, moment.now + delay),
-                    Budget::ChildSpent => {
+                    RestartDecision::Restart(delay) => self.delay_restart(key, env.now + delay),
+                    RestartDecision::ChildLimitExceeded => {
                         self.lifecycle.children.set_stopped(key);
-                        self.ended_for_good(&policy, &label, Some(process), &reason, fx);
+                        self.handle_final_exit(&policy, &label, Some(process), &reason, fx);
                     }
-                    Budget::SupervisorSpent => {
+                    RestartDecision::SupervisorLimitExceeded => {
                         self.lifecycle.children.set_stopped(key);
                         self.shut_down(ExitReason::SHUTDOWN, None, fx);
                     }
                 }
             }
-            AfterEnd::Keep | AfterEnd::Drop => {
+            ExitAction::Keep | ExitAction::Drop => {
                 if abnormal {
                     fx.push(Effect::report_error(failure));
                 }
@@ -366,17 +369,17 @@ impl<F: Clone> Group<F> {
                 if policy.restart == Restart::Temporary {
                     self.lifecycle.discard(key, fx);
                 }
-                self.ended_for_good(&policy, &label, Some(process), &reason, fx);
+                self.handle_final_exit(&policy, &label, Some(process), &reason, fx);
             }
         }
     }
 
     /// Handles the outcome of a start.
-    pub(super) fn conclude_start(
+    pub(super) fn complete_start(
         &mut self,
         key: ChildKey,
         outcome: StartOutcome,
-        moment: &Moment<'_>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
         let current = self.operation.as_mut();
@@ -392,16 +395,16 @@ impl<F: Clone> Group<F> {
         operation.starts.pop_front();
         match outcome {
             StartOutcome::Started { process, info } => {
-                self.answer_start(Ok(StartedChild { process, info }), fx);
+                self.respond_to_start(Ok(StartedChild { process, info }), fx);
             }
             StartOutcome::Ignored => {
                 let child = self.lifecycle.children.get(key);
                 if child.is_some_and(|child| child.policy.restart == Restart::Temporary) {
                     self.lifecycle.discard(key, fx);
                 }
-                self.answer_start(Err(None), fx);
+                self.respond_to_start(Err(None), fx);
             }
-            StartOutcome::Failed(reason) => self.start_failed(key, reason, moment, fx),
+            StartOutcome::Failed(reason) => self.start_failed(key, reason, env, fx),
         }
     }
 
@@ -415,9 +418,9 @@ impl<F: Clone> Group<F> {
     ) {
         let Some(from) = process else { return };
         for (_, sibling) in self.lifecycle.children.iter() {
-            let tied = policy.peers.contains(&sibling.policy.id)
+            let is_peer = policy.peers.contains(&sibling.policy.id)
                 || sibling.policy.peers.contains(&policy.id);
-            if let (true, Some(to)) = (tied, sibling.state().process()) {
+            if let (true, Some(to)) = (is_peer, sibling.state().process()) {
                 let reason = reason.clone();
                 fx.push(Effect::Notify { to, from, reason });
             }
@@ -429,7 +432,7 @@ impl<F: Clone> Group<F> {
     fn delay_restart(&mut self, failed: ChildKey, due: Timestamp) {
         self.lifecycle
             .children
-            .change(failed, State::Restarting, Some(due));
+            .set_state(failed, State::Restarting, Some(due));
         if self.flags.strategy != Strategy::OneForOne {
             let group = decision::group(self.flags.strategy, &self.lifecycle.children, failed);
             let siblings = group.into_iter().rev().filter(|key| *key != failed);
@@ -439,7 +442,7 @@ impl<F: Clone> Group<F> {
 
     /// Replies to the caller that requested the start, if any. `Err(None)` means that the
     /// child declined to start.
-    fn answer_start(
+    fn respond_to_start(
         &mut self,
         result: Result<StartedChild, Option<ExitReason>>,
         fx: &mut Vec<Effect<F>>,
@@ -448,14 +451,14 @@ impl<F: Clone> Group<F> {
             return;
         };
         let has_failed = matches!(result, Err(Some(_)));
-        let answer = match operation.purpose {
-            Purpose::StartChild(reply) => Answer::new(
+        let response = match operation.purpose {
+            Purpose::StartChild(reply) => Response::new(
                 reply,
                 result.map_err(|reason| {
                     reason.map_or(StartChildError::Ignored, StartChildError::Failed)
                 }),
             ),
-            Purpose::RestartChild(reply) => Answer::new(
+            Purpose::RestartChild(reply) => Response::new(
                 reply,
                 result.map_err(|reason| {
                     reason.map_or(RestartChildError::Ignored, RestartChildError::Failed)
@@ -471,14 +474,14 @@ impl<F: Clone> Group<F> {
                 return;
             }
         };
-        fx.push(Effect::Answer(answer.carries_failure(has_failed)));
+        fx.push(Effect::Respond(response.carries_failure(has_failed)));
     }
 
     fn start_failed(
         &mut self,
         key: ChildKey,
         reason: ExitReason,
-        moment: &Moment<'_>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
         let child = self.lifecycle.label(key);
@@ -496,11 +499,11 @@ impl<F: Clone> Group<F> {
             Some(Purpose::StartChild(_)) => {
                 fx.push(Effect::Settle(failure, Handling::ReturnToCaller));
                 self.lifecycle.discard(key, fx);
-                self.answer_start(Err(Some(reason)), fx);
+                self.respond_to_start(Err(Some(reason)), fx);
             }
             Some(Purpose::RestartChild(_)) => {
                 fx.push(Effect::Settle(failure, Handling::ReturnToCaller));
-                self.answer_start(Err(Some(reason)), fx);
+                self.respond_to_start(Err(Some(reason)), fx);
             }
             Some(Purpose::RestartGroup(_)) => {
                 let operation = self.operation.as_mut();
@@ -513,7 +516,7 @@ impl<F: Clone> Group<F> {
                     };
                     fx.push(Effect::respond(reply, Err(error)));
                 }
-                self.try_again(key, failure, &reason, moment, fx);
+                self.retry_start(key, failure, &reason, env, fx);
             }
             Some(
                 Purpose::Restart
@@ -521,26 +524,26 @@ impl<F: Clone> Group<F> {
                 | Purpose::TerminateChild(..)
                 | Purpose::Shutdown(..),
             )
-            | None => self.try_again(key, failure, &reason, moment, fx),
+            | None => self.retry_start(key, failure, &reason, env, fx),
         }
     }
 
     /// Schedules another attempt after a start failed during a restart. The attempt also
     /// counts as a restart.
-    fn try_again(
+    fn retry_start(
         &mut self,
         key: ChildKey,
         failure: ChildFailed,
         reason: &ExitReason,
-        moment: &Moment<'_>,
+        env: &Env<'_>,
         fx: &mut Vec<Effect<F>>,
     ) {
         let limits = (self.flags.limit, self.flags.backoff);
         match self
             .lifecycle
-            .budget(key, failure, Duration::ZERO, limits, moment, fx)
+            .decide_restart(key, failure, Duration::ZERO, limits, env, fx)
         {
-            Budget::Restart(delay) => {
+            RestartDecision::Restart(delay) => {
                 // The next attempt also starts the rest of the group. Queued calls are
                 // served before it, as in OTP.
                 let group = decision::group(self.flags.strategy, &self.lifecycle.children, key);
@@ -550,64 +553,72 @@ impl<F: Clone> Group<F> {
                 if !rest.is_empty() {
                     // Siblings outside of the child's group start now: the next attempt does
                     // not start them.
-                    let due = Some(moment.now + delay);
-                    self.lifecycle.children.change(key, State::Restarting, due);
+                    let due = Some(env.now + delay);
+                    self.lifecycle
+                        .children
+                        .set_state(key, State::Restarting, due);
                     self.operation = Some(Operation::new(Purpose::Restart).start(rest));
                 } else if delay.is_zero() {
-                    let due = Some(moment.now);
-                    self.lifecycle.children.change(key, State::Restarting, due);
+                    let due = Some(env.now);
+                    self.lifecycle
+                        .children
+                        .set_state(key, State::Restarting, due);
                 } else {
-                    self.delay_restart(key, moment.now + delay);
+                    self.delay_restart(key, env.now + delay);
                 }
             }
-            Budget::ChildSpent => {
+            RestartDecision::ChildLimitExceeded => {
                 // Only this child is abandoned. Its siblings still start.
                 let Some(child) = self.lifecycle.children.get(key) else {
                     return;
                 };
                 let (policy, label) = (child.policy.clone(), child.label.clone());
-                self.ended_for_good(&policy, &label, child.last(), reason, fx);
+                self.handle_final_exit(&policy, &label, child.last(), reason, fx);
             }
-            Budget::SupervisorSpent => self.shut_down(ExitReason::SHUTDOWN, None, fx),
+            RestartDecision::SupervisorLimitExceeded => {
+                self.shut_down(ExitReason::SHUTDOWN, None, fx);
+            }
         }
     }
 }
 
-impl<F: Clone> Machine<F> for Group<F> {
-    type Call = GroupRequest<F>;
+impl<F: Clone> Machine<F> for StaticMachine<F> {
+    type Call = StaticRequest<F>;
 
-    fn handle(&mut self, input: Input<Self::Call>, moment: &Moment<'_>, fx: &mut Vec<Effect<F>>) {
+    fn handle(&mut self, input: Input<Self::Call>, env: &Env<'_>, fx: &mut Vec<Effect<F>>) {
         match input {
             Input::Begin => self.begin(fx),
             Input::Exit(reason) => self.shut_down(reason, None, fx),
             Input::Spawned(key, spawned) => {
-                if let Some(outcome) = self.lifecycle.spawned(key, spawned, moment.now, fx) {
-                    self.conclude_start(key, outcome, moment, fx);
+                if let Some(outcome) = self.lifecycle.spawned(key, spawned, env.now, fx) {
+                    self.complete_start(key, outcome, env, fx);
                 }
             }
-            Input::Answered(process, start) => {
+            Input::Acknowledged(process, start) => {
                 if let Some((key, outcome)) =
-                    self.lifecycle.answered(process, start, moment.now, fx)
+                    self.lifecycle.acknowledged(process, start, env.now, fx)
                 {
-                    self.conclude_start(key, outcome, moment, fx);
+                    self.complete_start(key, outcome, env, fx);
                 }
             }
-            Input::GaveUp(process, why) => self.lifecycle.gave_up(process, why),
-            Input::Ended(process, reason) => match self.lifecycle.ended(process, reason, fx) {
-                Some((key, End::Start(outcome))) => self.conclude_start(key, outcome, moment, fx),
-                Some((key, End::Own)) => self.ended.push_back(key),
-                Some((key, End::Stopped)) => self.conclude_cancelled_start(key, fx),
+            Input::LimitExceeded(process, details) => {
+                self.lifecycle.limit_exceeded(process, details);
+            }
+            Input::Exited(process, reason) => match self.lifecycle.exited(process, reason, fx) {
+                Some((key, ExitKind::Start(outcome))) => self.complete_start(key, outcome, env, fx),
+                Some((key, ExitKind::Unrequested)) => self.exited.push_back(key),
+                Some((key, ExitKind::Stopped)) => self.complete_cancelled_start(key, fx),
                 None => {}
             },
             Input::Tick => {
-                while self.lifecycle.enforce_limit(moment.now, fx) {}
+                while self.lifecycle.enforce_timeout(env.now, fx) {}
                 if self.operation.is_none() {
-                    self.restart_due(moment.now);
+                    self.restart_due(env.now);
                 }
             }
-            Input::Call(request) => self.take(request, moment, fx),
+            Input::Call(request) => self.handle_call(request, env, fx),
         }
-        self.run(moment, fx);
+        self.run(env, fx);
     }
 
     fn info(&self, process: ProcessId) -> Option<&StartInfo> {
@@ -616,10 +627,10 @@ impl<F: Clone> Machine<F> for Group<F> {
 
     fn deadline(&self) -> Option<Timestamp> {
         let children = &self.lifecycle.children;
-        let limit = children.first_limit().map(|(limit, _)| limit);
+        let limit = children.next_timeout().map(|(limit, _)| limit);
         // During an operation a due restart has to wait, so its time must not wake the
         // supervisor.
-        let due = children.first_due().map(|(due, _)| due);
+        let due = children.next_restart().map(|(due, _)| due);
         let due = due.filter(|_| self.operation.is_none());
         limit.into_iter().chain(due).min()
     }

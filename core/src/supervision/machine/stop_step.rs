@@ -58,8 +58,8 @@ impl StopStep {
     }
 
     /// Emits the event and executes the step on behalf of the supervisor.
-    pub(crate) fn carry_out(self, supervisor: &Context, announce: impl FnOnce(SupervisionEvent)) {
-        announce(self.event);
+    pub(crate) fn execute(self, supervisor: &Context, emit: impl FnOnce(SupervisionEvent)) {
+        emit(self.event);
         if self.kills {
             supervisor.node().kill(self.process);
         } else {

@@ -28,7 +28,7 @@ pub(super) enum State {
         since: Timestamp,
     },
     /// The process exited on its own, and the restart decision is pending.
-    Ended {
+    Exited {
         process: ProcessId,
         since: Timestamp,
         reason: ExitReason,
@@ -47,7 +47,7 @@ pub(super) enum State {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum StopCause {
     /// The supervisor or a caller requested the stop.
-    Wanted(ShutdownPolicy),
+    Requested(ShutdownPolicy),
     /// The child did not acknowledge its start in time.
     StartTimedOut,
 }
@@ -56,7 +56,7 @@ impl State {
     /// Returns the process, if any.
     pub(super) const fn process(&self) -> Option<ProcessId> {
         match self {
-            Self::Stopped | Self::Spawning | Self::Ended { .. } | Self::Restarting => None,
+            Self::Stopped | Self::Spawning | Self::Exited { .. } | Self::Restarting => None,
             Self::Starting { process, .. }
             | Self::Running { process, .. }
             | Self::Stopping { process, .. } => Some(*process),
@@ -64,9 +64,9 @@ impl State {
     }
 
     /// Returns `true` if the child can still be looked up by its first and previous processes.
-    const fn answers_to_last(&self) -> bool {
+    const fn matches_former_processes(&self) -> bool {
         match self {
-            Self::Spawning | Self::Starting { .. } | Self::Ended { .. } | Self::Restarting => true,
+            Self::Spawning | Self::Starting { .. } | Self::Exited { .. } | Self::Restarting => true,
             Self::Stopped | Self::Running { .. } | Self::Stopping { .. } => false,
         }
     }
@@ -77,7 +77,7 @@ impl State {
             Self::Spawning | Self::Starting { .. } => ChildStatus::Starting,
             Self::Running { .. } => ChildStatus::Running,
             // Until the restart decision is made, the child must not appear stopped.
-            Self::Ended { .. } | Self::Restarting => ChildStatus::Restarting,
+            Self::Exited { .. } | Self::Restarting => ChildStatus::Restarting,
             Self::Stopping { .. } => ChildStatus::Stopping,
         }
     }
@@ -101,7 +101,7 @@ pub(super) struct Child<F> {
     pub(super) info: Option<StartInfo>,
     /// Why a nested supervisor last exceeded its restart limit. Cleared when it starts
     /// again.
-    pub(super) gave_up: Option<Label>,
+    pub(super) limit_exceeded: Option<Label>,
     /// Dependencies that a stopped child had through a removed sibling or an earlier spec.
     /// The child may have been stopped for the restart of one of them, which must start it
     /// again.
@@ -123,8 +123,8 @@ impl<F> Child<F> {
     }
 
     /// Returns the current process, or the previous one during a restart.
-    pub(super) fn present(&self) -> Option<ProcessId> {
-        let restarting = matches!(self.state, State::Restarting | State::Ended { .. });
+    pub(super) fn current_or_previous(&self) -> Option<ProcessId> {
+        let restarting = matches!(self.state, State::Restarting | State::Exited { .. });
         self.state
             .process()
             .or_else(|| self.last.filter(|_| restarting))
@@ -153,23 +153,23 @@ impl<F> Child<F> {
         }
     }
 
-    fn names(&self) -> [Option<ProcessId>; 3] {
-        let [first, last] =
-            [self.first, self.last].map(|name| name.filter(|_| self.state.answers_to_last()));
+    fn known_processes(&self) -> [Option<ProcessId>; 3] {
+        let [first, last] = [self.first, self.last]
+            .map(|process| process.filter(|_| self.state.matches_former_processes()));
         [self.state.process(), first, last]
     }
 }
 
-/// The child table. [`Children::change`] keeps the indices up to date.
+/// The child table. [`Children::set_state`] keeps the indices up to date.
 pub(super) struct Children<F> {
     entries: BTreeMap<ChildKey, Child<F>>,
     labels: BTreeMap<Label, ChildKey>,
     processes: BTreeMap<ProcessId, ChildKey>,
     /// The times of scheduled restarts.
-    dues: BTreeSet<(Timestamp, ChildKey)>,
+    restart_times: BTreeSet<(Timestamp, ChildKey)>,
     /// The deadlines of starts and stops.
-    limits: BTreeSet<(Timestamp, ChildKey)>,
-    keys: u64,
+    timeouts: BTreeSet<(Timestamp, ChildKey)>,
+    next_key: u64,
     active: usize,
     supervisors: usize,
 }
@@ -180,9 +180,9 @@ impl<F> Children<F> {
             entries: BTreeMap::new(),
             labels: BTreeMap::new(),
             processes: BTreeMap::new(),
-            dues: BTreeSet::new(),
-            limits: BTreeSet::new(),
-            keys: 0,
+            restart_times: BTreeSet::new(),
+            timeouts: BTreeSet::new(),
+            next_key: 0,
             active: 0,
             supervisors: 0,
         }
@@ -194,13 +194,13 @@ impl<F> Children<F> {
 
     /// Returns the key of the next child to be inserted.
     pub(super) const fn next_key(&self) -> ChildKey {
-        ChildKey(self.keys)
+        ChildKey(self.next_key)
     }
 
     /// Appends a child. Labels must be unique.
     pub(super) fn insert(&mut self, policy: ChildPolicy, label: Label, factory: F) -> ChildKey {
         let key = self.next_key();
-        self.keys += 1;
+        self.next_key += 1;
         self.supervisors += usize::from(policy.kind == ChildKind::Supervisor);
         self.labels.insert(label.clone(), key);
         let child = Child {
@@ -212,7 +212,7 @@ impl<F> Children<F> {
             attempts: 0,
             restarts: 0,
             info: None,
-            gave_up: None,
+            limit_exceeded: None,
             former_dependencies: BTreeSet::new(),
             first: None,
             last: None,
@@ -225,7 +225,7 @@ impl<F> Children<F> {
 
     /// Replaces a child's spec with one that has the same id. `is_held` is `true` if the
     /// child is stopped until a dependency restarts.
-    pub(super) fn respecify(
+    pub(super) fn replace_spec(
         &mut self,
         key: ChildKey,
         policy: ChildPolicy,
@@ -280,12 +280,12 @@ impl<F> Children<F> {
         self.entries.get(&key).map(Child::state)
     }
 
-    pub(super) fn labelled(&self, label: &str) -> Option<ChildKey> {
+    pub(super) fn by_label(&self, label: &str) -> Option<ChildKey> {
         self.labels.get(label).copied()
     }
 
     /// Looks up a child by its process, or by its first or previous one during a restart.
-    pub(super) fn of_process(&self, process: ProcessId) -> Option<ChildKey> {
+    pub(super) fn by_process(&self, process: ProcessId) -> Option<ChildKey> {
         self.processes.get(&process).copied()
     }
 
@@ -305,17 +305,17 @@ impl<F> Children<F> {
     }
 
     /// Sets a child's state and the deadline of that state, if any.
-    pub(super) fn change(&mut self, key: ChildKey, state: State, deadline: Option<Timestamp>) {
+    pub(super) fn set_state(&mut self, key: ChildKey, state: State, deadline: Option<Timestamp>) {
         let Some(child) = self.entries.get_mut(&key) else {
             return;
         };
-        for name in child.names().into_iter().flatten() {
-            self.processes.remove(&name);
+        for process in child.known_processes().into_iter().flatten() {
+            self.processes.remove(&process);
         }
         self.active -= usize::from(child.state.process().is_some());
         if let Some(deadline) = child.deadline.take() {
-            self.dues.remove(&(deadline, key));
-            self.limits.remove(&(deadline, key));
+            self.restart_times.remove(&(deadline, key));
+            self.timeouts.remove(&(deadline, key));
         }
         if let State::Running { process, .. } = &state {
             child.first.get_or_insert(*process);
@@ -323,9 +323,9 @@ impl<F> Children<F> {
         }
         if let Some(deadline) = deadline {
             let deadlines = if state == State::Restarting {
-                &mut self.dues
+                &mut self.restart_times
             } else {
-                &mut self.limits
+                &mut self.timeouts
             };
             deadlines.insert((deadline, key));
         }
@@ -335,24 +335,24 @@ impl<F> Children<F> {
         child.deadline = deadline;
         child.state = state;
         self.active += usize::from(child.state.process().is_some());
-        for name in child.names().into_iter().flatten() {
-            self.processes.insert(name, key);
+        for process in child.known_processes().into_iter().flatten() {
+            self.processes.insert(process, key);
         }
     }
 
     /// Marks a child as having no process and no deadline.
     pub(super) fn set_stopped(&mut self, key: ChildKey) {
-        self.change(key, State::Stopped, None);
+        self.set_state(key, State::Stopped, None);
     }
 
     /// Returns the earliest scheduled restart.
-    pub(super) fn first_due(&self) -> Option<(Timestamp, ChildKey)> {
-        self.dues.first().copied()
+    pub(super) fn next_restart(&self) -> Option<(Timestamp, ChildKey)> {
+        self.restart_times.first().copied()
     }
 
     /// Returns the earliest start or stop deadline.
-    pub(super) fn first_limit(&self) -> Option<(Timestamp, ChildKey)> {
-        self.limits.first().copied()
+    pub(super) fn next_timeout(&self) -> Option<(Timestamp, ChildKey)> {
+        self.timeouts.first().copied()
     }
 
     /// Returns the state of each child, newest first.

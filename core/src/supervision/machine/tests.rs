@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use super::dynamic_machine::{Pool, PoolCall};
-use super::static_machine::Group;
+use super::dynamic_machine::{DynamicCall, DynamicMachine};
+use super::static_machine::StaticMachine;
 use super::table::ChildKey;
-use super::{Effect, Input, Machine, Moment};
+use super::{Effect, Env, Input, Machine};
 use crate::process::reply::reply;
 use crate::process::{ExitReason, ProcessId, SpawnError, Start};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
@@ -17,7 +17,7 @@ use crate::types::Strategy;
 /// No effects.
 const NOTHING: [&str; 0] = [];
 
-const REFUSED: SpawnError = SpawnError::TooManyProcesses { limit: 1 };
+const SPAWN_ERROR: SpawnError = SpawnError::TooManyProcesses { limit: 1 };
 
 fn process(local: u64) -> ProcessId {
     ProcessId {
@@ -42,12 +42,12 @@ impl<M: Machine<()>> Bench<M> {
     /// Feeds one input and returns the resulting effects, excluding emitted events.
     fn feed(&mut self, input: Input<M::Call>) -> Vec<String> {
         let mut fx = Vec::new();
-        let moment = Moment {
+        let env = Env {
             now: self.now,
-            draw: &|_, _| 0.0,
+            random: &|_, _| 0.0,
         };
-        self.machine.handle(input, &moment, &mut fx);
-        fx.iter().filter_map(word).collect()
+        self.machine.handle(input, &env, &mut fx);
+        fx.iter().filter_map(describe).collect()
     }
 
     fn due(&self) -> Option<Duration> {
@@ -56,18 +56,18 @@ impl<M: Machine<()>> Bench<M> {
     }
 }
 
-fn word(effect: &Effect<()>) -> Option<String> {
+fn describe(effect: &Effect<()>) -> Option<String> {
     match effect {
         Effect::Spawn(spawn) => Some(format!("spawn {}", spawn.name)),
         Effect::Stop(step) => {
-            let verb = if step.kills { "kill" } else { "ask" };
+            let verb = if step.kills { "kill" } else { "signal" };
             Some(format!("{verb} {}", step.process.local))
         }
-        Effect::Notify { to, from, .. } => Some(format!("tell {} of {}", to.local, from.local)),
-        Effect::Answer(_) => Some("answer".to_owned()),
+        Effect::Notify { to, from, .. } => Some(format!("notify {} of {}", to.local, from.local)),
+        Effect::Respond(_) => Some("respond".to_owned()),
         Effect::Ready => Some("ready".to_owned()),
-        Effect::End(reason, _) => Some(format!("end {reason}")),
-        Effect::Announce(_) | Effect::Settle(..) | Effect::GiveUp(_) => None,
+        Effect::Exit(reason, _) => Some(format!("exit {reason}")),
+        Effect::Emit(_) | Effect::Settle(..) | Effect::RecordLimitExceeded(_) => None,
     }
 }
 
@@ -86,28 +86,28 @@ fn limit(intensity: u32) -> RestartLimit {
     }
 }
 
-fn group(intensity: u32, children: &[(&str, bool)]) -> Bench<Group<()>> {
+fn static_machine(intensity: u32, children: &[(&str, bool)]) -> Bench<StaticMachine<()>> {
     let flags = SupervisorFlags {
         limit: limit(intensity),
         ..SupervisorFlags::new(Strategy::OneForOne)
     };
     let children = children.iter();
     let children = children.map(|(id, acknowledged)| (policy(id, *acknowledged), ()));
-    Bench::new(Group::new(process(1), flags, children.collect()))
+    Bench::new(StaticMachine::new(process(1), flags, children.collect()))
 }
 
-/// A pool with children that run as processes 10, 11, and so on.
-fn pool(intensity: u32, children: u64) -> Bench<Pool<()>> {
+/// A dynamic supervisor with children that run as processes 10, 11, and so on.
+fn dynamic_machine(intensity: u32, children: u64) -> Bench<DynamicMachine<()>> {
     let flags = DynamicSupervisorFlags {
         limit: limit(intensity),
         ..DynamicSupervisorFlags::default()
     };
-    let mut bench = Bench::new(Pool::new(process(1), flags));
+    let mut bench = Bench::new(DynamicMachine::new(process(1), flags));
     for child in 0..children {
         let (sender, _receiver) = reply();
         let policy = Box::new(policy("w", false));
-        let asked = bench.feed(Input::Call(PoolCall::Start(policy, (), sender)));
-        assert_eq!(asked, [format!("spawn w#{}", child + 1)]);
+        let effects = bench.feed(Input::Call(DynamicCall::Start(policy, (), sender)));
+        assert_eq!(effects, [format!("spawn w#{}", child + 1)]);
         let spawned = Ok(process(10 + child));
         bench.feed(Input::Spawned(ChildKey(child), spawned));
     }
@@ -116,60 +116,63 @@ fn pool(intensity: u32, children: u64) -> Bench<Pool<()>> {
 
 #[test]
 fn failed_spawn_is_retried_on_the_next_tick() {
-    let mut group = group(9, &[("a", false)]);
-    assert_eq!(group.feed(Input::Begin), ["spawn a"]);
+    let mut machine = static_machine(9, &[("a", false)]);
+    assert_eq!(machine.feed(Input::Begin), ["spawn a"]);
     let key = ChildKey(0);
-    assert_eq!(group.feed(Input::Spawned(key, Ok(process(2)))), ["ready"]);
-    let ended = Input::Ended(process(2), ExitReason::Killed);
-    assert_eq!(group.feed(ended), ["spawn a"]);
-    assert_eq!(group.feed(Input::Spawned(key, Err(REFUSED))), NOTHING);
-    assert_eq!(group.due(), Some(Duration::ZERO));
-    assert_eq!(group.feed(Input::Tick), ["spawn a"]);
+    assert_eq!(machine.feed(Input::Spawned(key, Ok(process(2)))), ["ready"]);
+    let exited = Input::Exited(process(2), ExitReason::Killed);
+    assert_eq!(machine.feed(exited), ["spawn a"]);
+    assert_eq!(machine.feed(Input::Spawned(key, Err(SPAWN_ERROR))), NOTHING);
+    assert_eq!(machine.due(), Some(Duration::ZERO));
+    assert_eq!(machine.feed(Input::Tick), ["spawn a"]);
 
-    let mut pool = pool(9, 1);
-    let ended = Input::Ended(process(10), ExitReason::Killed);
-    assert_eq!(pool.feed(ended), ["spawn w#1"]);
-    assert_eq!(pool.feed(Input::Spawned(key, Err(REFUSED))), NOTHING);
-    assert_eq!(pool.due(), Some(Duration::ZERO));
-    assert_eq!(pool.feed(Input::Tick), ["spawn w#1"]);
+    let mut dynamic = dynamic_machine(9, 1);
+    let exited = Input::Exited(process(10), ExitReason::Killed);
+    assert_eq!(dynamic.feed(exited), ["spawn w#1"]);
+    assert_eq!(dynamic.feed(Input::Spawned(key, Err(SPAWN_ERROR))), NOTHING);
+    assert_eq!(dynamic.due(), Some(Duration::ZERO));
+    assert_eq!(dynamic.feed(Input::Tick), ["spawn w#1"]);
 }
 
 #[test]
 fn due_restart_does_not_wake_a_busy_supervisor() {
-    let mut group = group(9, &[("a", false), ("b", true)]);
-    assert_eq!(group.feed(Input::Begin), ["spawn a"]);
+    let mut machine = static_machine(9, &[("a", false), ("b", true)]);
+    assert_eq!(machine.feed(Input::Begin), ["spawn a"]);
     let (a, b) = (ChildKey(0), ChildKey(1));
     let spawned = Input::Spawned(a, Ok(process(2)));
-    assert_eq!(group.feed(spawned), ["spawn b"]);
-    assert_eq!(group.feed(Input::Spawned(b, Ok(process(3)))), NOTHING);
-    let ready = Input::Answered(process(3), Start::Ready(None));
-    assert_eq!(group.feed(ready), ["ready"]);
+    assert_eq!(machine.feed(spawned), ["spawn b"]);
+    assert_eq!(machine.feed(Input::Spawned(b, Ok(process(3)))), NOTHING);
+    let ready = Input::Acknowledged(process(3), Start::Ready(None));
+    assert_eq!(machine.feed(ready), ["ready"]);
     // The spawn of a is rejected, and its retry is due when b has to be restarted.
-    group.feed(Input::Ended(process(2), ExitReason::Killed));
-    group.feed(Input::Spawned(a, Err(REFUSED)));
-    let ended = Input::Ended(process(3), ExitReason::Killed);
-    assert_eq!(group.feed(ended), ["spawn b"]);
-    group.feed(Input::Spawned(b, Ok(process(4))));
-    assert_eq!(group.due(), Some(Duration::from_secs(9)));
-    assert_eq!(group.feed(Input::Tick), NOTHING);
-    group.feed(Input::Answered(process(4), Start::Ready(None)));
-    assert_eq!(group.due(), Some(Duration::ZERO));
-    assert_eq!(group.feed(Input::Tick), ["spawn a"]);
+    machine.feed(Input::Exited(process(2), ExitReason::Killed));
+    machine.feed(Input::Spawned(a, Err(SPAWN_ERROR)));
+    let exited = Input::Exited(process(3), ExitReason::Killed);
+    assert_eq!(machine.feed(exited), ["spawn b"]);
+    machine.feed(Input::Spawned(b, Ok(process(4))));
+    assert_eq!(machine.due(), Some(Duration::from_secs(9)));
+    assert_eq!(machine.feed(Input::Tick), NOTHING);
+    machine.feed(Input::Acknowledged(process(4), Start::Ready(None)));
+    assert_eq!(machine.due(), Some(Duration::ZERO));
+    assert_eq!(machine.feed(Input::Tick), ["spawn a"]);
 }
 
 #[test]
 fn child_spawned_after_the_pool_exceeds_its_limit_is_stopped() {
-    let mut pool = pool(4, 2);
+    let mut dynamic = dynamic_machine(4, 2);
     let (first, second) = (ChildKey(0), ChildKey(1));
     for (key, process) in [(first, process(10)), (second, process(11))] {
-        pool.feed(Input::Ended(process, ExitReason::Killed));
-        pool.feed(Input::Spawned(key, Err(REFUSED)));
+        dynamic.feed(Input::Exited(process, ExitReason::Killed));
+        dynamic.feed(Input::Spawned(key, Err(SPAWN_ERROR)));
     }
     // Four restarts are used; the next rejection exceeds the limit.
-    assert_eq!(pool.feed(Input::Tick), ["spawn w#1", "spawn w#2"]);
-    assert_eq!(pool.feed(Input::Spawned(first, Err(REFUSED))), NOTHING);
+    assert_eq!(dynamic.feed(Input::Tick), ["spawn w#1", "spawn w#2"]);
+    assert_eq!(
+        dynamic.feed(Input::Spawned(first, Err(SPAWN_ERROR))),
+        NOTHING
+    );
     let spawned = Input::Spawned(second, Ok(process(30)));
-    assert_eq!(pool.feed(spawned), ["ask 30"]);
-    let ended = Input::Ended(process(30), ExitReason::SHUTDOWN);
-    assert_eq!(pool.feed(ended), ["end shutdown"]);
+    assert_eq!(dynamic.feed(spawned), ["signal 30"]);
+    let exited = Input::Exited(process(30), ExitReason::SHUTDOWN);
+    assert_eq!(dynamic.feed(exited), ["exit shutdown"]);
 }

@@ -56,15 +56,15 @@ impl Backoff {
         Duration::from_nanos(delay as u64)
     }
 
-    /// Returns the delay before consecutive restart number `attempt`, with jitter. `draw`
+    /// Returns the delay before consecutive restart number `attempt`, with jitter. `random`
     /// is a random number in `[0, 1)`.
     #[must_use]
-    pub fn delay(&self, attempt: u32, draw: f64) -> Duration {
+    pub fn delay(&self, attempt: u32, random: f64) -> Duration {
         let ceiling = self.ceiling(attempt);
         if self.jitter <= 0.0 {
             return ceiling;
         }
-        let delay = nanoseconds(ceiling) * (1.0 - self.jitter * draw);
+        let delay = nanoseconds(ceiling) * (1.0 - self.jitter * random);
         Duration::from_nanos(delay as u64).min(ceiling)
     }
 }
@@ -142,11 +142,11 @@ mod tests {
             cap in 0_u64..1_000_000,
             jitter in 0.0_f64..=1.0,
             attempt in 1_u32..10_000,
-            draw in 0.0_f64..1.0,
+            random in 0.0_f64..1.0,
         ) {
             let backoff = backoff(base, factor, cap, jitter);
             let ceiling = backoff.ceiling(attempt);
-            let delay = backoff.delay(attempt, draw);
+            let delay = backoff.delay(attempt, random);
             prop_assert!(delay <= ceiling && ceiling <= backoff.cap);
             // One nanosecond is lost to rounding down.
             let floor = ceiling.mul_f64(1.0 - jitter).saturating_sub(Duration::from_nanos(1));

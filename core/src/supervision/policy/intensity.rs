@@ -35,7 +35,7 @@ impl Default for RestartLimit {
 
 /// The result of checking a restart against a limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Verdict {
+pub(crate) struct LimitCheck {
     /// Restarts in the window, this one included.
     pub(crate) in_window: u32,
     /// Whether the restart is allowed.
@@ -48,7 +48,7 @@ pub(crate) struct Window(VecDeque<Timestamp>);
 
 impl Window {
     /// Checks whether a restart at `now` is within `limit`, and evicts expired entries.
-    pub(crate) fn consider(&mut self, limit: RestartLimit, now: Timestamp) -> Verdict {
+    pub(crate) fn check(&mut self, limit: RestartLimit, now: Timestamp) -> LimitCheck {
         while self
             .0
             .front()
@@ -59,7 +59,7 @@ impl Window {
         let in_window = u32::try_from(self.0.len())
             .unwrap_or(u32::MAX)
             .saturating_add(1);
-        Verdict {
+        LimitCheck {
             in_window,
             allowed: in_window <= limit.intensity,
         }
@@ -86,18 +86,18 @@ mod tests {
         }
     }
 
-    fn restart(window: &mut Window, limit: RestartLimit, now: Timestamp) -> Verdict {
-        let verdict = window.consider(limit, now);
-        if verdict.allowed {
+    fn restart(window: &mut Window, limit: RestartLimit, now: Timestamp) -> LimitCheck {
+        let check = window.check(limit, now);
+        if check.allowed {
             window.record(now);
         }
-        verdict
+        check
     }
 
     #[test]
     fn intensity_zero_allows_no_restart() {
-        let verdict = restart(&mut Window::default(), limit(0, 5), seconds(0));
-        assert_eq!((verdict.in_window, verdict.allowed), (1, false));
+        let check = restart(&mut Window::default(), limit(0, 5), seconds(0));
+        assert_eq!((check.in_window, check.allowed), (1, false));
     }
 
     #[test]
@@ -136,8 +136,8 @@ mod tests {
     fn restarts_spaced_wider_than_the_window_never_exceed() {
         let mut window = Window::default();
         for step in 0..1000 {
-            let verdict = restart(&mut window, limit(1, 5), seconds(step * 6));
-            assert!(verdict.allowed, "step {step}");
+            let check = restart(&mut window, limit(1, 5), seconds(step * 6));
+            assert!(check.allowed, "step {step}");
         }
         assert_eq!(window.0.len(), 1);
     }

@@ -190,8 +190,8 @@ pub(crate) fn dependencies(
 /// Validates a child of a dynamic supervisor.
 pub(crate) fn dynamic_child(policy: &ChildPolicy) -> Result<(), SpecError> {
     any_child(policy)?;
-    let tied = !policy.peers.is_empty() || !policy.dependencies.is_empty();
-    if policy.significant || tied {
+    let has_relations = !policy.peers.is_empty() || !policy.dependencies.is_empty();
+    if policy.significant || has_relations {
         return Err(SpecError::TiedDynamicChild {
             child: policy.id.clone(),
         });

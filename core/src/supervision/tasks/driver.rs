@@ -6,8 +6,8 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use super::error::TaskError;
-use super::shared_state::{End, Request, SharedState, TaskRecord};
-use super::task_table::Ended;
+use super::shared_state::{Request, SharedState, TaskExit, TaskRecord};
+use super::task_table::Exited;
 use crate::event::SupervisionEvent;
 use crate::failure::{Failure, Severity};
 use crate::process::{Context, ExitReason, ProcessId, Signal};
@@ -69,7 +69,7 @@ impl Driver<'_> {
     async fn stop(&mut self, reason: &ExitReason) {
         let supervisor = self.context.id();
         let shared = self.shared;
-        shared.announce(SupervisionEvent::SupervisorStopping {
+        shared.emit(SupervisionEvent::SupervisorStopping {
             supervisor,
             reason: reason.clone(),
         });
@@ -85,14 +85,14 @@ impl Driver<'_> {
             // Further exit signals are ignored.
             drop(self.step().await);
         }
-        shared.announce(SupervisionEvent::SupervisorStopped { supervisor });
+        shared.emit(SupervisionEvent::SupervisorStopped { supervisor });
     }
 
     /// Handles one input. Returns the reason if it was an exit signal.
     async fn step(&self) -> Option<ExitReason> {
         match self.input().await {
             Input::Signal(Signal::ChildExited { process, reason })
-            | Input::Request(Request::Ended(process, reason)) => self.ended(process, reason),
+            | Input::Request(Request::Exited(process, reason)) => self.exited(process, reason),
             Input::Signal(Signal::Exit {
                 reason,
                 linked: false,
@@ -102,7 +102,7 @@ impl Driver<'_> {
             Input::Signal(Signal::Exit { linked: true, .. } | Signal::Down { .. }) => {}
             Input::Request(Request::Stop(process, policy)) => self.stop_task(process, policy),
             Input::Request(Request::Recheck) => {}
-            Input::Deadline => self.kill_late(),
+            Input::Deadline => self.kill_overdue(),
         }
         None
     }
@@ -113,7 +113,7 @@ impl Driver<'_> {
         let deadline = shared.with_table(|table| table.next_deadline());
         let runtime = self.context.runtime();
         let mut signal = pin!(self.context.signal());
-        let mut late = pin!(async {
+        let mut timer = pin!(async {
             match deadline {
                 Some(deadline) => runtime.sleep_until(deadline).await,
                 None => std::future::pending().await,
@@ -126,7 +126,7 @@ impl Driver<'_> {
             if let Poll::Ready(request) = shared.poll_request(context.waker()) {
                 return Poll::Ready(Input::Request(request));
             }
-            late.as_mut().poll(context).map(|()| Input::Deadline)
+            timer.as_mut().poll(context).map(|()| Input::Deadline)
         })
         .await
     }
@@ -136,44 +136,49 @@ impl Driver<'_> {
         let step = self
             .shared
             .with_table(|table| table.stop(process, policy, now));
-        self.carry_out(step);
+        self.execute(step);
     }
 
-    fn kill_late(&self) {
+    fn kill_overdue(&self) {
         let now = self.shared.now();
-        let mut late = self.shared.with_table(|table| table.kill_late(now));
+        let mut steps = self.shared.with_table(|table| table.kill_overdue(now));
         if let Some(bulk_stop) = &self.bulk_stop {
-            late.retain(|step| !bulk_stop.skips(step, self.context));
+            steps.retain(|step| !bulk_stop.skips(step, self.context));
         }
-        self.carry_out(late);
+        self.execute(steps);
     }
 
-    fn carry_out(&self, steps: impl IntoIterator<Item = StopStep>) {
+    fn execute(&self, steps: impl IntoIterator<Item = StopStep>) {
         for step in steps {
-            step.carry_out(self.context, |event| self.shared.announce(event));
+            step.execute(self.context, |event| self.shared.emit(event));
         }
     }
 
-    fn ended(&self, process: ProcessId, reason: ExitReason) {
+    fn exited(&self, process: ProcessId, reason: ExitReason) {
         let shared = self.shared;
-        let Some(ended) = shared.with_table(|table| table.ended(process, &reason)) else {
+        let Some(exited) = shared.with_table(|table| table.exited(process, &reason)) else {
             return;
         };
-        let Ended {
+        let Exited {
             child,
             expected,
             failed,
-            payload: TaskRecord { name, link, answer },
-        } = ended;
+            payload:
+                TaskRecord {
+                    name,
+                    link,
+                    on_exit,
+                },
+        } = exited;
         let supervisor = self.context.id();
-        shared.announce(SupervisionEvent::ChildExited {
+        shared.emit(SupervisionEvent::ChildExited {
             supervisor,
             child: child.clone(),
             process,
             reason: reason.clone(),
             expected,
         });
-        shared.announce(SupervisionEvent::ChildRemoved { supervisor, child });
+        shared.emit(SupervisionEvent::ChildRemoved { supervisor, child });
         let failure = failed.then(|| {
             let reason = reason.clone();
             let name = name.clone();
@@ -183,11 +188,11 @@ impl Driver<'_> {
                 reason,
             })
         });
-        let left = match answer {
-            Some(answer) => {
+        let unsettled = match on_exit {
+            Some(on_exit) => {
                 // This may drop an unclaimed value, whose destructor may panic.
-                let told = AssertUnwindSafe(|| answer(End::Exited { reason, failure }));
-                std::panic::catch_unwind(told).unwrap_or_else(|payload| {
+                let call = AssertUnwindSafe(|| on_exit(TaskExit::Exited { reason, failure }));
+                std::panic::catch_unwind(call).unwrap_or_else(|payload| {
                     let text = crate::runtime::panic_text(&*payload);
                     let panicked = self.failure(TaskError::Exited {
                         name,
@@ -201,7 +206,7 @@ impl Driver<'_> {
             }
             None => failure,
         };
-        match left {
+        match unsettled {
             Some(failure) if link.is_some_and(|link| link.has_signalled()) => {
                 failure.escalate_by_link(process);
             }

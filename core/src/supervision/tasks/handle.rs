@@ -193,14 +193,14 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         }
     }
 
-    pub(super) fn vacant() -> Self {
+    pub(super) fn detached() -> Self {
         Self {
             current: Arc::default(),
             runtime: PhantomData,
         }
     }
 
-    pub(super) fn serve(&self, shared: Arc<SharedState>) {
+    pub(super) fn attach(&self, shared: Arc<SharedState>) {
         let before = self.current.lock().replace(shared);
         // Drop outside the lock: this may be the last reference to a node.
         drop(before);

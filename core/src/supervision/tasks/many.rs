@@ -76,7 +76,7 @@ pub enum Waited<R: Runtime = AnyRuntime, T = ()> {
 impl<R: Runtime, T: fmt::Debug> fmt::Debug for Waited<R, T> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Done(answer) => f.debug_tuple("Done").field(answer).finish(),
+            Self::Done(result) => f.debug_tuple("Done").field(result).finish(),
             Self::Pending(task) => f.debug_tuple("Pending").field(task).finish(),
             Self::Ignored => f.write_str("Ignored"),
             Self::Killed(error) => f.debug_tuple("Killed").field(error).finish(),
@@ -103,17 +103,17 @@ pub async fn wait_many<R: Runtime, T>(
     let enough = options.count.min(tasks.len());
     let mut waited: Vec<_> = tasks.into_iter().map(Waited::Pending).collect();
     let mut unread = Vec::new();
-    let answers = std::future::poll_fn(|context| {
-        for place in &mut waited {
+    let results = std::future::poll_fn(|context| {
+        for slot in &mut waited {
             if unread.len() == enough {
                 break;
             }
-            if let Waited::Pending(task) = place
-                && let Poll::Ready(answer) = task.poll_answer(context)
+            if let Waited::Pending(task) = slot
+                && let Poll::Ready(result) = task.poll_result(context)
             {
-                let (answer, duty) = answer.split();
-                *place = Waited::Done(answer);
-                unread.push(duty);
+                let (result, guard) = result.split();
+                *slot = Waited::Done(result);
+                unread.push(guard);
             }
         }
         if unread.len() == enough {
@@ -122,45 +122,45 @@ pub async fn wait_many<R: Runtime, T>(
             Poll::Pending
         }
     });
-    if timeout(&runtime, options.limit, answers).await.is_err() {
-        waited = settle_late(waited, options, &mut unread).await;
+    if timeout(&runtime, options.limit, results).await.is_err() {
+        waited = handle_timed_out(waited, options, &mut unread).await;
     }
     unread.into_iter().for_each(Unread::read);
     waited
 }
 
 /// Handles the tasks that have not finished in time.
-async fn settle_late<R: Runtime, T>(
+async fn handle_timed_out<R: Runtime, T>(
     mut waited: Vec<Waited<R, T>>,
     options: WaitMany,
     unread: &mut Vec<Unread<()>>,
 ) -> Vec<Waited<R, T>> {
     if options.late == LateTasks::Kill {
         // Kill all tasks before waiting for any of them.
-        for place in &mut waited {
-            if let Waited::Pending(task) = place {
+        for slot in &mut waited {
+            if let Waited::Pending(task) = slot {
                 task.begin_stop(ShutdownPolicy::Brutal);
             }
         }
     }
     let mut settled = Vec::with_capacity(waited.len());
-    for place in waited {
-        settled.push(match (place, options.late) {
+    for slot in waited {
+        settled.push(match (slot, options.late) {
             (Waited::Pending(task), LateTasks::Ignore) => {
                 task.ignore();
                 Waited::Ignored
             }
             (Waited::Pending(mut task), LateTasks::Kill) => {
                 let timed_out = task.timed_out(options.limit).into_error();
-                let (stopped, duty) = task.stopped().await.split();
-                unread.push(duty);
+                let (stopped, guard) = task.stopped().await.split();
+                unread.push(guard);
                 match stopped {
                     Ok(None) => Waited::Killed(timed_out),
                     Ok(Some(value)) => Waited::Done(Ok(value)),
                     Err(failed) => Waited::Done(Err(failed)),
                 }
             }
-            (place, LateTasks::Keep | LateTasks::Ignore | LateTasks::Kill) => place,
+            (slot, LateTasks::Keep | LateTasks::Ignore | LateTasks::Kill) => slot,
         });
     }
     settled

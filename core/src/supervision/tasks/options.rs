@@ -108,7 +108,7 @@ pub struct StreamOptions<I> {
     pub(super) waiting_max: usize,
     pub(super) timeout: Duration,
     pub(super) on_timeout: OnTimeout,
-    pub(super) keep: Option<fn(&I) -> I>,
+    pub(super) clone_input: Option<fn(&I) -> I>,
 }
 
 impl<I> StreamOptions<I> {
@@ -124,7 +124,7 @@ impl<I> StreamOptions<I> {
             waiting_max: 1_024,
             timeout: Duration::from_secs(5),
             on_timeout: OnTimeout::Exit,
-            keep: None,
+            clone_input: None,
         }
     }
 
@@ -163,7 +163,7 @@ impl<I> StreamOptions<I> {
     where
         I: Clone,
     {
-        self.keep = Some(I::clone);
+        self.clone_input = Some(I::clone);
         self
     }
 

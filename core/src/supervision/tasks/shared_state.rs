@@ -19,7 +19,7 @@ use crate::supervision::{Restart, ShutdownPolicy};
 use crate::sync::{Mutex, register_waker};
 
 /// The outcome of a task, delivered to its handle.
-pub(super) enum End {
+pub(super) enum TaskExit {
     /// The process exited. `failure` is set if the exit must be settled.
     Exited {
         reason: ExitReason,
@@ -30,7 +30,7 @@ pub(super) enum End {
 }
 
 /// Delivers a task's outcome to its handle. Returns the failure if the handle was dropped.
-pub(super) type Answer = Box<dyn FnOnce(End) -> Option<Failure<TaskError>> + Send>;
+pub(super) type ExitCallback = Box<dyn FnOnce(TaskExit) -> Option<Failure<TaskError>> + Send>;
 
 /// Runs a task, inside its process.
 pub(super) type Body = Box<dyn FnOnce(Context) -> BoxFuture<'static, ExitReason> + Send>;
@@ -39,7 +39,7 @@ pub(super) type Body = Box<dyn FnOnce(Context) -> BoxFuture<'static, ExitReason>
 pub(super) struct TaskRecord {
     pub(super) name: Label,
     pub(super) link: Option<Link>,
-    pub(super) answer: Option<Answer>,
+    pub(super) on_exit: Option<ExitCallback>,
 }
 
 /// A request to the driver.
@@ -47,7 +47,7 @@ pub(super) enum Request {
     /// Stop a task with this policy, or with its own if `None`.
     Stop(ProcessId, Option<ShutdownPolicy>),
     /// A task exited before it was added to the table.
-    Ended(ProcessId, ExitReason),
+    Exited(ProcessId, ExitReason),
     /// Check again whether the supervisor can exit.
     Recheck,
 }
@@ -94,7 +94,7 @@ impl SharedState {
         callers: Arc<[ProcessId]>,
         spec: TaskSpec,
         link: Option<Link>,
-        answer: Option<Answer>,
+        on_exit: Option<ExitCallback>,
         body: Body,
     ) -> Result<ProcessId, StartTaskError> {
         let child = self.with_table(|table| table.reserve(&spec.name))?;
@@ -105,17 +105,17 @@ impl SharedState {
         let spawned = self.node.spawn(Some(self.supervisor), process, None, body);
         let process = match spawned {
             Ok((process, _)) => process,
-            Err(refused) => {
+            Err(rejected) => {
                 self.with_table(TaskTable::release);
                 self.request(Request::Recheck);
-                return Err(refused.into());
+                return Err(rejected.into());
             }
         };
         let shutdown = spec.shutdown.unwrap_or(self.shutdown);
         let record = TaskRecord {
             name: spec.name,
             link,
-            answer,
+            on_exit,
         };
         self.add(process, child, shutdown, record);
         Ok(process)
@@ -160,25 +160,25 @@ impl SharedState {
     /// Requests a shutdown and waits for the supervisor to exit.
     pub(super) fn stop(&self) -> BoxFuture<'_, ()> {
         Box::pin(async move {
-            let ended = self.node.exited(self.supervisor);
+            let exited = self.node.exited(self.supervisor);
             self.node.exit(self.supervisor, &ExitReason::SHUTDOWN);
             let caller = self.node.calling_descendant(self.supervisor);
             // A task that traps exits would wait for its own exit.
             if caller.is_none_or(|caller| !caller.traps_exits) {
                 // The reason does not matter.
-                drop(ended.await);
+                drop(exited.await);
             }
         })
     }
 
     /// Completes all pending waits after the driver has exited.
     pub(super) fn close(&self) {
-        let left = {
+        let records = {
             let mut state = self.state.lock();
             state.requests.clear();
             state.table.close()
         };
-        left.into_iter().for_each(Self::abandon);
+        records.into_iter().for_each(Self::abandon);
     }
 
     fn add(&self, process: ProcessId, child: Label, shutdown: ShutdownPolicy, record: TaskRecord) {
@@ -186,7 +186,7 @@ impl SharedState {
         let added = self.with_table(|table| {
             let index = u32::try_from(table.len()).unwrap_or(u32::MAX);
             // Emit under the lock, so that events are ordered like the table's updates.
-            self.announce(SupervisionEvent::ChildAdded {
+            self.emit(SupervisionEvent::ChildAdded {
                 supervisor,
                 child: child.clone(),
                 index,
@@ -194,7 +194,7 @@ impl SharedState {
                 shutdown,
                 significant: false,
             });
-            self.announce(SupervisionEvent::ChildStarted {
+            self.emit(SupervisionEvent::ChildStarted {
                 supervisor,
                 child: child.clone(),
                 process,
@@ -204,28 +204,28 @@ impl SharedState {
         });
         match added {
             Added::Running => {}
-            Added::EndedBefore(reason) => self.request(Request::Ended(process, reason)),
+            Added::AlreadyExited(reason) => self.request(Request::Exited(process, reason)),
             Added::ToStop => self.request(Request::Stop(process, None)),
-            Added::Over(entry) => Self::abandon(entry.into_payload()),
+            Added::Closed(entry) => Self::abandon(entry.into_payload()),
         }
     }
 
-    pub(super) fn announce(&self, event: SupervisionEvent) {
+    pub(super) fn emit(&self, event: SupervisionEvent) {
         self.node.announce(&Event::Supervision(event));
     }
 
     fn abandon(record: TaskRecord) {
-        if let Some(answer) = record.answer {
-            let unsettled = answer(End::SupervisorEnded);
+        if let Some(on_exit) = record.on_exit {
+            let unsettled = on_exit(TaskExit::SupervisorEnded);
             debug_assert!(unsettled.is_none(), "no failure was passed to the callback");
         }
     }
 }
 
 /// Returns the caller chain of a task started by `caller`: `caller`, then its own callers.
-pub(super) fn callers(caller: ProcessId, above: &[ProcessId]) -> Arc<[ProcessId]> {
+pub(super) fn callers(caller: ProcessId, ancestors: &[ProcessId]) -> Arc<[ProcessId]> {
     std::iter::once(caller)
-        .chain(above.iter().copied())
+        .chain(ancestors.iter().copied())
         .take(Context::<AnyRuntime>::CALLERS_MAX)
         .collect()
 }

@@ -2,7 +2,6 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::future::Future;
 use std::iter::Fuse;
 use std::pin::pin;
 use std::sync::Arc;
@@ -42,22 +41,22 @@ impl<I: fmt::Debug> std::error::Error for StreamError<I> {
 type Item<I, T> = Result<T, StreamError<I>>;
 
 /// The task of one input, or its result.
-struct Place<R: Runtime, I, T> {
+struct Slot<R: Runtime, I, T> {
     input: Option<I>,
     state: State<R, T>,
     _owner: Option<Owner>,
 }
 
 enum State<R: Runtime, T> {
-    Running { task: Task<R, T>, limit: Limit },
+    Running { task: Task<R, T>, limit: Timeout },
     Done(Unread<Result<T, TaskError>>),
 }
 
 /// The timeout state of a running task.
-enum Limit {
+enum Timeout {
     At(Timestamp),
     /// The task timed out and is being killed. The error is its result.
-    Passed(TaskError),
+    Elapsed(TaskError),
 }
 
 /// A stream that runs a task for each input with bounded concurrency and yields the
@@ -74,9 +73,9 @@ pub struct TaskStream<'a, R: Runtime, Inputs: Iterator, W, T> {
     options: StreamOptions<Inputs::Item>,
     linked: bool,
     work: Arc<W>,
-    places: VecDeque<Place<R, Inputs::Item, T>>,
+    slots: VecDeque<Slot<R, Inputs::Item, T>>,
     running: usize,
-    over: bool,
+    finished: bool,
 }
 
 impl<'a, R, Inputs, W, F, T> TaskStream<'a, R, Inputs, W, T>
@@ -104,9 +103,9 @@ where
             options,
             linked,
             work: Arc::new(work),
-            places: VecDeque::new(),
+            slots: VecDeque::new(),
             running: 0,
-            over: false,
+            finished: false,
         })
     }
 
@@ -122,17 +121,17 @@ where
     ///
     /// This method is cancel safe: dropping the future loses no result and stops no task.
     pub async fn next(&mut self) -> Option<Result<T, StreamError<Inputs::Item>>> {
-        while !self.over {
+        while !self.finished {
             self.fill();
             if let Some(item) = self.take_item() {
                 return Some(item);
             }
-            if self.places.is_empty() {
-                self.over = true;
+            if self.slots.is_empty() {
+                self.finished = true;
                 break;
             }
-            if self.progress().await == Woken::Late
-                && let Some(item) = self.handle_late()
+            if self.progress().await == Wakeup::TimedOut
+                && let Some(item) = self.handle_timeouts()
             {
                 return Some(item);
             }
@@ -143,21 +142,24 @@ where
     /// Starts as many tasks as the bounds allow.
     fn fill(&mut self) {
         while self.running < self.options.max_concurrency
-            && self.places.len() - self.running < self.options.waiting_max
+            && self.slots.len() - self.running < self.options.waiting_max
         {
             let Some(input) = self.inputs.next() else {
                 return;
             };
-            let place = self.start(input);
-            if matches!(place.state, State::Running { .. }) {
+            let slot = self.start(input);
+            if matches!(slot.state, State::Running { .. }) {
                 self.running += 1;
             }
-            self.places.push_back(place);
+            self.slots.push_back(slot);
         }
     }
 
-    fn start(&self, input: Inputs::Item) -> Place<R, Inputs::Item, T> {
-        let kept = self.options.keep.map(|keep| keep(&input));
+    fn start(&self, input: Inputs::Item) -> Slot<R, Inputs::Item, T> {
+        let kept = self
+            .options
+            .clone_input
+            .map(|clone_input| clone_input(&input));
         let work = self.work.clone();
         let spec = TaskSpec::new(self.options.name.clone());
         let body = move |context| async move { work(context, input).await };
@@ -170,11 +172,11 @@ where
         let state = match started {
             Ok(task) => State::Running {
                 task,
-                limit: Limit::At(deadline),
+                limit: Timeout::At(deadline),
             },
-            Err(refused) => State::Done(Unread::new(Err(refused.into()))),
+            Err(rejected) => State::Done(Unread::new(Err(rejected.into()))),
         };
-        Place {
+        Slot {
             input: kept,
             state,
             _owner: owner,
@@ -183,70 +185,70 @@ where
 
     /// Takes the next result.
     fn take_item(&mut self) -> Option<Item<Inputs::Item, T>> {
-        let mut done = self.places.iter().map(Place::is_done);
-        let turn = if self.options.ordered {
+        let mut done = self.slots.iter().map(Slot::is_done);
+        let index = if self.options.ordered {
             done.next().filter(|first| *first).map(|_| 0)
         } else {
             done.position(|done| done)
         }?;
-        let Place { input, state, .. } = self.places.remove(turn)?;
+        let Slot { input, state, .. } = self.slots.remove(index)?;
         match state {
-            State::Done(answer) => {
-                Some(answer.read().map_err(|error| StreamError { error, input }))
+            State::Done(result) => {
+                Some(result.read().map_err(|error| StreamError { error, input }))
             }
             State::Running { .. } => None,
         }
     }
 
     /// Waits until a task exits or times out.
-    async fn progress(&mut self) -> Woken {
-        let deadline = self.places.iter().filter_map(Place::deadline).min();
+    async fn progress(&mut self) -> Wakeup {
+        let deadline = self.slots.iter().filter_map(Slot::deadline).min();
         let runtime = self.caller.runtime();
-        let mut late = pin!(async {
+        let mut timer = pin!(async {
             match deadline {
                 Some(deadline) => runtime.sleep_until(deadline).await,
                 None => std::future::pending().await,
             }
         });
         std::future::poll_fn(|context| {
-            let mut ended = 0;
-            for place in &mut self.places {
-                ended += usize::from(place.poll(context));
+            let mut exited = 0;
+            for slot in &mut self.slots {
+                exited += usize::from(slot.poll(context));
             }
-            if ended > 0 {
-                self.running -= ended;
-                return Poll::Ready(Woken::Ended);
+            if exited > 0 {
+                self.running -= exited;
+                return Poll::Ready(Wakeup::Exited);
             }
-            late.as_mut().poll(context).map(|()| Woken::Late)
+            timer.as_mut().poll(context).map(|()| Wakeup::TimedOut)
         })
         .await
     }
 
     /// Handles tasks that have timed out. Returns the final item if that terminates the
     /// stream.
-    fn handle_late(&mut self) -> Option<Item<Inputs::Item, T>> {
+    fn handle_timeouts(&mut self) -> Option<Item<Inputs::Item, T>> {
         let now = self.caller.runtime().now();
         let timeout = self.options.timeout;
-        for place in &mut self.places {
-            let (task, limit) = match &mut place.state {
+        for slot in &mut self.slots {
+            let (task, limit) = match &mut slot.state {
                 State::Running { task, limit } => match limit {
-                    Limit::At(deadline) if *deadline <= now => (task, limit),
-                    Limit::At(_) | Limit::Passed(_) => continue,
+                    Timeout::At(deadline) if *deadline <= now => (task, limit),
+                    Timeout::At(_) | Timeout::Elapsed(_) => continue,
                 },
                 State::Done(_) => continue,
             };
             let failure = task.timed_out(timeout);
             match self.options.on_timeout {
                 OnTimeout::Kill => {
-                    *limit = Limit::Passed(failure.into_error());
+                    *limit = Timeout::Elapsed(failure.into_error());
                     task.begin_stop(ShutdownPolicy::Brutal);
                 }
                 OnTimeout::Exit => {
                     let error = failure.error().clone();
-                    let input = place.input.take();
+                    let input = slot.input.take();
                     self.caller.exit(self.caller.id(), &failure.escalate());
-                    self.over = true;
-                    self.places.clear();
+                    self.finished = true;
+                    self.slots.clear();
                     return Some(Err(StreamError { error, input }));
                 }
             }
@@ -257,12 +259,12 @@ where
 
 /// The reason a wait completed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Woken {
-    Ended,
-    Late,
+enum Wakeup {
+    Exited,
+    TimedOut,
 }
 
-impl<R: Runtime, I, T> Place<R, I, T> {
+impl<R: Runtime, I, T> Slot<R, I, T> {
     const fn is_done(&self) -> bool {
         matches!(self.state, State::Done(_))
     }
@@ -270,11 +272,11 @@ impl<R: Runtime, I, T> Place<R, I, T> {
     const fn deadline(&self) -> Option<Timestamp> {
         match &self.state {
             State::Running {
-                limit: Limit::At(deadline),
+                limit: Timeout::At(deadline),
                 ..
             } => Some(*deadline),
             State::Running {
-                limit: Limit::Passed(_),
+                limit: Timeout::Elapsed(_),
                 ..
             }
             | State::Done(_) => None,
@@ -286,16 +288,16 @@ impl<R: Runtime, I, T> Place<R, I, T> {
         let State::Running { task, limit } = &mut self.state else {
             return false;
         };
-        let answer = match limit {
-            Limit::At(_) => task.poll_answer(context),
+        let result = match limit {
+            Timeout::At(_) => task.poll_result(context),
             // A late value is discarded; a failure is returned.
-            Limit::Passed(timed_out) => task.poll_stopped(context).map(|unread| {
+            Timeout::Elapsed(timed_out) => task.poll_stopped(context).map(|unread| {
                 unread.map(|stopped| stopped.and_then(|_late| Err(timed_out.clone())))
             }),
         };
-        match answer {
-            Poll::Ready(answer) => {
-                self.state = State::Done(answer);
+        match result {
+            Poll::Ready(result) => {
+                self.state = State::Done(result);
                 true
             }
             Poll::Pending => false,
@@ -307,7 +309,7 @@ impl<R: Runtime, Inputs: Iterator, W, T> fmt::Debug for TaskStream<'_, R, Inputs
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("TaskStream")
             .field("running", &self.running)
-            .field("waiting", &(self.places.len() - self.running))
+            .field("waiting", &(self.slots.len() - self.running))
             .finish_non_exhaustive()
     }
 }

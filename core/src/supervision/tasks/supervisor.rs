@@ -55,16 +55,16 @@ fn start(
     name: Label,
     options: TaskSupervisorOptions,
 ) -> Result<TaskSupervisorRef, SpawnError> {
-    let tasks = TaskSupervisorRef::vacant();
+    let tasks = TaskSupervisorRef::detached();
     let spec = ProcessSpec::new(name).trap_exit(true);
     node.start(spec, |context| run(context, &tasks, options))?;
     Ok(tasks)
 }
 
 fn child(id: Label, options: TaskSupervisorOptions) -> (ChildSpec, TaskSupervisorRef) {
-    let tasks = TaskSupervisorRef::vacant();
-    let served = tasks.clone();
-    let body = move |context| run(context, &served, options);
+    let tasks = TaskSupervisorRef::detached();
+    let handle = tasks.clone();
+    let body = move |context| run(context, &handle, options);
     (ChildSpec::new(id, ChildKind::Supervisor, body), tasks)
 }
 
@@ -85,7 +85,7 @@ fn run(
         dynamic: true,
     }));
     let shared = Arc::new(SharedState::new(&context, options));
-    tasks.serve(shared.clone());
+    tasks.attach(shared.clone());
     context.ready_with(StartInfo::new(tasks.clone()));
     driver::run(context, CloseOnDrop(shared))
 }

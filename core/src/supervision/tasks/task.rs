@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use super::error::{StartTaskError, TaskError};
 use super::options::TaskSpec;
-use super::shared_state::{Answer, End, Request, SharedState, callers};
+use super::shared_state::{ExitCallback, Request, SharedState, TaskExit, callers};
 use crate::failure::{Failure, Severity, Unread};
 use crate::label::Label;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
@@ -20,10 +20,10 @@ use crate::supervision::ShutdownPolicy;
 use crate::sync::Mutex;
 
 /// The outcome that the handle receives after the task's process exits.
-enum Conclusion<T> {
+enum Outcome<T> {
     Value(T),
     /// The task exited without a value, but did not fail.
-    Ended(ExitReason),
+    Stopped(ExitReason),
     Failed(Failure<TaskError>),
     SupervisorEnded,
 }
@@ -44,7 +44,7 @@ pub struct Task<R: Runtime = AnyRuntime, T = ()> {
     linked: bool,
     // Whether the caller may have received the task's exit signal through the link.
     notified: bool,
-    answer: ReplyReceiver<Conclusion<T>>,
+    receiver: ReplyReceiver<Outcome<T>>,
     // Whether the task is unaffected by dropping the handle.
     released: bool,
     owner: Owner,
@@ -63,23 +63,23 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
         W: FnOnce(Context<R>) -> F + Send + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        let (sender, answer) = reply();
+        let (sender, receiver) = reply();
         let value = Arc::new(Mutex::new(None));
         let name = spec.name.clone();
-        let told = answer_with(value.clone(), sender);
+        let on_exit = exit_callback(value.clone(), sender);
         let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
             Box::pin(async move {
                 let (node, process) = (context.node().clone(), context.id());
-                let given = work(context.cast()).await;
+                let output = work(context.cast()).await;
                 let returned = FailureEvidence::ValueReturned(process);
                 node.runtime().attest_failure(returned);
-                *value.lock() = Some(given);
+                *value.lock() = Some(output);
                 ExitReason::Normal
             })
         };
         let callers = callers(caller.id(), caller.callers());
         let link = linked.then(|| Link::to(caller.id()));
-        let process = shared.spawn(callers, spec, link.clone(), Some(told), Box::new(body))?;
+        let process = shared.spawn(callers, spec, link.clone(), Some(on_exit), Box::new(body))?;
         let owner = Owner::new(shared.node().runtime(), process, "handle");
         Ok(Self {
             shared,
@@ -89,7 +89,7 @@ impl<R: Runtime, T: Send + 'static> Task<R, T> {
             link,
             linked,
             notified: linked,
-            answer,
+            receiver,
             released: false,
             owner,
             runtime: PhantomData,
@@ -122,7 +122,7 @@ impl<R: Runtime, T> Task<R, T> {
     pub async fn wait(mut self, limit: Duration) -> Result<T, TaskError> {
         let _owner = self.owner("wait");
         match self.poll_for(limit).await {
-            Some(answer) => answer,
+            Some(result) => result,
             None => Err(self.timed_out(limit).into_error()),
         }
     }
@@ -140,8 +140,8 @@ impl<R: Runtime, T> Task<R, T> {
     /// This method is cancel safe: dropping the future does not lose the value.
     pub async fn poll_for(&mut self, limit: Duration) -> Option<Result<T, TaskError>> {
         let shared = self.shared.clone();
-        let answered = std::future::poll_fn(|context| self.poll_answer(context).map(Unread::read));
-        timeout(shared.node().runtime(), limit, answered).await.ok()
+        let result = std::future::poll_fn(|context| self.poll_result(context).map(Unread::read));
+        timeout(shared.node().runtime(), limit, result).await.ok()
     }
 
     /// Unlinks the task from the caller and stops it according to `policy`. Returns its
@@ -194,7 +194,7 @@ impl<R: Runtime, T> Task<R, T> {
     /// Waits for the result of a task that this handle is stopping.
     pub(super) async fn stopped(&mut self) -> Unread<Result<Option<T>, TaskError>> {
         if self.released {
-            return Unread::new(Err(self.answer_taken()));
+            return Unread::new(Err(self.result_taken()));
         }
         std::future::poll_fn(|context| self.poll_stopped(context)).await
     }
@@ -210,36 +210,36 @@ impl<R: Runtime, T> Task<R, T> {
             .request(Request::Stop(self.process, Some(policy)));
     }
 
-    pub(super) fn poll_answer(
+    pub(super) fn poll_result(
         &mut self,
         context: &mut PollContext<'_>,
     ) -> Poll<Unread<Result<T, TaskError>>> {
         if self.released {
-            return Poll::Ready(Unread::new(Err(self.answer_taken())));
+            return Poll::Ready(Unread::new(Err(self.result_taken())));
         }
-        Pin::new(&mut self.answer).poll(context).map(|conclusion| {
-            self.conclude();
-            Unread::new(match conclusion {
-                Some(Conclusion::Value(value)) => Ok(value),
-                Some(Conclusion::Failed(failure)) => return self.returned(failure).map(Err),
-                Some(Conclusion::Ended(reason)) => Err(self.exited(reason)),
-                Some(Conclusion::SupervisorEnded) | None => Err(self.supervisor_ended()),
+        Pin::new(&mut self.receiver).poll(context).map(|outcome| {
+            self.mark_received();
+            Unread::new(match outcome {
+                Some(Outcome::Value(value)) => Ok(value),
+                Some(Outcome::Failed(failure)) => return self.returned(failure).map(Err),
+                Some(Outcome::Stopped(reason)) => Err(self.exited(reason)),
+                Some(Outcome::SupervisorEnded) | None => Err(self.supervisor_ended()),
             })
         })
     }
 
-    /// Like [`poll_answer`](Self::poll_answer), for a task that this handle is stopping. An
+    /// Like [`poll_result`](Self::poll_result), for a task that this handle is stopping. An
     /// exit without a value is not an error.
     pub(super) fn poll_stopped(
         &mut self,
         context: &mut PollContext<'_>,
     ) -> Poll<Unread<Result<Option<T>, TaskError>>> {
-        Pin::new(&mut self.answer).poll(context).map(|conclusion| {
-            self.conclude();
-            Unread::new(match conclusion {
-                Some(Conclusion::Value(value)) => Ok(Some(value)),
-                Some(Conclusion::Failed(failure)) => return self.returned(failure).map(Err),
-                Some(Conclusion::Ended(_) | Conclusion::SupervisorEnded) | None => Ok(None),
+        Pin::new(&mut self.receiver).poll(context).map(|outcome| {
+            self.mark_received();
+            Unread::new(match outcome {
+                Some(Outcome::Value(value)) => Ok(Some(value)),
+                Some(Outcome::Failed(failure)) => return self.returned(failure).map(Err),
+                Some(Outcome::Stopped(_) | Outcome::SupervisorEnded) | None => Ok(None),
             })
         })
     }
@@ -270,7 +270,7 @@ impl<R: Runtime, T> Task<R, T> {
     }
 
     /// Marks the result as received, so that dropping the handle does nothing.
-    fn conclude(&mut self) {
+    fn mark_received(&mut self) {
         self.released = true;
         self.discard_normal_exit();
     }
@@ -299,7 +299,7 @@ impl<R: Runtime, T> Task<R, T> {
         self.shared.failure(self.caller, error).into_error()
     }
 
-    fn answer_taken(&self) -> TaskError {
+    fn result_taken(&self) -> TaskError {
         TaskError::AnswerTaken {
             name: self.name.clone(),
             process: self.process,
@@ -317,12 +317,12 @@ impl<R: Runtime, T> Task<R, T> {
     fn withdraw(&mut self) -> bool {
         self.unlink();
         self.discard_normal_exit();
-        match self.answer.close() {
-            Some(Conclusion::Failed(failure)) if self.has_signalled() => {
+        match self.receiver.close() {
+            Some(Outcome::Failed(failure)) if self.has_signalled() => {
                 failure.escalate_by_link(self.process);
             }
-            Some(Conclusion::Failed(failure)) => failure.report(Severity::Error),
-            Some(Conclusion::Value(_) | Conclusion::Ended(_) | Conclusion::SupervisorEnded) => {}
+            Some(Outcome::Failed(failure)) => failure.report(Severity::Error),
+            Some(Outcome::Value(_) | Outcome::Stopped(_) | Outcome::SupervisorEnded) => {}
             None => return false,
         }
         true
@@ -347,26 +347,25 @@ impl<R: Runtime, T> fmt::Debug for Task<R, T> {
 }
 
 /// Sends the result of a task to its handle.
-fn answer_with<T: Send + 'static>(
+fn exit_callback<T: Send + 'static>(
     value: Arc<Mutex<Option<T>>>,
-    handle: ReplySender<Conclusion<T>>,
-) -> Answer {
+    handle: ReplySender<Outcome<T>>,
+) -> ExitCallback {
     Box::new(move |end| {
-        let given = value.lock().take();
-        let (conclusion, left) = match (given, end) {
-            (Some(value), End::Exited { failure, .. }) => (Conclusion::Value(value), failure),
-            (Some(value), End::SupervisorEnded) => (Conclusion::Value(value), None),
-            (None, End::SupervisorEnded) => (Conclusion::SupervisorEnded, None),
-            (None, End::Exited { failure, reason }) => (
-                failure.map_or(Conclusion::Ended(reason), Conclusion::Failed),
+        let value = value.lock().take();
+        let (outcome, unsettled) = match (value, end) {
+            (Some(value), TaskExit::Exited { failure, .. }) => (Outcome::Value(value), failure),
+            (Some(value), TaskExit::SupervisorEnded) => (Outcome::Value(value), None),
+            (None, TaskExit::SupervisorEnded) => (Outcome::SupervisorEnded, None),
+            (None, TaskExit::Exited { failure, reason }) => (
+                failure.map_or(Outcome::Stopped(reason), Outcome::Failed),
                 None,
             ),
         };
-        match handle.send(conclusion) {
-            Err(Conclusion::Failed(failure)) => Some(failure),
-            Ok(())
-            | Err(Conclusion::Value(_) | Conclusion::Ended(_) | Conclusion::SupervisorEnded) => {
-                left
+        match handle.send(outcome) {
+            Err(Outcome::Failed(failure)) => Some(failure),
+            Ok(()) | Err(Outcome::Value(_) | Outcome::Stopped(_) | Outcome::SupervisorEnded) => {
+                unsettled
             }
         }
     })

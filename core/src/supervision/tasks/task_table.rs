@@ -17,7 +17,7 @@ use crate::supervision::machine::StopStep;
 enum Phase {
     Open,
     Stopping,
-    Over,
+    Closed,
 }
 
 /// The shutdown state of a task.
@@ -26,11 +26,11 @@ enum Stop {
     /// Not being stopped.
     Running,
     /// Sent an exit signal, and to be killed at the deadline, if any.
-    Asked(Option<Timestamp>),
+    Signalled(Option<Timestamp>),
     /// Killed on request.
     Killed,
     /// Killed because its shutdown timed out.
-    KilledLate,
+    TimedOut,
 }
 
 /// A task in the table.
@@ -61,15 +61,15 @@ pub(super) enum Added<P> {
     /// The task was added.
     Running,
     /// The task was added but has already exited, and its exit must be handled.
-    EndedBefore(ExitReason),
+    AlreadyExited(ExitReason),
     /// The task was added and must be stopped, because the supervisor is stopping.
     ToStop,
     /// The supervisor has exited, and the task with it.
-    Over(Entry<P>),
+    Closed(Entry<P>),
 }
 
 /// A task that has exited.
-pub(super) struct Ended<P> {
+pub(super) struct Exited<P> {
     pub(super) child: Label,
     /// Whether the task was being stopped.
     pub(super) expected: bool,
@@ -135,7 +135,7 @@ impl<P> TaskTable<P> {
                 limit: self.max_children,
             }),
             Phase::Stopping => Err(StartTaskError::Stopping),
-            Phase::Over => Err(StartTaskError::NotRunning),
+            Phase::Closed => Err(StartTaskError::NotRunning),
         }
     }
 
@@ -149,14 +149,14 @@ impl<P> TaskTable<P> {
 
     /// Adds a task in a reserved slot.
     pub(super) fn add(&mut self, process: ProcessId, entry: Entry<P>) -> Added<P> {
-        let ended = self.early.remove(&process);
+        let exited = self.early.remove(&process);
         self.release();
-        if self.phase == Phase::Over {
-            return Added::Over(entry);
+        if self.phase == Phase::Closed {
+            return Added::Closed(entry);
         }
         self.entries.insert(process, entry);
-        match ended {
-            Some(reason) => Added::EndedBefore(reason),
+        match exited {
+            Some(reason) => Added::AlreadyExited(reason),
             None if self.phase == Phase::Stopping => Added::ToStop,
             None => Added::Running,
         }
@@ -180,28 +180,29 @@ impl<P> TaskTable<P> {
                 entry.stop = if step.kills {
                     Stop::Killed
                 } else {
-                    Stop::Asked(deadline)
+                    Stop::Signalled(deadline)
                 };
                 self.deadlines
                     .extend(deadline.map(|deadline| (deadline, process)));
                 Some(step)
             }
-            Stop::Asked(known) if step.kills => {
+            Stop::Signalled(current) if step.kills => {
                 entry.stop = Stop::Killed;
                 let child = entry.child.clone();
-                self.forget_deadline(process, known);
+                self.forget_deadline(process, current);
                 Some(StopStep::kill(self.supervisor, child, process))
             }
-            Stop::Asked(known) => {
-                let sooner = |deadline: &Timestamp| known.is_none_or(|known| *deadline < known);
+            Stop::Signalled(current) => {
+                let sooner =
+                    |deadline: &Timestamp| current.is_none_or(|current| *deadline < current);
                 if let Some(deadline) = deadline.filter(sooner) {
-                    entry.stop = Stop::Asked(Some(deadline));
-                    self.forget_deadline(process, known);
+                    entry.stop = Stop::Signalled(Some(deadline));
+                    self.forget_deadline(process, current);
                     self.deadlines.insert((deadline, process));
                 }
                 None
             }
-            Stop::Killed | Stop::KilledLate => None,
+            Stop::Killed | Stop::TimedOut => None,
         }
     }
 
@@ -212,25 +213,25 @@ impl<P> TaskTable<P> {
 
     /// Returns kill steps for the tasks whose shutdown has timed out, earliest deadline
     /// first.
-    pub(super) fn kill_late(&mut self, now: Timestamp) -> Vec<StopStep> {
-        let mut late = Vec::new();
+    pub(super) fn kill_overdue(&mut self, now: Timestamp) -> Vec<StopStep> {
+        let mut steps = Vec::new();
         while let Some((deadline, process)) = self.deadlines.first().copied() {
             if deadline > now {
                 break;
             }
             self.deadlines.remove(&(deadline, process));
             if let Some(entry) = self.entries.get_mut(&process) {
-                entry.stop = Stop::KilledLate;
+                entry.stop = Stop::TimedOut;
                 let child = entry.child.clone();
-                late.push(StopStep::kill(self.supervisor, child, process));
+                steps.push(StopStep::kill(self.supervisor, child, process));
             }
         }
-        late
+        steps
     }
 
     /// Removes a task whose process has exited. Returns `None` if it is not, or not yet, in
     /// the table.
-    pub(super) fn ended(&mut self, process: ProcessId, reason: &ExitReason) -> Option<Ended<P>> {
+    pub(super) fn exited(&mut self, process: ProcessId, reason: &ExitReason) -> Option<Exited<P>> {
         let Some(entry) = self.entries.remove(&process) else {
             if self.reserved > 0 {
                 self.early.insert(process, reason.clone());
@@ -239,15 +240,15 @@ impl<P> TaskTable<P> {
         };
         let (expected, failed) = match entry.stop {
             Stop::Running => (false, reason.is_abnormal()),
-            Stop::Asked(limit) => {
+            Stop::Signalled(limit) => {
                 self.forget_deadline(process, limit);
                 (true, reason.is_abnormal())
             }
             Stop::Killed => (true, reason.is_abnormal() && *reason != ExitReason::Killed),
             // As in Elixir, a shutdown timeout is a failure.
-            Stop::KilledLate => (true, reason.is_abnormal()),
+            Stop::TimedOut => (true, reason.is_abnormal()),
         };
-        Some(Ended {
+        Some(Exited {
             child: entry.child,
             expected,
             failed,
@@ -265,7 +266,7 @@ impl<P> TaskTable<P> {
     /// Closes the table after the supervisor exits. Returns the remaining payloads, oldest
     /// first.
     pub(super) fn close(&mut self) -> Vec<P> {
-        self.phase = Phase::Over;
+        self.phase = Phase::Closed;
         self.deadlines.clear();
         let entries = std::mem::take(&mut self.entries);
         entries.into_values().map(Entry::into_payload).collect()
@@ -318,13 +319,13 @@ mod tests {
     fn an_end_that_comes_before_the_task_is_on_record_is_not_lost() {
         let mut table = TaskTable::new(process(0), 10);
         let child = table.reserve(&"work".into()).unwrap();
-        assert!(table.ended(process(1), &ExitReason::Killed).is_none());
+        assert!(table.exited(process(1), &ExitReason::Killed).is_none());
         let added = table.add(process(1), Entry::new(child, TEN, ()));
-        let Added::EndedBefore(reason) = added else {
-            panic!("the end was lost");
+        let Added::AlreadyExited(reason) = added else {
+            panic!("the exit was lost");
         };
-        let ended = table.ended(process(1), &reason).unwrap();
-        assert!(ended.failed && !ended.expected);
+        let exited = table.exited(process(1), &reason).unwrap();
+        assert!(exited.failed && !exited.expected);
         assert_eq!(table.len(), 0);
     }
 
@@ -333,7 +334,7 @@ mod tests {
         let mut table = TaskTable::new(process(0), 10);
         let child = table.reserve(&"work".into()).unwrap();
         table.begin_stop();
-        assert!(!table.is_finished(), "a place is still reserved");
+        assert!(!table.is_finished(), "a slot is still reserved");
         let added = table.add(process(1), Entry::new(child, TEN, ()));
         assert!(matches!(added, Added::ToStop));
         assert_eq!(table.reserve(&"more".into()), Err(StartTaskError::Stopping));
@@ -342,8 +343,8 @@ mod tests {
     #[test]
     fn a_second_stop_can_only_shorten_the_limit_of_the_first() {
         let mut table = with_one(TWENTY);
-        let asked = table.stop(process(1), None, Timestamp(0)).unwrap();
-        assert!(!asked.kills);
+        let signalled = table.stop(process(1), None, Timestamp(0)).unwrap();
+        assert!(!signalled.kills);
         let longer = table.stop(process(1), Some(TWENTY), Timestamp(5));
         assert_eq!((longer, table.next_deadline()), (None, Some(Timestamp(20))));
         let shorter = table.stop(process(1), Some(TEN), Timestamp(5));
@@ -361,14 +362,14 @@ mod tests {
     fn a_task_is_late_at_its_deadline_and_not_before() {
         let mut table = with_one(TEN);
         table.stop(process(1), None, Timestamp(0));
-        assert!(table.kill_late(Timestamp(9)).is_empty());
-        assert_eq!(table.kill_late(Timestamp(10)).len(), 1);
-        assert!(table.kill_late(Timestamp(11)).is_empty());
+        assert!(table.kill_overdue(Timestamp(9)).is_empty());
+        assert_eq!(table.kill_overdue(Timestamp(10)).len(), 1);
+        assert!(table.kill_overdue(Timestamp(11)).is_empty());
         // The shutdown timeout remains a failure, even if a kill is requested later.
         let killed = table.stop(process(1), Some(ShutdownPolicy::Brutal), Timestamp(12));
         assert_eq!(killed, None);
-        let ended = table.ended(process(1), &ExitReason::Killed).unwrap();
-        assert!(ended.failed && ended.expected);
+        let exited = table.exited(process(1), &ExitReason::Killed).unwrap();
+        assert!(exited.failed && exited.expected);
     }
 
     #[test]
@@ -389,9 +390,9 @@ mod tests {
             if stop.is_some() {
                 table.stop(process(1), stop, Timestamp(0));
             }
-            let ended = table.ended(process(1), &reason).unwrap();
+            let exited = table.exited(process(1), &reason).unwrap();
             assert_eq!(
-                (ended.failed, ended.expected),
+                (exited.failed, exited.expected),
                 (failed, stop.is_some()),
                 "{stop:?} {reason}"
             );

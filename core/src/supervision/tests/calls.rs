@@ -17,7 +17,7 @@ fn hung_restart_does_not_block_calls() {
         let spec = one_for_one().child(child.clone()).child(idle("b"));
         let supervisor = start(&node, spec).await.with_limit(millis(1));
         starts.plan("a", &[Start::Hang]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, millis(10)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Starting);
         assert_eq!(supervisor.which_children().await.unwrap().len(), 2);
@@ -45,7 +45,7 @@ fn cancelled_start_in_a_group_restart_still_starts_siblings() {
             .child(idle("b"));
         let supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Hang]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, millis(10)).await;
         let mut cursor = EventCursor::of(&node);
         supervisor.terminate_child("a").await.unwrap();
@@ -61,11 +61,11 @@ fn call_that_times_out_in_the_queue_has_no_effect() {
         let spec = one_for_one().child(starts.child("a", &control));
         let supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Ready(seconds(10))]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
-        let hasty = supervisor.clone().with_limit(seconds(1));
+        let short_timeout = supervisor.clone().with_limit(seconds(1));
         let limit = seconds(1);
-        let late = hasty.start_child(idle("b")).await.unwrap_err();
+        let late = short_timeout.start_child(idle("b")).await.unwrap_err();
         assert_eq!(late, CallError::TimedOut { limit }.into());
         sleep(&node, seconds(20)).await;
         assert_eq!(
@@ -121,13 +121,13 @@ fn child_handle_of_the_wrong_kind_is_not_found() {
 fn running_child_can_call_its_supervisor() {
     for_all_seeds(|node| async move {
         let supervisor = start(&node, one_for_one()).await;
-        let above = supervisor.clone();
+        let parent = supervisor.clone();
         let child = ChildSpec::worker("a", move |_context: Context<Rt>| {
-            let above = above.clone();
+            let parent = parent.clone();
             async move {
-                above.start_child(idle("b")).await?;
+                parent.start_child(idle("b")).await?;
                 // This call terminates the caller.
-                above.terminate_child("a").await?;
+                parent.terminate_child("a").await?;
                 Ok::<(), ExitReason>(())
             }
         });
@@ -145,7 +145,7 @@ fn due_restarts_are_interleaved_with_calls() {
         let wait = constant_backoff(millis(500));
         let spec = one_for_one().child(control.worker("a").backoff(wait));
         let supervisor = start(&node, spec).await;
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, millis(1)).await;
         let slow = |id| {
             starts.plan(id, &[Start::Ready(seconds(1))]);
@@ -185,7 +185,7 @@ fn new_strategy_releases_siblings_stopped_for_a_pending_restart() {
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
         let running = async || supervisor.count_children().await.unwrap().active;
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(running().await, 0);
         let mut flags = SupervisorFlags::new(Strategy::OneForOne);

@@ -127,7 +127,7 @@ fn random_failures_and_calls_preserve_order_and_limits() {
                 match random.below(4) {
                     0 => call(&mut random, &supervisor, &mut stopped).await,
                     1 => starts.plan(id, &[start_outcome(&mut random)]),
-                    _ => control.end(id, reason(&mut random)),
+                    _ => control.exit(id, reason(&mut random)),
                 }
                 if random.chance(0.5) {
                     sleep(&node, millis(random.below(40))).await;

@@ -29,7 +29,7 @@ fn crash_of(
         let control = ChildControl::default();
         let _supervisor = start(&node, spec(&control)).await;
         let mut cursor = EventCursor::of(&node);
-        control.end(victim, crash());
+        control.exit(victim, crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), expected);
     });
@@ -66,7 +66,7 @@ fn dependent_restarts_even_if_its_dependency_is_removed_during_backoff() {
                 .child(idle("c").depends_on(["b"]));
             let supervisor = start(&node, chain).await;
             for _ in 0..2 {
-                control.end("a", crash());
+                control.exit("a", crash());
                 sleep(&node, millis(50)).await;
                 if upgrades {
                     supervisor.upgrade(spec().child(idle("c"))).await.unwrap();
@@ -95,7 +95,7 @@ fn failed_start_delays_only_its_dependents() {
         starts.plan("b", &[Start::Ready(Duration::ZERO), Start::Fail]);
         let _supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let summary = cursor.read();
         assert!(summary.ends_with("+a !b xb ~b +c +b +d"), "{summary}");
@@ -114,9 +114,9 @@ fn dependent_of_two_keeps_waiting_when_one_restart_is_cancelled() {
             .child(idle("c").depends_on(["a", "b"]));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, seconds(1)).await;
         supervisor.terminate_child("a").await.unwrap();
         sleep(&node, seconds(1)).await;
@@ -156,9 +156,9 @@ fn dependent_of_two_starts_once_both_have_restarted() {
             .child(control.worker("d").depends_on(["c"]));
         let _supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, millis(50)).await;
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a ~a .d -d .c -c !b ~b +a +b +c +d");
     });
@@ -178,7 +178,7 @@ fn failed_start_with_backoff_delays_only_its_dependents() {
         let _supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
         starts.plan("b", &[Start::Fail]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let expected = "!a ~a .d -d .c -c .b -b +a !b xb ~b +d +b +c";
         assert_eq!(cursor.read(), expected);

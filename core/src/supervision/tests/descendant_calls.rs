@@ -31,13 +31,13 @@ async fn start_parent(
 
 /// A child that does `work` between its second start and its acknowledgement, which must
 /// take no time.
-fn works_in_its_restart<W, F>(parent: &Parent, work: W) -> ChildSpec<Rt>
+fn runs_during_restart<W, F>(parent: &Parent, work: W) -> ChildSpec<Rt>
 where
     W: Fn(SupervisorRef<Rt>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
 {
     let parent = parent.clone();
-    ChildSpec::worker("asks", move |context: Context<Rt>| {
+    ChildSpec::worker("caller", move |context: Context<Rt>| {
         let (parent, work) = (parent.clone(), work.clone());
         async move {
             if let Some(parent) = parent.get() {
@@ -53,7 +53,7 @@ where
 }
 
 /// Returns a child that runs `work` on an exit request and then exits.
-fn works_in_its_stop<W, F>(id: &str, work: W) -> ChildSpec<Rt>
+fn runs_during_stop<W, F>(id: &str, work: W) -> ChildSpec<Rt>
 where
     W: Fn(Context<Rt>) -> F + Clone + Send + Sync + 'static,
     F: Future<Output = ()> + Send + 'static,
@@ -95,15 +95,15 @@ async fn assert_changes_rejected(parent: SupervisorRef<Rt>) {
 fn changes_requested_during_start_fail_without_blocking() {
     for_all_seeds(|node| async move {
         let parent = Parent::default();
-        let caller = works_in_its_restart(&parent, assert_changes_rejected);
+        let caller = runs_during_restart(&parent, assert_changes_rejected);
         let spec = one_for_one().child(caller).child(idle("other"));
         let supervisor = start_parent(&node, &parent, spec).await;
         let other = process(&supervisor, "other").await;
         let started_at = node.runtime().now();
-        node.kill(process(&supervisor, "asks").await);
+        node.kill(process(&supervisor, "caller").await);
         // Another caller waits for the same start, and is served after it.
         supervisor.start_child(idle("outer")).await.unwrap();
-        while status(&supervisor, "asks").await != ChildStatus::Running {
+        while status(&supervisor, "caller").await != ChildStatus::Running {
             sleep(&node, std::time::Duration::ZERO).await;
         }
         assert_eq!(node.runtime().now(), started_at);
@@ -116,13 +116,13 @@ fn changes_requested_during_stop_fail_immediately() {
     for_all_seeds(|node| async move {
         let parent = Parent::default();
         let slot = parent.clone();
-        let caller = works_in_its_stop("asks", move |_| {
+        let caller = runs_during_stop("caller", move |_| {
             assert_changes_rejected(slot.get().unwrap().clone())
         });
         let spec = one_for_one().child(caller).child(idle("other"));
         let supervisor = start_parent(&node, &parent, spec).await;
         let started_at = node.runtime().now();
-        supervisor.terminate_child("asks").await.unwrap();
+        supervisor.terminate_child("caller").await.unwrap();
         assert_eq!(node.runtime().now(), started_at);
         process(&supervisor, "other").await;
     });
@@ -134,7 +134,7 @@ fn queued_call_fails_once_its_caller_must_stop() {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let (parent, results) = (Parent::default(), Results::default());
         let (slot, writer) = (parent.clone(), results.clone());
-        let caller = ChildSpec::worker("asks", move |context: Context<Rt>| {
+        let caller = ChildSpec::worker("caller", move |context: Context<Rt>| {
             let (parent, writer) = (slot.clone(), writer.clone());
             async move {
                 context.runtime().sleep(seconds(3)).await;
@@ -148,11 +148,11 @@ fn queued_call_fails_once_its_caller_must_stop() {
             .child(caller);
         let supervisor = start_parent(&node, &parent, spec).await;
         starts.plan("slow", &[Start::Ready(seconds(10))]);
-        control.end("slow", crash());
+        control.exit("slow", crash());
         sleep(&node, seconds(1)).await;
         // Both wait for the slow start: first the stop, then the call from the child being
         // stopped.
-        supervisor.terminate_child("asks").await.unwrap();
+        supervisor.terminate_child("caller").await.unwrap();
         assert_eq!(node.runtime().now().0, 10_000_000_000);
         let rejected = StartChildError::Call(CallError::WouldDeadlock);
         assert_eq!(*results.lock().unwrap(), [Err(rejected)]);
@@ -201,7 +201,7 @@ fn only_descendants_that_the_supervisor_awaits_are_rejected() {
     for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
         let (parent, results) = (Parent::default(), Results::default());
-        let caller = works_in_its_restart(&parent, |parent| async move {
+        let caller = runs_during_restart(&parent, |parent| async move {
             let rejected = parent.start_child(idle("new")).await.map(drop);
             assert_eq!(
                 rejected,
@@ -266,7 +266,7 @@ fn stopping_dynamic_supervisor_rejects_terminate_from_its_child() {
     for_all_seeds(|node| async move {
         let (pool, results) = (pool(&node).await, Results::default());
         let (parent, writer) = (pool.clone(), results.clone());
-        let child = works_in_its_stop("self", move |context| {
+        let child = runs_during_stop("self", move |context| {
             let (parent, writer) = (parent.clone(), writer.clone());
             async move {
                 let result = parent.terminate_child(context.id()).await;

@@ -29,12 +29,12 @@ fn restart_policy_restarts_or_removes_the_child() {
             let child = control.worker(&id).restart(restart);
             pool.start_child(child).await.unwrap();
         }
-        control.end("Transient", crash());
-        control.end("Temporary", crash());
-        control.end("Permanent", ExitReason::Normal);
+        control.exit("Transient", crash());
+        control.exit("Temporary", crash());
+        control.exit("Permanent", ExitReason::Normal);
         sleep(&node, seconds(1)).await;
         assert_eq!(pool.count_children().await.unwrap().active, 2);
-        control.end("Transient", ExitReason::Normal);
+        control.exit("Transient", ExitReason::Normal);
         sleep(&node, seconds(1)).await;
         let left = pool.which_children().await.unwrap();
         assert_eq!(left.len(), 1);
@@ -50,7 +50,7 @@ fn failure_restarts_only_that_child() {
         pool.start_child(idle("b")).await.unwrap();
         pool.start_child(control.worker("a")).await.unwrap();
         let mut cursor = EventCursor::of(&node);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a#2 ~a#2 +a#2");
     });
@@ -64,7 +64,7 @@ fn max_children_counts_starting_and_restarting_children() {
         let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
         pool.start_child(restarting).await.unwrap();
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         starts.plan("b", &[Start::Ready(seconds(5))]);
         let other = pool.clone();
@@ -123,7 +123,7 @@ fn stop_during_starts_and_backoff_observes_every_exit() {
         let wait = constant_backoff(seconds(10));
         let pool = pool(&node, lenient().backoff(wait)).await;
         pool.start_child(control.worker("a")).await.unwrap();
-        control.end("a", crash());
+        control.exit("a", crash());
         starts.plan("b", &[Start::Hang]);
         let other = pool.clone();
         let hangs = other.start_child(starts.child("b", &control));

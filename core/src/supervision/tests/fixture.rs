@@ -62,42 +62,42 @@ pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
 
 /// Makes children exit with reasons chosen by the test.
 #[derive(Clone, Default)]
-pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, PlannedEnds>>>);
+pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, PlannedExits>>>);
 
 #[derive(Default)]
-struct PlannedEnds {
+struct PlannedExits {
     reasons: VecDeque<ExitReason>,
     waker: Option<Waker>,
 }
 
 impl ChildControl {
-    /// Returns a child that exits when `end` is called for it.
+    /// Returns a child that exits when `exit` is called for it.
     pub(super) fn worker(&self, id: &str) -> ChildSpec<Rt> {
         let (control, name) = (self.clone(), id.to_owned());
         ChildSpec::worker(id, move |_context: Context<Rt>| {
             let (control, name) = (control.clone(), name.clone());
-            async move { control.run_until_ended(&name).await }
+            async move { control.run_until_exit(&name).await }
         })
     }
 
     /// Makes the child exit, and its next incarnation too if called twice.
-    pub(super) fn end(&self, id: &str, reason: ExitReason) {
+    pub(super) fn exit(&self, id: &str, reason: ExitReason) {
         let mut control = self.0.lock().unwrap();
-        let ends = control.entry(id.to_owned()).or_default();
-        ends.reasons.push_back(reason);
-        if let Some(waker) = ends.waker.take() {
+        let exits = control.entry(id.to_owned()).or_default();
+        exits.reasons.push_back(reason);
+        if let Some(waker) = exits.waker.take() {
             waker.wake();
         }
     }
 
-    async fn run_until_ended(&self, name: &str) -> ExitReason {
+    async fn run_until_exit(&self, name: &str) -> ExitReason {
         let reason = poll_fn(|task| {
             let mut control = self.0.lock().unwrap();
-            let ends = control.entry(name.to_owned()).or_default();
-            match ends.reasons.pop_front() {
+            let exits = control.entry(name.to_owned()).or_default();
+            match exits.reasons.pop_front() {
                 Some(reason) => Poll::Ready(reason),
                 None => {
-                    ends.waker = Some(task.waker().clone());
+                    exits.waker = Some(task.waker().clone());
                     Poll::Pending
                 }
             }
@@ -135,7 +135,7 @@ impl Starts {
     }
 
     /// Returns a child that starts as scripted, within a minute, and exits when
-    /// [`end`](ChildControl::end) is called for it.
+    /// [`exit`](ChildControl::exit) is called for it.
     pub(super) fn child(&self, id: &str, control: &ChildControl) -> ChildSpec<Rt> {
         let (starts, control, name) = (self.clone(), control.clone(), id.to_owned());
         ChildSpec::worker(id, move |context: Context<Rt>| {
@@ -148,7 +148,7 @@ impl Starts {
                     Start::Hang => std::future::pending().await,
                 }
                 context.ready_with(StartInfo::new(name.clone()));
-                control.run_until_ended(&name).await
+                control.run_until_exit(&name).await
             }
         })
         .acknowledged(seconds(60))

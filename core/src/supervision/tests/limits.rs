@@ -41,11 +41,11 @@ fn backoff_delays_only_its_own_child() {
             .child(control.worker("a").backoff(growing(0.0)))
             .child(control.worker("b"));
         let supervisor = start(&node, spec).await;
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, millis(900)).await;
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Restarting);
         // One child's backoff does not delay another.
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, millis(50)).await;
         process(&supervisor, "b").await;
         sleep(&node, millis(100)).await;
@@ -62,8 +62,8 @@ fn jitter_differs_between_children() {
             .child(control.worker("a"))
             .child(control.worker("b"));
         let _supervisor = start(&node, spec).await;
-        control.end("a", crash());
-        control.end("b", crash());
+        control.exit("a", crash());
+        control.exit("b", crash());
         sleep(&node, seconds(10)).await;
         let delays = delays(&node);
         assert_eq!(delays.len(), 2);
@@ -85,7 +85,7 @@ fn group_siblings_stop_before_the_backoff() {
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, millis(500)).await;
         assert_eq!(cursor.read(), "!b ~b .c -c");
         assert_eq!(status(&supervisor, "a").await, ChildStatus::Running);
@@ -105,9 +105,9 @@ fn failure_of_an_earlier_child_supersedes_a_pending_restart() {
             .child(idle("c"));
         let _supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, millis(500)).await;
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(10)).await;
         assert_eq!(cursor.read(), "!b ~b .c -c !a ~a +a +b +c");
     });
@@ -126,11 +126,11 @@ fn child_over_its_own_limit_is_abandoned_alone() {
                 .child(control.worker("a").limit(own))
                 .child(idle("b"));
             let supervisor = start(&node, spec).await;
-            control.end("a", crash());
+            control.exit("a", crash());
             sleep(&node, seconds(1)).await;
             let bystander = process(&supervisor, "b").await;
             let mut cursor = EventCursor::of(&node);
-            control.end("a", crash());
+            control.exit("a", crash());
             sleep(&node, seconds(1)).await;
             assert_eq!(cursor.read(), "!a limit:a");
             assert_eq!(status(&supervisor, "a").await, ChildStatus::Stopped);
@@ -159,7 +159,7 @@ fn child_abandoned_in_a_group_restart_does_not_block_siblings() {
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
         starts.plan("b", &[Start::Fail]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a ~a .c -c .b -b +a !b xb limit:b +c");
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Stopped);
@@ -181,7 +181,7 @@ fn abandoned_significant_child_triggers_auto_shutdown() {
             .child(idle("b"));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("a", crash());
+        control.exit("a", crash());
         assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
         assert_eq!(cursor.read(), "!a limit:a auto:a stopping .b -b stopped");
     });
@@ -209,7 +209,7 @@ fn flapping_dynamic_child_does_not_stop_its_siblings() {
         let flapping = control.worker("flapping").limit(own);
         agents.start_child(flapping).await.unwrap();
         for _ in 0..11 {
-            control.end("flapping", crash());
+            control.exit("flapping", crash());
             sleep(&node, millis(10)).await;
         }
         sleep(&node, seconds(1)).await;
@@ -230,7 +230,7 @@ fn terminating_a_child_in_backoff_starts_its_siblings() {
             .child(idle("c"));
         let supervisor = start(&node, spec).await;
         let mut cursor = EventCursor::of(&node);
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, millis(500)).await;
         supervisor.terminate_child("b").await.unwrap();
         sleep(&node, seconds(10)).await;
@@ -265,8 +265,8 @@ fn maximum_durations_do_not_overflow() {
             )
             .child(control.worker("b").backoff(wait));
         let supervisor = start(&node, spec).await.with_limit(ENDLESS);
-        control.end("a", crash());
-        control.end("b", crash());
+        control.exit("a", crash());
+        control.exit("b", crash());
         sleep(&node, seconds(1)).await;
         process(&supervisor, "a").await;
         assert_eq!(status(&supervisor, "b").await, ChildStatus::Restarting);
@@ -286,9 +286,9 @@ fn concurrently_failed_children_all_restart() {
             let supervisor = start(&node, spec).await;
             // Others fail while the supervisor waits for the start of the first.
             starts.plan("a", &[Start::Ready(millis(5))]);
-            control.end("a", crash());
-            control.end("b", crash());
-            control.end("c", crash());
+            control.exit("a", crash());
+            control.exit("b", crash());
+            control.exit("c", crash());
             sleep(&node, seconds(1)).await;
             for id in ["a", "b", "c"] {
                 process(&supervisor, id).await;

@@ -51,7 +51,7 @@ fn stop_succeeds_while_children_crash() {
                 .child(control.worker("c"));
             let supervisor = start(&node, spec).await;
             for id in ["a", "b", "c"] {
-                control.end(id, ExitReason::Panic("race".into()));
+                control.exit(id, ExitReason::Panic("race".into()));
             }
             assert_eq!(supervisor.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
             assert_eq!(node.process_count(), 0);
@@ -68,7 +68,7 @@ fn stop_interrupts_a_hung_restart() {
             .child(starts.child("b", &control));
         let supervisor = start(&node, spec).await;
         starts.plan("b", &[Start::Hang]);
-        control.end("b", crash());
+        control.exit("b", crash());
         sleep(&node, millis(10)).await;
         let mut cursor = EventCursor::of(&node);
         let started_at = node.runtime().now();

@@ -93,7 +93,7 @@ fn nested_init_runs_at_each_start() {
                 .into()
         });
         let _supervisor = start(&node, empty().child(inner)).await;
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 2);
     });
@@ -141,7 +141,7 @@ fn crash_and_failed_restart_are_warnings() {
             .child(starts.child("a", &control));
         let _supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Fail]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
         assert_eq!(severities.collect::<Vec<_>>(), [Severity::Warning; 2]);

@@ -89,8 +89,8 @@ fn a_stopping_supervisor_refuses_tasks_and_ends_all_of_them() {
     testing::story(SEEDS, LONG, |node| async move {
         let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(LONG));
         let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
-        let (started, refused) = (tasks.clone(), Arc::new(AtomicUsize::new(0)));
-        let count = refused.clone();
+        let (started, rejected) = (tasks.clone(), Arc::new(AtomicUsize::new(0)));
+        let count = rejected.clone();
         let caller = node.start(ProcessSpec::new("caller"), |context| async move {
             for _ in 0..10 {
                 let stubborn = started.start_child(&context, "stubborn", |own| async move {
@@ -114,7 +114,7 @@ fn a_stopping_supervisor_refuses_tasks_and_ends_all_of_them() {
         // Tasks stop concurrently, so ten take as long as one.
         assert_eq!(node.runtime().now().since(before), LONG);
         node.exited(caller.unwrap()).await;
-        assert_eq!(refused.load(Ordering::Relaxed), 2);
+        assert_eq!(rejected.load(Ordering::Relaxed), 2);
         assert_eq!(node.process_count(), 0);
     });
 }

@@ -66,7 +66,7 @@ pub(super) fn exits_normally(_: &[Event], reason: &ExitReason) {
 pub(super) fn exit_reason(events: &[Event], process: ProcessId) -> ExitReason {
     let mut ends = exit_reasons(events).into_iter();
     let end = ends.find(|(ended, _)| *ended == process);
-    end.expect("the process has ended").1
+    end.expect("the process has exited").1
 }
 
 /// Returns the exit reasons of all processes, in order.

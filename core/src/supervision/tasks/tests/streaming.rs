@@ -14,10 +14,10 @@ use crate::runtime::Clock;
 use crate::supervision::tasks::*;
 use crate::testing::TestRuntime;
 
-type Own = Context<TestRuntime>;
+type TaskContext = Context<TestRuntime>;
 
 /// Sleeps for `times` × `SHORT`, then returns `times`.
-async fn pause(own: Own, times: u32) -> u32 {
+async fn pause(own: TaskContext, times: u32) -> u32 {
     own.runtime().sleep(SHORT * times).await;
     times
 }
@@ -34,13 +34,13 @@ fn no_more_tasks_run_than_allowed_even_while_late_ones_are_killed() {
             let running = Arc::new(AtomicUsize::new(0));
             let most = Arc::new(AtomicUsize::new(0));
             let (now, peak) = (running.clone(), most.clone());
-            let work = move |own: Own, times: u32| {
+            let work = move |own: TaskContext, times: u32| {
                 let (now, peak) = (now.clone(), peak.clone());
                 async move {
                     peak.fetch_max(now.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
-                    let leaving = Leaving(now);
+                    let guard = RunningGuard(now);
                     own.runtime().sleep(SHORT * times).await;
-                    drop(leaving);
+                    drop(guard);
                 }
             };
             let inputs = (0..40).map(|number| number % 7);
@@ -74,9 +74,9 @@ fn no_more_tasks_run_than_allowed_even_while_late_ones_are_killed() {
     );
 }
 
-struct Leaving(Arc<AtomicUsize>);
+struct RunningGuard(Arc<AtomicUsize>);
 
-impl Drop for Leaving {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
@@ -133,10 +133,11 @@ fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
-            let work = |_: Own, number: u32| async move { assert!(number != 2, "two is bad") };
+            let work =
+                |_: TaskContext, number: u32| async move { assert!(number != 2, "two is bad") };
             let mut stream = tasks.stream(&context, [1, 2, 3], options(1), work).unwrap();
             while stream.next().await.is_some() {}
-            unreachable!("the caller has ended");
+            unreachable!("the caller has exited");
         },
         |events, reason| {
             assert_eq!(*reason, ExitReason::Panic("two is bad".into()));
@@ -152,10 +153,10 @@ fn a_stream_that_its_supervisor_refuses_says_so_for_each_input() {
         |context, tasks| async move {
             let options = options(2).ordered(false).keep_inputs();
             let mut stream = tasks.stream(&context, [1, 2], options, pause).unwrap();
-            let refused = stream.next().await.unwrap().unwrap_err();
-            assert_eq!(refused.input, Some(2));
+            let rejected = stream.next().await.unwrap().unwrap_err();
+            assert_eq!(rejected.input, Some(2));
             let limit = StartTaskError::MaxChildren { limit: 1 };
-            assert_eq!(refused.error, TaskError::NotStarted(limit));
+            assert_eq!(rejected.error, TaskError::NotStarted(limit));
             assert_eq!(stream.next().await, Some(Ok(1)));
             assert_eq!(stream.next().await, None);
         },

@@ -12,23 +12,28 @@ use crate::supervision::ShutdownPolicy;
 use crate::supervision::tasks::*;
 use crate::testing::assert_books_balance;
 
-type Own = Context<TokioRuntime>;
+type TaskContext = Context<TokioRuntime>;
 
 const CALLERS: u32 = 8;
 const ROUNDS: u32 = 60;
 
-async fn one_of_each(context: &Own, tasks: &TaskSupervisorRef<TokioRuntime>, round: u32) {
+async fn run_each_kind_of_task(
+    context: &TaskContext,
+    tasks: &TaskSupervisorRef<TokioRuntime>,
+    round: u32,
+) {
     let value = tasks.spawn_async(context, "value", move |_| async move { round });
     assert_eq!(value.unwrap().wait(LONG).await, Ok(round));
 
-    let bad = tasks.spawn_async_nolink(context, "bad", |_| async { panic!("told to") });
+    let bad = tasks.spawn_async_nolink(context, "bad", |_| async { panic!("injected failure") });
     let bad: Result<(), _> = bad.unwrap().wait(LONG).await;
     assert!(matches!(bad, Err(TaskError::Exited { .. })), "{bad:?}");
 
     // The task's completion races with its cancellation on drop.
     let raced = tasks.spawn_async(context, "raced", |_| async {});
     drop(raced);
-    let raced = tasks.spawn_async_nolink(context, "raced", |_| async { panic!("told to") });
+    let raced =
+        tasks.spawn_async_nolink(context, "raced", |_| async { panic!("injected failure") });
     let raced: Task<_, ()> = raced.unwrap();
     raced.ignore();
     let raced = tasks.spawn_async(context, "raced", |_| async { 1 });
@@ -39,15 +44,15 @@ async fn one_of_each(context: &Own, tasks: &TaskSupervisorRef<TokioRuntime>, rou
     let policy = ShutdownPolicy::Timeout(LONG);
     assert_eq!(idle.unwrap().shutdown(policy).await, Ok(None));
 
-    let errand = tasks.start_child(context, "errand", |_| async {
-        ExitReason::failed("told to")
+    let detached = tasks.start_child(context, "detached", |_| async {
+        ExitReason::failed("injected failure")
     });
-    errand.unwrap();
+    detached.unwrap();
 }
 
-async fn a_stream(context: &Own, tasks: &TaskSupervisorRef<TokioRuntime>) {
+async fn run_stream(context: &TaskContext, tasks: &TaskSupervisorRef<TokioRuntime>) {
     let options = StreamOptions::new(4).timeout(LONG, OnTimeout::Kill);
-    let work = |_: Own, number: u32| async move { number };
+    let work = |_: TaskContext, number: u32| async move { number };
     let mut stream = tasks.stream(context, 0..100, options, work).unwrap();
     for expected in 0..50 {
         assert_eq!(stream.next().await, Some(Ok(expected)));
@@ -73,11 +78,11 @@ fn nothing_is_lost_or_left_when_many_callers_work_at_once() {
         let mut callers = Vec::new();
         for _ in 0..CALLERS {
             let tasks = tasks.clone();
-            let body = move |context: Own| async move {
+            let body = move |context: TaskContext| async move {
                 for round in 0..ROUNDS {
-                    one_of_each(&context, &tasks, round).await;
+                    run_each_kind_of_task(&context, &tasks, round).await;
                 }
-                a_stream(&context, &tasks).await;
+                run_stream(&context, &tasks).await;
             };
             callers.push(node.start(ProcessSpec::new("caller"), body).unwrap());
         }
@@ -88,7 +93,7 @@ fn nothing_is_lost_or_left_when_many_callers_work_at_once() {
         // The supervisor is stopped while a caller still starts tasks.
         let tasks = TaskSupervisor::start(&node, "more", TaskSupervisorOptions::default()).unwrap();
         let busy = tasks.clone();
-        let body = move |context: Own| async move {
+        let body = move |context: TaskContext| async move {
             while busy.start_child(&context, "late", |_| async {}).is_ok() {
                 context.runtime().sleep(Duration::ZERO).await;
             }

@@ -15,7 +15,7 @@ fn a_linked_task_that_panics_fails_its_caller_with_the_reason() {
         |context, tasks| async move {
             let task = tasks.spawn_async(&context, "bad", |_| async { panic!("broken") });
             let _never: Result<(), _> = task.unwrap().wait(LONG).await;
-            unreachable!("the caller has ended");
+            unreachable!("the caller has exited");
         },
         |events, reason| {
             assert_eq!(*reason, ExitReason::Panic("broken".into()));
@@ -31,10 +31,10 @@ fn an_unlinked_task_that_panics_is_an_error_for_who_waits_and_nothing_else() {
             .spawn_async_nolink(&context, "bad", |_| async { panic!("broken") })
             .unwrap();
         let (name, process) = (task.name().clone(), task.id());
-        let answer: Result<(), _> = task.wait(LONG).await;
+        let result: Result<(), _> = task.wait(LONG).await;
         let reason = ExitReason::Panic("broken".into());
         assert_eq!(
-            answer,
+            result,
             Err(TaskError::Exited {
                 name,
                 process,
@@ -113,7 +113,7 @@ fn an_ignored_task_runs_on_and_its_failure_is_reported() {
         let task: Task<_, ()> = tasks
             .spawn_async(&context, "late", |own| async move {
                 own.runtime().sleep(SHORT).await;
-                panic!("nobody listens")
+                panic!("unobserved")
             })
             .unwrap();
         task.ignore();
