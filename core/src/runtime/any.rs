@@ -2,7 +2,6 @@
 
 use std::any::Any;
 use std::fmt;
-use std::future::Future;
 use std::panic::{Location, RefUnwindSafe, UnwindSafe};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -64,7 +63,7 @@ trait DynRuntime: Send + Sync {
     fn spawn(
         &self,
         name: Label,
-        place: &'static Location<'static>,
+        location: &'static Location<'static>,
         system: bool,
         task: BoxFuture<'static, ()>,
     ) -> TaskHandle;
@@ -132,11 +131,11 @@ impl<R: Runtime> DynRuntime for R {
     fn spawn(
         &self,
         name: Label,
-        place: &'static Location<'static>,
+        location: &'static Location<'static>,
         system: bool,
         task: BoxFuture<'static, ()>,
     ) -> TaskHandle {
-        self.spawn_boxed(name, place, system, task)
+        self.spawn_boxed(name, location, system, task)
     }
 
     fn now(&self) -> Timestamp {
@@ -261,11 +260,11 @@ impl Spawner for AnyRuntime {
     fn spawn_boxed(
         &self,
         name: Label,
-        place: &'static Location<'static>,
+        location: &'static Location<'static>,
         system: bool,
         task: BoxFuture<'static, ()>,
     ) -> TaskHandle {
-        self.0.spawn(name, place, system, task)
+        self.0.spawn(name, location, system, task)
     }
 }
 
@@ -287,7 +286,7 @@ impl Clock for AnyRuntime {
 /// completes in time, often immediately.
 enum AnySleep {
     New(AnyRuntime, Timestamp),
-    Begun(BoxFuture<'static, ()>),
+    Started(BoxFuture<'static, ()>),
 }
 
 impl Future for AnySleep {
@@ -296,10 +295,10 @@ impl Future for AnySleep {
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         if let Self::New(runtime, deadline) = &*self {
             let sleep = runtime.0.sleep_until(*deadline);
-            *self = Self::Begun(sleep);
+            *self = Self::Started(sleep);
         }
         match &mut *self {
-            Self::Begun(sleep) => sleep.as_mut().poll(context),
+            Self::Started(sleep) => sleep.as_mut().poll(context),
             Self::New(..) => Poll::Pending,
         }
     }

@@ -1,6 +1,5 @@
 //! Task spawning.
 
-use std::future::Future;
 use std::panic::Location;
 
 use super::any::BoxFuture;
@@ -48,7 +47,7 @@ pub trait Spawner {
     fn spawn_boxed(
         &self,
         name: Label,
-        _place: &'static Location<'static>,
+        _location: &'static Location<'static>,
         system: bool,
         task: BoxFuture<'static, ()>,
     ) -> TaskHandle {

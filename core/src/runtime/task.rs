@@ -33,21 +33,21 @@ impl fmt::Display for TaskEnd {
 }
 
 #[derive(Default)]
-struct Shared {
+struct State {
     end: Option<TaskEnd>,
     /// Whether the outcome was read, or had a waiter when it was set.
-    seen: bool,
+    observed: bool,
     task: Option<Waker>,
     watchers: Vec<Waker>,
 }
 
 #[derive(Default)]
-struct Ends {
+struct Shared {
     abort_requested: AtomicBool,
-    shared: Mutex<Shared>,
+    state: Mutex<State>,
 }
 
-impl Ends {
+impl Shared {
     /// Call after registering the waker, so that an abort that is not yet visible wakes the
     /// task.
     #[inline]
@@ -57,14 +57,14 @@ impl Ends {
 
     fn finish(&self, end: TaskEnd) {
         let watchers = {
-            let mut shared = self.shared.lock();
-            if shared.end.is_some() {
+            let mut state = self.state.lock();
+            if state.end.is_some() {
                 return;
             }
-            shared.end = Some(end);
-            shared.task = None;
-            shared.seen = !shared.watchers.is_empty();
-            std::mem::take(&mut shared.watchers)
+            state.end = Some(end);
+            state.task = None;
+            state.observed = !state.watchers.is_empty();
+            std::mem::take(&mut state.watchers)
         };
         watchers.into_iter().for_each(Waker::wake);
     }
@@ -73,7 +73,7 @@ impl Ends {
 /// A handle to a task. Dropping it aborts the task.
 #[must_use = "dropping the handle aborts the task"]
 pub struct TaskHandle(
-    Arc<Ends>,
+    Arc<Shared>,
     Option<Box<dyn Send + Sync + RefUnwindSafe + UnwindSafe>>,
 );
 
@@ -92,9 +92,9 @@ impl TaskHandle {
     /// is reported. Idempotent, and has no effect on a finished task.
     pub fn abort(&self) {
         let waker = {
-            let mut shared = self.0.shared.lock();
+            let mut state = self.0.state.lock();
             self.0.abort_requested.store(true, Ordering::Release);
-            shared.task.take()
+            state.task.take()
         };
         if let Some(waker) = waker {
             waker.wake();
@@ -104,16 +104,16 @@ impl TaskHandle {
     /// Returns the task's outcome, if it has finished.
     #[must_use]
     pub fn end(&self) -> Option<TaskEnd> {
-        let mut shared = self.0.shared.lock();
-        shared.seen |= shared.end.is_some();
-        shared.end.clone()
+        let mut state = self.0.state.lock();
+        state.observed |= state.end.is_some();
+        state.end.clone()
     }
 
     /// Returns a function that checks whether the outcome has been observed through this
     /// handle. For adapters that report unobserved panics.
     pub fn end_is_seen(&self) -> impl Fn() -> bool + Send + use<> {
-        let link = self.0.clone();
-        move || link.shared.lock().seen
+        let shared = self.0.clone();
+        move || shared.state.lock().observed
     }
 
     /// Waits for the task to finish and returns its outcome.
@@ -123,17 +123,17 @@ impl TaskHandle {
     /// This method is cancel safe, and can be called repeatedly.
     pub async fn ended(&self) -> TaskEnd {
         std::future::poll_fn(|context| {
-            let mut shared = self.0.shared.lock();
-            if let Some(end) = shared.end.clone() {
-                shared.seen = true;
+            let mut state = self.0.state.lock();
+            if let Some(end) = state.end.clone() {
+                state.observed = true;
                 return Poll::Ready(end);
             }
-            if !shared
+            if !state
                 .watchers
                 .iter()
-                .any(|known| known.will_wake(context.waker()))
+                .any(|registered| registered.will_wake(context.waker()))
             {
-                shared.watchers.push(context.waker().clone());
+                state.watchers.push(context.waker().clone());
             }
             Poll::Pending
         })
@@ -176,20 +176,20 @@ fn supervise<F>(task: Pin<Box<F>>) -> (SupervisedTask<F>, TaskHandle)
 where
     F: Future<Output = ()> + Send + ?Sized + 'static,
 {
-    let link = Arc::<Ends>::default();
+    let shared = Arc::<Shared>::default();
     let wrapped = SupervisedTask {
         task: Some(task),
-        known: None,
-        link: link.clone(),
+        registered: None,
+        shared: shared.clone(),
     };
-    (wrapped, TaskHandle(link, None))
+    (wrapped, TaskHandle(shared, None))
 }
 
 struct SupervisedTask<F: ?Sized> {
     task: Option<Pin<Box<F>>>,
     /// The waker registered with the handle, cached to avoid registering it on every poll.
-    known: Option<Waker>,
-    link: Arc<Ends>,
+    registered: Option<Waker>,
+    shared: Arc<Shared>,
 }
 
 impl<F: ?Sized> SupervisedTask<F> {
@@ -208,14 +208,14 @@ where
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<TaskEnd> {
         let this = &mut *self;
-        match &this.known {
-            Some(known) if known.will_wake(context.waker()) => {}
+        match &this.registered {
+            Some(waker) if waker.will_wake(context.waker()) => {}
             _ => {
-                this.link.shared.lock().task = Some(context.waker().clone());
-                this.known = Some(context.waker().clone());
+                this.shared.state.lock().task = Some(context.waker().clone());
+                this.registered = Some(context.waker().clone());
             }
         }
-        let abort = this.link.is_abort_requested();
+        let abort = this.shared.is_abort_requested();
         let polled = match this.task.as_mut() {
             Some(task) if !abort => {
                 std::panic::catch_unwind(AssertUnwindSafe(|| task.as_mut().poll(context)))
@@ -234,7 +234,7 @@ where
             Ok(()) => reported,
             Err(text) => TaskEnd::Panicked(text),
         };
-        this.link.finish(end.clone());
+        this.shared.finish(end.clone());
         Poll::Ready(end)
     }
 }
@@ -246,7 +246,7 @@ impl<F: ?Sized> Drop for SupervisedTask<F> {
                 Ok(()) => TaskEnd::Aborted,
                 Err(text) => TaskEnd::Panicked(text),
             };
-            self.link.finish(end);
+            self.shared.finish(end);
         }
     }
 }

@@ -47,7 +47,7 @@ pub(crate) fn stopped(runtime: &AnyRuntime, orderly: bool, took: Duration) {
 /// Logs that the status server is listening.
 #[cfg_attr(
     not(feature = "http"),
-    expect(dead_code, reason = "only that feature has it")
+    expect(dead_code, reason = "only the status server calls it")
 )]
 pub(crate) fn http_started(runtime: &AnyRuntime, address: SocketAddr) {
     let source = Source::of(runtime);

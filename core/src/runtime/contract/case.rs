@@ -68,11 +68,11 @@ macro_rules! promises {
     ($($id:literal $claim:literal $case:ident;)*) => {
         /// Returns the cases of this file.
         pub(super) fn cases<H: Harness>() -> Vec<$crate::runtime::contract::Case<H>> {
-            use $crate::runtime::contract::case::{CASE_LIMIT, Case, before};
+            use $crate::runtime::contract::case::{CASE_LIMIT, Case, run_with_timeout};
             vec![$(Case::new($id, $claim, |harness| {
                 Box::pin(async move {
-                    let over = harness.pass(CASE_LIMIT);
-                    before(over, $case(harness.clone())).await
+                    let timer = harness.pass(CASE_LIMIT);
+                    run_with_timeout(timer, $case(harness.clone())).await
                 })
             })),*]
         }
@@ -80,12 +80,12 @@ macro_rules! promises {
 }
 pub(crate) use promises;
 
-/// Returns the verdict of `case`, or a failure if `over` completes first.
-pub(crate) async fn before(
-    over: impl Future<Output = ()>,
+/// Returns the verdict of `case`, or a failure if `timer` completes first.
+pub(crate) async fn run_with_timeout(
+    timer: impl Future<Output = ()>,
     case: impl Future<Output = Verdict>,
 ) -> Verdict {
-    match either(case, over).await {
+    match either(case, timer).await {
         Either::Left(verdict) => verdict,
         Either::Right(()) => Err(Broken {
             what: format!("the case timed out after {CASE_LIMIT:?}"),

@@ -5,7 +5,7 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, PATIENCE, WATCH, patiently, poll_once, race};
+use super::harness::{Harness, NODES, TIMEOUT, WINDOW, eventually, poll_once, race};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{Clock, Elapsed, Spawner, TaskEnd, Timestamp, timeout};
@@ -20,9 +20,9 @@ promises! {
     "clock.many" "Many sleeps at the same time all end, none of them early." many;
     "clock.far" "A sleep until the maximum timestamp never completes and does not affect other \
         sleeps." far;
-    "clock.withdrawn" "A dropped sleep wakes no task and does not affect other sleeps." withdrawn;
+    "clock.withdrawn" "A dropped sleep wakes no task and does not affect other sleeps." dropped_sleep;
     "clock.in_tasks" "Sleeps work inside spawned tasks." in_tasks;
-    "clock.timeout" "A timeout cancels slower work, and never fires early." time_limit;
+    "clock.timeout" "A timeout cancels slower work, and never fires early." timeout_elapses;
     "clock.timeout_prefers_work" "Ready work takes precedence over its timeout, even a timeout \
         of zero." prefers_work;
 }
@@ -44,16 +44,16 @@ async fn monotonic<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn advances<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let before = runtime.now();
-    harness.pass(WATCH).await;
+    harness.pass(WINDOW).await;
     let passed = runtime.now().since(before);
     // Clocks can run at different rates, but must not stop.
-    ensure!(passed >= WATCH / 2, "{passed:?} went by in {WATCH:?}");
+    ensure!(passed >= WINDOW / 2, "{passed:?} went by in {WINDOW:?}");
     Ok(())
 }
 
 async fn shared<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     let clone = runtime.clone();
     let (first, second, third) = (runtime.now(), clone.now(), runtime.now());
     let ordered = first <= second && second <= third;
@@ -65,7 +65,7 @@ async fn never_early<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     for microseconds in [0, 1, 10, 300, 999, 1_000, 1_001, 2_500, 7_300, 15_000] {
         let deadline = runtime.now() + Duration::from_micros(microseconds);
-        patiently(
+        eventually(
             &*harness,
             "the end of a sleep",
             runtime.sleep_until(deadline),
@@ -79,18 +79,18 @@ async fn never_early<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn ends<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    patiently(&*harness, "the end of a sleep", runtime.sleep(WATCH)).await?;
+    eventually(&*harness, "the end of a sleep", runtime.sleep(WINDOW)).await?;
     // The future is `'static`, so it can outlive the runtime handle that created it.
     let sleep = {
         let clone = runtime.clone();
-        clone.sleep(WATCH / 10)
+        clone.sleep(WINDOW / 10)
     };
-    patiently(&*harness, "the end of a sleep", sleep).await
+    eventually(&*harness, "the end of a sleep", sleep).await
 }
 
 async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     let now = runtime.now();
     for deadline in [Timestamp::ZERO, now - Duration::from_nanos(1), now] {
         let polled = poll_once(runtime.sleep_until(deadline));
@@ -105,7 +105,7 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
     let tasks: Vec<_> = (0..200)
         .map(|number: u64| {
             // The deadlines are unordered, and some are equal.
-            let deadline = start + WATCH * ((number * 37 % 100) as u32) / 100;
+            let deadline = start + WINDOW * ((number * 37 % 100) as u32) / 100;
             let (clock, sleep) = (runtime.clone(), runtime.sleep_until(deadline));
             runtime.spawn(Label::from("sleeper"), async move {
                 sleep.await;
@@ -114,7 +114,7 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
         })
         .collect();
     for task in &tasks {
-        let end = patiently(&*harness, "the end of a sleep", task.ended()).await?;
+        let end = eventually(&*harness, "the end of a sleep", task.ended()).await?;
         ensure_eq!(end, TaskEnd::Returned, "a sleeper");
     }
     Ok(())
@@ -122,21 +122,21 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn far<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    let ended = race(&*harness, WATCH, runtime.sleep_until(Timestamp::MAX)).await;
+    let ended = race(&*harness, WINDOW, runtime.sleep_until(Timestamp::MAX)).await;
     ensure_eq!(ended, None, "a sleep until the end of time");
-    let ended = race(&*harness, WATCH, runtime.sleep(Duration::MAX)).await;
+    let ended = race(&*harness, WINDOW, runtime.sleep(Duration::MAX)).await;
     ensure_eq!(ended, None, "a sleep of the longest duration");
-    patiently(&*harness, "the end of a sleep", runtime.sleep(WATCH / 10)).await
+    eventually(&*harness, "the end of a sleep", runtime.sleep(WINDOW / 10)).await
 }
 
-async fn withdrawn<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn dropped_sleep<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     for _ in 0..100 {
-        let given_up = runtime.sleep(PATIENCE);
-        ensure!(poll_once(given_up).is_pending(), "it ended at once");
+        let sleep = runtime.sleep(TIMEOUT);
+        ensure!(poll_once(sleep).is_pending(), "it ended at once");
     }
-    let deadline = runtime.now() + WATCH / 10;
-    patiently(
+    let deadline = runtime.now() + WINDOW / 10;
+    eventually(
         &*harness,
         "the end of a sleep",
         runtime.sleep_until(deadline),
@@ -157,17 +157,17 @@ async fn in_tasks<H: Harness>(harness: Arc<H>) -> Verdict {
             assert!(clock.now() >= deadline, "a sleep ended early");
         }
     });
-    let end = patiently(&*harness, "the end of a task", task.ended()).await?;
+    let end = eventually(&*harness, "the end of a task", task.ended()).await?;
     ensure_eq!(end, TaskEnd::Returned, "the task");
     Ok(())
 }
 
-async fn time_limit<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn timeout_elapses<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    let limit = WATCH / 3;
+    let limit = WINDOW / 3;
     let deadline = runtime.now() + limit;
     let limited = timeout(&runtime, limit, std::future::pending::<()>());
-    let ended = patiently(&*harness, "the limit", limited).await?;
+    let ended = eventually(&*harness, "the limit", limited).await?;
     ensure_eq!(ended, Err(Elapsed { limit }), "work without an end");
     let now = runtime.now();
     ensure!(now >= deadline, "a limit until {deadline} was met at {now}");
@@ -176,7 +176,7 @@ async fn time_limit<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn prefers_work<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    for limit in [Duration::ZERO, WATCH] {
+    for limit in [Duration::ZERO, WINDOW] {
         let ended = timeout(&runtime, limit, std::future::ready(7)).await;
         ensure_eq!(ended, Ok(7), "ready work under a limit of {limit:?}");
     }

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, WATCH, exchange, patiently, race, two_nodes};
+use super::harness::{Harness, NODES, WINDOW, eventually, exchange, race, two_nodes};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{Network, NodeId, Port};
 
@@ -100,7 +100,7 @@ async fn invents_nothing<H: Harness>(harness: Arc<H>) -> Verdict {
             }
         }
     }
-    let first = patiently(&*harness, "the first message", inbox.receive()).await?;
+    let first = eventually(&*harness, "the first message", inbox.receive()).await?;
     let mut next = Some(first);
     while let Some(Some(message)) = next {
         let from = message.from;
@@ -109,7 +109,7 @@ async fn invents_nothing<H: Harness>(harness: Arc<H>) -> Verdict {
             known,
             "a message of {from} arrived that {from} did not send"
         );
-        next = race(&*harness, WATCH, inbox.receive()).await;
+        next = race(&*harness, WINDOW, inbox.receive()).await;
     }
     Ok(())
 }

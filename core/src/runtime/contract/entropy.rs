@@ -16,46 +16,46 @@ promises! {
 }
 
 /// The number of samples per stream. The chance of a collision is about 1 in 10^15.
-const DRAWS: usize = 64;
+const SAMPLES: usize = 64;
 
-fn draw(entropy: &impl Entropy, label: &str) -> Vec<u64> {
+fn sample(entropy: &impl Entropy, label: &str) -> Vec<u64> {
     let mut stream = entropy.stream(label);
-    (0..DRAWS).map(|_| stream.next_u64()).collect()
+    (0..SAMPLES).map(|_| stream.next_u64()).collect()
 }
 
 /// Fails if any number occurs twice.
-fn ensure_apart(streams: &[Vec<u64>]) -> Verdict {
+fn ensure_distinct(streams: &[Vec<u64>]) -> Verdict {
     let all: Vec<u64> = streams.concat();
     let distinct: BTreeSet<u64> = all.iter().copied().collect();
-    let (drawn, seen) = (all.len(), distinct.len());
-    ensure!(seen == drawn, "{drawn} numbers, but {seen} different ones");
+    let (total, seen) = (all.len(), distinct.len());
+    ensure!(seen == total, "{total} numbers, but {seen} different ones");
     Ok(())
 }
 
 async fn varies<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    ensure_apart(&[draw(&runtime, "contract")])
+    ensure_distinct(&[sample(&runtime, "contract")])
 }
 
 async fn labels<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    let streams = ["", "a", "b", "ab", "jitter"].map(|label| draw(&runtime, label));
-    ensure_apart(&streams)
+    let streams = ["", "a", "b", "ab", "jitter"].map(|label| sample(&runtime, label));
+    ensure_distinct(&streams)
 }
 
 async fn nodes<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut streams = Vec::new();
     for node in NODES {
-        streams.push(draw(&harness.runtime(node).await, "contract"));
+        streams.push(sample(&harness.runtime(node).await, "contract"));
     }
-    ensure_apart(&streams)
+    ensure_distinct(&streams)
 }
 
 async fn incarnations<H: Harness>(harness: Arc<H>) -> Verdict {
-    let mut streams = vec![draw(&harness.runtime(NODES[0]).await, "contract")];
+    let mut streams = vec![sample(&harness.runtime(NODES[0]).await, "contract")];
     for _ in 0..2 {
         let runtime = harness.crash_and_restart(NODES[0]).await;
-        streams.push(draw(&runtime, "contract"));
+        streams.push(sample(&runtime, "contract"));
     }
-    ensure_apart(&streams)
+    ensure_distinct(&streams)
 }

@@ -37,36 +37,24 @@ pub trait Harness: Send + Sync + 'static {
 
 /// The timeout for expected events. Far longer than any adapter needs, so that only a
 /// violation reaches it.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The observation period for events that must not occur.
-pub(super) const WATCH: Duration = Duration::from_millis(60);
+pub(super) const WINDOW: Duration = Duration::from_millis(60);
 
 /// The retransmission interval.
-const RESEND: Duration = Duration::from_millis(25);
-
-/// Waits for `work` for at most `limit`.
-pub(super) async fn within<H: Harness, F: Future>(
-    harness: &H,
-    limit: Duration,
-    what: impl Display,
-    work: F,
-) -> Result<F::Output, Broken> {
-    match race(harness, limit, work).await {
-        Some(output) => Ok(output),
-        None => Err(Broken {
-            what: format!("{what} did not come within {limit:?}"),
-        }),
-    }
-}
+const RESEND_INTERVAL: Duration = Duration::from_millis(25);
 
 /// Waits for an expected event, and fails on timeout.
-pub(super) async fn patiently<H: Harness, F: Future>(
+pub(super) async fn eventually<H: Harness, F: Future>(
     harness: &H,
     what: impl Display,
     work: F,
 ) -> Result<F::Output, Broken> {
-    within(harness, PATIENCE, what, work).await
+    let output = race(harness, TIMEOUT, work).await;
+    output.ok_or_else(|| Broken {
+        what: format!("{what} did not come within {TIMEOUT:?}"),
+    })
 }
 
 /// Waits up to `limit` for `work`. Returns `None` on timeout.
@@ -95,17 +83,17 @@ pub(super) async fn exchange<H: Harness>(
     payload: &[u8],
     inbox: &mut Inbox,
 ) -> Result<Message, Broken> {
-    let mut refused = None;
-    for _ in 0..PATIENCE.as_millis() / RESEND.as_millis() {
-        refused = from.send(to, port, payload.to_vec()).err();
-        match race(harness, RESEND, inbox.receive()).await {
+    let mut rejected = None;
+    for _ in 0..TIMEOUT.as_millis() / RESEND_INTERVAL.as_millis() {
+        rejected = from.send(to, port, payload.to_vec()).err();
+        match race(harness, RESEND_INTERVAL, inbox.receive()).await {
             Some(Some(message)) => return Ok(message),
             Some(None) => break,
             None => {}
         }
     }
     Err(Broken {
-        what: match refused {
+        what: match rejected {
             Some(error) => format!("no message arrived at {to}; the last send failed: {error}"),
             None => format!("no message arrived at {to}, though it was sent many times"),
         },

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use super::case::promises;
 use super::harness::{
-    Harness, NODES, STRANGER, WATCH, exchange, patiently, poll_once, race, two_nodes,
+    Harness, NODES, STRANGER, WINDOW, eventually, exchange, poll_once, race, two_nodes,
 };
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
@@ -18,7 +18,7 @@ promises! {
     "network.too_long" "An oversized payload is rejected with both lengths, and is not \
         delivered." too_long;
     "network.stranger" "A send to a node without an address fails with an error that names the \
-        node." stranger;
+        node." unknown_peer;
     "network.unbound" "A message to an unbound port does not affect other ports." unbound;
     "network.bounded" "An inbox holds no more than its capacity; the rest is lost." bounded;
     "network.separate_ports" "A message goes to its own port and to no other." separate_ports;
@@ -59,8 +59,8 @@ async fn port_per_node<H: Harness>(harness: Arc<H>) -> Verdict {
 
 async fn no_capacity<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    let refused = runtime.bind(PORT, 0).err();
-    ensure_eq!(refused, Some(BindError::NoCapacity), "the bind returned");
+    let rejected = runtime.bind(PORT, 0).err();
+    ensure_eq!(rejected, Some(BindError::NoCapacity), "the bind returned");
     let bound = runtime.bind(PORT, 1);
     ensure!(bound.is_ok(), "the next bind returned {bound:?}");
     Ok(())
@@ -71,19 +71,19 @@ async fn too_long<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut inbox = to.bind(PORT, 4)?;
     let len_max = from.payload_len_max();
     let len = len_max + 1;
-    let refused = from.send(NODES[1], PORT, vec![7; len]);
+    let rejected = from.send(NODES[1], PORT, vec![7; len]);
     let expected = Err(SendError::TooLong { len, len_max });
-    ensure_eq!(refused, expected, "the send returned");
-    let received = race(&*harness, WATCH, inbox.receive()).await;
+    ensure_eq!(rejected, expected, "the send returned");
+    let received = race(&*harness, WINDOW, inbox.receive()).await;
     ensure!(received.is_none(), "it was delivered all the same");
     Ok(())
 }
 
-async fn stranger<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn unknown_peer<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    let refused = runtime.send(STRANGER, PORT, vec![7]);
+    let rejected = runtime.send(STRANGER, PORT, vec![7]);
     let expected = Err(SendError::Unreachable { peer: STRANGER });
-    ensure_eq!(refused, expected, "the send returned");
+    ensure_eq!(rejected, expected, "the send returned");
     Ok(())
 }
 
@@ -109,7 +109,7 @@ async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
         // A full send queue also drops messages.
         from.send(NODES[1], PORT, vec![number]).unwrap_or(());
     }
-    harness.pass(WATCH).await;
+    harness.pass(WINDOW).await;
     let mut waiting = 0;
     while inbox.try_receive().is_some() {
         waiting += 1;
@@ -158,10 +158,10 @@ async fn wakes<H: Harness>(harness: Arc<H>) -> Verdict {
         while receiver.end().is_none() {
             // The next iteration retries after an error or a loss.
             from.send(NODES[1], PORT, vec![1]).unwrap_or(());
-            harness.pass(WATCH / 10).await;
+            harness.pass(WINDOW / 10).await;
         }
     };
-    patiently(&*harness, "the message", received).await?;
+    eventually(&*harness, "the message", received).await?;
     ensure_eq!(receiver.end(), Some(TaskEnd::Returned), "the receiver");
     Ok(())
 }
@@ -170,10 +170,10 @@ async fn dead_is_silent<H: Harness>(harness: Arc<H>) -> Verdict {
     let (dead, to) = two_nodes(&*harness).await;
     let mut inbox = to.bind(PORT, 64)?;
     exchange(&*harness, &dead, (NODES[1], PORT), &[1], &mut inbox).await?;
-    let heir = harness.crash_and_restart(NODES[0]).await;
-    let refused = dead.send(NODES[1], PORT, vec![2]);
+    let successor = harness.crash_and_restart(NODES[0]).await;
+    let rejected = dead.send(NODES[1], PORT, vec![2]);
     ensure!(
-        refused.is_err(),
+        rejected.is_err(),
         "a send by a crashed incarnation succeeded"
     );
     let bound = dead.bind(OTHER, 4).err();
@@ -183,12 +183,12 @@ async fn dead_is_silent<H: Harness>(harness: Arc<H>) -> Verdict {
         Some(closed),
         "a bind by a crashed incarnation returned"
     );
-    let inbox_of_heir = heir.bind(OTHER, 4);
+    let successor_inbox = successor.bind(OTHER, 4);
     ensure!(
-        inbox_of_heir.is_ok(),
-        "its successor's bind returned {inbox_of_heir:?}"
+        successor_inbox.is_ok(),
+        "its successor's bind returned {successor_inbox:?}"
     );
-    while let Some(message) = race(&*harness, WATCH, inbox.receive()).await {
+    while let Some(message) = race(&*harness, WINDOW, inbox.receive()).await {
         let message = message.map(|message| message.payload);
         ensure_eq!(message, Some(vec![1]), "the peer received");
     }

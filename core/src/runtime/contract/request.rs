@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, PATIENCE, STRANGER, WATCH, patiently, poll_once, race};
+use super::harness::{Harness, NODES, STRANGER, TIMEOUT, WINDOW, eventually, poll_once, race};
 use super::verdict::{Broken, Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{
@@ -12,17 +12,17 @@ use crate::runtime::{
 };
 
 promises! {
-    "request.answered" "A request receives its own response and no other." answered;
+    "request.answered" "A request receives its own response and no other." matching_response;
     "request.limit" "A request without a response times out, and never early." limit;
     "request.late" "A late response is dropped and leaves no state behind." late;
     "request.bounded" "The number of requests in flight is bounded." bounded;
     "request.stranger" "A request to a node without an address fails immediately and names the \
-        node." stranger;
+        node." unknown_peer;
     "request.lost_peer" "A request to a crashed peer fails no later than its timeout." lost_peer;
 }
 
-const ASK: Port = Port(20);
-const REPLY: Port = Port(21);
+const SERVER_PORT: Port = Port(20);
+const CLIENT_PORT: Port = Port(21);
 const PROBE: Duration = Duration::from_millis(10);
 
 fn limits() -> RequestLimits {
@@ -32,7 +32,7 @@ fn limits() -> RequestLimits {
 /// Starts an echo server on the second node.
 async fn echo<H: Harness>(harness: &H) -> Result<TaskHandle, Broken> {
     let server = harness.runtime(NODES[1]).await;
-    let mut responder = Responder::open(&server, ASK, 64)?;
+    let mut responder = Responder::open(&server, SERVER_PORT, 64)?;
     Ok(server.spawn(Label::from("echo"), async move {
         while let Some(request) = responder.receive().await {
             let payload = request.payload.clone();
@@ -43,31 +43,34 @@ async fn echo<H: Harness>(harness: &H) -> Result<TaskHandle, Broken> {
 }
 
 /// Retries a request until it succeeds, because requests can be lost.
-async fn ask<H: Harness>(
+async fn request_with_retries<H: Harness>(
     harness: &H,
     requester: &Requester<H::Runtime>,
     payload: Vec<u8>,
 ) -> Result<Vec<u8>, Broken> {
-    let asked = async {
+    let request = async {
         loop {
             let limit = Duration::from_millis(200);
             let payload = payload.clone();
-            if let Ok(answer) = requester.request(NODES[1], ASK, payload, limit).await {
-                return answer;
+            if let Ok(response) = requester
+                .request(NODES[1], SERVER_PORT, payload, limit)
+                .await
+            {
+                return response;
             }
             harness.pass(PROBE).await;
         }
     };
-    patiently(harness, "a response", asked).await
+    eventually(harness, "a response", request).await
 }
 
-async fn answered<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn matching_response<H: Harness>(harness: Arc<H>) -> Verdict {
     let server = echo(&*harness).await?;
     let client = harness.runtime(NODES[0]).await;
-    let requester = Requester::open(&client, REPLY, limits())?;
+    let requester = Requester::open(&client, CLIENT_PORT, limits())?;
     for number in 0..20_u8 {
-        let answer = ask(&*harness, &requester, vec![number]).await?;
-        ensure_eq!(answer, [number], "the response to {number}");
+        let response = request_with_retries(&*harness, &requester, vec![number]).await?;
+        ensure_eq!(response, [number], "the response to {number}");
     }
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
     drop(server);
@@ -77,13 +80,16 @@ async fn answered<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn limit<H: Harness>(harness: Arc<H>) -> Verdict {
     let client = harness.runtime(NODES[0]).await;
     harness.runtime(NODES[1]).await;
-    let requester = Requester::open(&client, REPLY, limits())?;
-    let limit = WATCH;
+    let requester = Requester::open(&client, CLIENT_PORT, limits())?;
+    let limit = WINDOW;
     let deadline = client.now() + limit;
-    let asked = requester.request(NODES[1], ASK, vec![1], limit);
-    match patiently(&*harness, "the limit", asked).await? {
-        Err(RequestError::TimedOut { peer, limit: told }) => {
-            ensure_eq!((peer, told), (NODES[1], limit), "the error contains");
+    let request = requester.request(NODES[1], SERVER_PORT, vec![1], limit);
+    match eventually(&*harness, "the limit", request).await? {
+        Err(RequestError::TimedOut {
+            peer,
+            limit: reported,
+        }) => {
+            ensure_eq!((peer, reported), (NODES[1], limit), "the error contains");
             let now = client.now();
             ensure!(now >= deadline, "a limit until {deadline} was met at {now}");
         }
@@ -103,19 +109,23 @@ async fn limit<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn late<H: Harness>(harness: Arc<H>) -> Verdict {
     let client = harness.runtime(NODES[0]).await;
     let server = harness.runtime(NODES[1]).await;
-    let requester = Requester::open(&client, REPLY, limits())?;
-    let mut responder = Responder::open(&server, ASK, 64)?;
+    let requester = Requester::open(&client, CLIENT_PORT, limits())?;
+    let mut responder = Responder::open(&server, SERVER_PORT, 64)?;
     let late = async {
         while requester.counts().late == 0 {
             // The request times out before it is served, so every response is late.
-            drop(requester.request(NODES[1], ASK, vec![1], PROBE).await);
+            drop(
+                requester
+                    .request(NODES[1], SERVER_PORT, vec![1], PROBE)
+                    .await,
+            );
             let received = race(&*harness, PROBE, responder.receive()).await;
             if let Some(Some(request)) = received {
                 request.answer(&[2]).unwrap_or(());
             }
         }
     };
-    patiently(&*harness, "a late response", late).await?;
+    eventually(&*harness, "a late response", late).await?;
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
     Ok(())
 }
@@ -123,39 +133,41 @@ async fn late<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {
     let client = harness.runtime(NODES[0]).await;
     harness.runtime(NODES[1]).await;
-    let requester = Requester::open(&client, REPLY, limits().in_flight_max(2))?;
-    let waiting = || Box::pin(requester.request(NODES[1], ASK, vec![1], PATIENCE));
+    let requester = Requester::open(&client, CLIENT_PORT, limits().in_flight_max(2))?;
+    let waiting = || Box::pin(requester.request(NODES[1], SERVER_PORT, vec![1], TIMEOUT));
     let mut held = [waiting(), waiting()];
     for request in &mut held {
         ensure!(poll_once(request.as_mut()).is_pending(), "it ended at once");
     }
-    let refused = requester.request(NODES[1], ASK, vec![2], PATIENCE).await;
+    let rejected = requester
+        .request(NODES[1], SERVER_PORT, vec![2], TIMEOUT)
+        .await;
     let expected = Err(RequestError::TooManyInFlight { limit: 2 });
-    ensure_eq!(refused, expected, "the third request returned");
+    ensure_eq!(rejected, expected, "the third request returned");
     drop(held);
     ensure_eq!(requester.in_flight(), 0, "requests that are left");
     Ok(())
 }
 
-async fn stranger<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn unknown_peer<H: Harness>(harness: Arc<H>) -> Verdict {
     let client = harness.runtime(NODES[0]).await;
-    let requester = Requester::open(&client, REPLY, limits())?;
-    let asked = requester.request(STRANGER, ASK, vec![1], PATIENCE * 2);
-    let refused = patiently(&*harness, "the refusal", asked).await?;
+    let requester = Requester::open(&client, CLIENT_PORT, limits())?;
+    let request = requester.request(STRANGER, SERVER_PORT, vec![1], TIMEOUT * 2);
+    let rejected = eventually(&*harness, "the refusal", request).await?;
     let expected = Err(RequestError::NoConnection { peer: STRANGER });
-    ensure_eq!(refused, expected, "the request returned");
+    ensure_eq!(rejected, expected, "the request returned");
     Ok(())
 }
 
 async fn lost_peer<H: Harness>(harness: Arc<H>) -> Verdict {
     let server = echo(&*harness).await?;
     let client = harness.runtime(NODES[0]).await;
-    let requester = Requester::open(&client, REPLY, limits())?;
-    ask(&*harness, &requester, vec![1]).await?;
+    let requester = Requester::open(&client, CLIENT_PORT, limits())?;
+    request_with_retries(&*harness, &requester, vec![1]).await?;
     harness.crash_and_restart(NODES[1]).await;
     // The new incarnation has no responder.
-    let asked = requester.request(NODES[1], ASK, vec![2], WATCH * 3);
-    let ended = patiently(&*harness, "the end of the request", asked).await?;
+    let request = requester.request(NODES[1], SERVER_PORT, vec![2], WINDOW * 3);
+    let ended = eventually(&*harness, "the end of the request", request).await?;
     ensure!(ended.is_err(), "a crashed server returned {ended:?}");
     drop(server);
     Ok(())

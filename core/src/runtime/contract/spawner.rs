@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
 use super::case::promises;
-use super::harness::{Harness, NODES, WATCH, patiently, poll_once};
+use super::harness::{Harness, NODES, WINDOW, eventually, poll_once};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{Clock, Spawner, TaskEnd, Timestamp};
@@ -19,7 +19,7 @@ promises! {
     "spawner.dropped_handle" "Dropping the handle ends the task." dropped_handle;
     "spawner.progress" "A task makes progress whether or not its handle is awaited." progress;
     "spawner.end_is_lasting" "The outcome of a task can be awaited repeatedly and \
-        concurrently." end_is_lasting;
+        concurrently." outcome_is_retained;
     "spawner.abort_is_idempotent" "Aborting a task that has ended changes \
         nothing." abort_is_idempotent;
     "spawner.nested" "A task may start tasks." nested;
@@ -39,11 +39,11 @@ async fn forever<C: Clock>(clock: C) {
 async fn returned<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let at_once = runtime.spawn(label(), async {});
-    let end = patiently(&*harness, "the end", at_once.ended()).await?;
+    let end = eventually(&*harness, "the end", at_once.ended()).await?;
     ensure_eq!(end, TaskEnd::Returned, "a task that did nothing");
-    let timer = runtime.sleep(WATCH / 10);
+    let timer = runtime.sleep(WINDOW / 10);
     let waiting = runtime.spawn(label(), timer);
-    let end = patiently(&*harness, "the end", waiting.ended()).await?;
+    let end = eventually(&*harness, "the end", waiting.ended()).await?;
     ensure_eq!(end, TaskEnd::Returned, "a task that waited");
     Ok(())
 }
@@ -51,11 +51,11 @@ async fn returned<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn panicked<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let fixed = runtime.spawn(label(), async { panic!("a fixed text") });
-    let end = patiently(&*harness, "the end", fixed.ended()).await?;
+    let end = eventually(&*harness, "the end", fixed.ended()).await?;
     ensure_eq!(end, TaskEnd::Panicked("a fixed text".into()), "a panic");
     let number = 7;
     let formatted = runtime.spawn(label(), async move { panic!("text {number}") });
-    let end = patiently(&*harness, "the end", formatted.ended()).await?;
+    let end = eventually(&*harness, "the end", formatted.ended()).await?;
     ensure_eq!(end, TaskEnd::Panicked("text 7".into()), "a formatted panic");
     Ok(())
 }
@@ -64,9 +64,9 @@ async fn panic_is_contained<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let bystander = runtime.spawn(label(), forever(runtime.clone()));
     let failing = runtime.spawn(label(), async { panic!("contained") });
-    patiently(&*harness, "the end", failing.ended()).await?;
-    let later = runtime.spawn(label(), runtime.sleep(WATCH / 10));
-    let end = patiently(&*harness, "the end", later.ended()).await?;
+    eventually(&*harness, "the end", failing.ended()).await?;
+    let later = runtime.spawn(label(), runtime.sleep(WINDOW / 10));
+    let end = eventually(&*harness, "the end", later.ended()).await?;
     ensure_eq!(end, TaskEnd::Returned, "a task started after the panic");
     ensure_eq!(bystander.end(), None, "a task that waited meanwhile");
     Ok(())
@@ -75,10 +75,10 @@ async fn panic_is_contained<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn aborted<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let waiting = runtime.spawn(label(), forever(runtime.clone()));
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     ensure_eq!(waiting.end(), None, "before the abort");
     waiting.abort();
-    let end = patiently(&*harness, "the end", waiting.ended()).await?;
+    let end = eventually(&*harness, "the end", waiting.ended()).await?;
     ensure_eq!(end, TaskEnd::Aborted, "after the abort");
     Ok(())
 }
@@ -98,9 +98,9 @@ async fn destructors_first<H: Harness>(harness: Arc<H>) -> Verdict {
             forever(clock).await;
             drop(mark);
         });
-        harness.pass(WATCH / 20).await;
+        harness.pass(WINDOW / 20).await;
         task.abort();
-        patiently(&*harness, "the end", task.ended()).await?;
+        eventually(&*harness, "the end", task.ended()).await?;
         let ran = dropped.load(Ordering::SeqCst);
         ensure!(
             ran,
@@ -118,17 +118,17 @@ async fn dropped_handle<H: Harness>(harness: Arc<H>) -> Verdict {
     let task = runtime.spawn(label(), async move {
         loop {
             ticks.fetch_add(1, Ordering::SeqCst);
-            clock.sleep(WATCH / 20).await;
+            clock.sleep(WINDOW / 20).await;
         }
     });
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     drop(task);
     let gone = async {
         while held.strong_count() > 0 {
-            harness.pass(WATCH / 20).await;
+            harness.pass(WINDOW / 20).await;
         }
     };
-    patiently(&*harness, "the end of a task without a handle", gone).await
+    eventually(&*harness, "the end of a task without a handle", gone).await
 }
 
 async fn progress<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -136,20 +136,20 @@ async fn progress<H: Harness>(harness: Arc<H>) -> Verdict {
     let done = Arc::new(AtomicBool::new(false));
     let (mark, clock) = (done.clone(), runtime.clone());
     let task = runtime.spawn(label(), async move {
-        clock.sleep(WATCH / 20).await;
+        clock.sleep(WINDOW / 20).await;
         mark.store(true, Ordering::SeqCst);
     });
     let seen = async {
         while !done.load(Ordering::SeqCst) {
-            harness.pass(WATCH / 20).await;
+            harness.pass(WINDOW / 20).await;
         }
     };
-    patiently(&*harness, "progress of a task that is not awaited", seen).await?;
+    eventually(&*harness, "progress of a task that is not awaited", seen).await?;
     drop(task);
     Ok(())
 }
 
-async fn end_is_lasting<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn outcome_is_retained<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let task = Arc::new(runtime.spawn(label(), forever(runtime.clone())));
     // A cancelled wait must not consume the result.
@@ -158,11 +158,11 @@ async fn end_is_lasting<H: Harness>(harness: Arc<H>) -> Verdict {
     let second = runtime.spawn(label(), async move {
         other.ended().await;
     });
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     task.abort();
-    patiently(&*harness, "the first waiter's result", task.ended()).await?;
-    patiently(&*harness, "the second waiter's result", second.ended()).await?;
-    let again = patiently(&*harness, "the third waiter's result", task.ended()).await?;
+    eventually(&*harness, "the first waiter's result", task.ended()).await?;
+    eventually(&*harness, "the second waiter's result", second.ended()).await?;
+    let again = eventually(&*harness, "the third waiter's result", task.ended()).await?;
     ensure_eq!(again, TaskEnd::Aborted, "awaited again");
     ensure_eq!(task.end(), Some(TaskEnd::Aborted), "without waiting");
     Ok(())
@@ -171,10 +171,10 @@ async fn end_is_lasting<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn abort_is_idempotent<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
     let task = runtime.spawn(label(), async {});
-    patiently(&*harness, "the end", task.ended()).await?;
+    eventually(&*harness, "the end", task.ended()).await?;
     task.abort();
     task.abort();
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     ensure_eq!(task.end(), Some(TaskEnd::Returned), "after the abort");
     Ok(())
 }
@@ -187,22 +187,22 @@ async fn nested<H: Harness>(harness: Arc<H>) -> Verdict {
         let end = inner.ended().await;
         assert_eq!(end, TaskEnd::Panicked("inner".into()));
     });
-    let end = patiently(&*harness, "the end", outer.ended()).await?;
+    let end = eventually(&*harness, "the end", outer.ended()).await?;
     ensure_eq!(end, TaskEnd::Returned, "the outer task");
     Ok(())
 }
 
 async fn system<H: Harness>(harness: Arc<H>) -> Verdict {
     let runtime = harness.runtime(NODES[0]).await;
-    let returning = runtime.spawn_system(label(), runtime.sleep(WATCH / 10));
-    let end = patiently(&*harness, "the end", returning.ended()).await?;
+    let returning = runtime.spawn_system(label(), runtime.sleep(WINDOW / 10));
+    let end = eventually(&*harness, "the end", returning.ended()).await?;
     ensure_eq!(end, TaskEnd::Returned, "a task that waited");
     let failing = runtime.spawn_system(label(), async { panic!("a text") });
-    let end = patiently(&*harness, "the end", failing.ended()).await?;
+    let end = eventually(&*harness, "the end", failing.ended()).await?;
     ensure_eq!(end, TaskEnd::Panicked("a text".into()), "a panic");
     let waiting = runtime.spawn_system(label(), forever(runtime.clone()));
     waiting.abort();
-    let end = patiently(&*harness, "the end", waiting.ended()).await?;
+    let end = eventually(&*harness, "the end", waiting.ended()).await?;
     ensure_eq!(end, TaskEnd::Aborted, "a task that waited");
     Ok(())
 }
@@ -216,18 +216,18 @@ async fn crash<H: Harness>(harness: Arc<H>) -> Verdict {
     let task = runtime.spawn(label(), async move {
         loop {
             counter.fetch_add(1, Ordering::SeqCst);
-            clock.sleep(WATCH / 20).await;
+            clock.sleep(WINDOW / 20).await;
         }
     });
     let system = runtime.spawn_system(label(), forever(runtime.clone()));
-    harness.pass(WATCH / 10).await;
+    harness.pass(WINDOW / 10).await;
     harness.crash_and_restart(NODES[0]).await;
-    let end = patiently(&*harness, "the end", system.ended()).await?;
+    let end = eventually(&*harness, "the end", system.ended()).await?;
     ensure_eq!(end, TaskEnd::Aborted, "a system task of the crashed node");
-    let end = patiently(&*harness, "the end", task.ended()).await?;
+    let end = eventually(&*harness, "the end", task.ended()).await?;
     ensure_eq!(end, TaskEnd::Aborted, "a task of the crashed node");
     let before = ticks.load(Ordering::SeqCst);
-    harness.pass(WATCH).await;
+    harness.pass(WINDOW).await;
     ensure_eq!(ticks.load(Ordering::SeqCst), before, "its ticks since");
     ensure_eq!(other.end(), None, "a task of another node");
     Ok(())

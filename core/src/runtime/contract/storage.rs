@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Poll;
 
 use super::case::promises;
-use super::harness::{Harness, NODES, patiently};
+use super::harness::{Harness, NODES, eventually};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{FileName, Storage, StorageError};
 
@@ -157,7 +157,7 @@ async fn call_order<H: Harness>(harness: Arc<H>) -> Verdict {
         .await;
         results
     };
-    for result in patiently(&*harness, "the end of all appends", all).await? {
+    for result in eventually(&*harness, "the end of all appends", all).await? {
         result?;
     }
     ensure_eq!(storage.read(&file).await?, parts.concat(), "the content");

@@ -20,7 +20,7 @@ pub(super) enum Kind {
     /// A request.
     Request,
     /// A response with a payload.
-    Answer,
+    Response,
     /// A notice that the request was declined.
     Declined,
     /// A probe that lets the network detect a dead peer. It has no response.
@@ -31,7 +31,7 @@ impl Kind {
     const fn code(self) -> u8 {
         match self {
             Self::Request => 1,
-            Self::Answer => 2,
+            Self::Response => 2,
             Self::Declined => 3,
             Self::Probe => 4,
         }
@@ -40,7 +40,7 @@ impl Kind {
     const fn from_code(code: u8) -> Option<Self> {
         match code {
             1 => Some(Self::Request),
-            2 => Some(Self::Answer),
+            2 => Some(Self::Response),
             3 => Some(Self::Declined),
             4 => Some(Self::Probe),
             _ => None,
@@ -108,7 +108,7 @@ mod tests {
     fn kinds() -> impl Strategy<Value = Kind> {
         prop_oneof![
             Just(Kind::Request),
-            Just(Kind::Answer),
+            Just(Kind::Response),
             Just(Kind::Declined),
             Just(Kind::Probe)
         ]

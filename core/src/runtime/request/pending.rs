@@ -10,7 +10,7 @@ use crate::sync::register_waker;
 /// The outcome of a request.
 #[derive(Debug, PartialEq, Eq)]
 pub(super) enum Outcome {
-    Answered(Vec<u8>),
+    Response(Vec<u8>),
     Declined,
     Closed,
 }
@@ -64,7 +64,7 @@ impl Pending {
         Some(number)
     }
 
-    pub(super) fn withdraw(&mut self, number: u64) {
+    pub(super) fn cancel(&mut self, number: u64) {
         self.slots.remove(&number);
     }
 
@@ -79,13 +79,13 @@ impl Pending {
 
     /// Dispatches a received message, and returns the waker of the request that it
     /// completes.
-    pub(super) fn take(&mut self, message: Message) -> Option<Waker> {
+    pub(super) fn dispatch(&mut self, message: Message) -> Option<Waker> {
         let Some((header, payload)) = Header::decode(message.payload) else {
             self.garbage += 1;
             return None;
         };
         let outcome = match header.kind {
-            Kind::Answer => Outcome::Answered(payload),
+            Kind::Response => Outcome::Response(payload),
             Kind::Declined => Outcome::Declined,
             Kind::Request | Kind::Probe => {
                 self.garbage += 1;
@@ -111,11 +111,11 @@ impl Pending {
     /// Fails all pending requests and returns their wakers.
     pub(super) fn close(&mut self) -> Vec<Waker> {
         self.closed = true;
-        let unanswered = self
+        let incomplete = self
             .slots
             .values_mut()
             .filter(|slot| slot.outcome.is_none());
-        let wakers = unanswered.filter_map(|slot| {
+        let wakers = incomplete.filter_map(|slot| {
             slot.outcome = Some(Outcome::Closed);
             slot.waker.take()
         });
@@ -137,7 +137,7 @@ mod tests {
         };
         Message {
             from: NodeId(from),
-            payload: Header { kind, correlation }.encode(b"answer"),
+            payload: Header { kind, correlation }.encode(b"response"),
         }
     }
 
@@ -150,16 +150,16 @@ mod tests {
         let mut pending = Pending::new(Incarnation(2), 100);
         let number = pending.begin(NodeId(1)).unwrap();
         for stray in [
-            message(2, Kind::Answer, 2, number),
-            message(1, Kind::Answer, 1, number),
-            message(1, Kind::Answer, 2, number + 1),
+            message(2, Kind::Response, 2, number),
+            message(1, Kind::Response, 1, number),
+            message(1, Kind::Response, 2, number + 1),
         ] {
-            pending.take(stray);
+            pending.dispatch(stray);
             assert_eq!(outcome(&mut pending, number), None);
         }
-        pending.take(message(1, Kind::Answer, 2, number));
-        let answer = Outcome::Answered(b"answer".to_vec());
-        assert_eq!(outcome(&mut pending, number), Some(answer));
+        pending.dispatch(message(1, Kind::Response, 2, number));
+        let response = Outcome::Response(b"response".to_vec());
+        assert_eq!(outcome(&mut pending, number), Some(response));
         assert_eq!((pending.late, pending.garbage), (3, 0));
     }
 
@@ -167,8 +167,8 @@ mod tests {
     fn the_first_answer_counts() {
         let mut pending = Pending::new(Incarnation(1), 0);
         let number = pending.begin(NodeId(1)).unwrap();
-        pending.take(message(1, Kind::Declined, 1, number));
-        pending.take(message(1, Kind::Answer, 1, number));
+        pending.dispatch(message(1, Kind::Declined, 1, number));
+        pending.dispatch(message(1, Kind::Response, 1, number));
         assert_eq!(outcome(&mut pending, number), Some(Outcome::Declined));
         assert_eq!(pending.late, 1);
     }
@@ -177,9 +177,9 @@ mod tests {
     fn what_is_no_answer_is_garbage() {
         let mut pending = Pending::new(Incarnation(1), 0);
         let number = pending.begin(NodeId(1)).unwrap();
-        pending.take(message(1, Kind::Request, 1, number));
-        pending.take(message(1, Kind::Probe, 1, number));
-        pending.take(Message {
+        pending.dispatch(message(1, Kind::Request, 1, number));
+        pending.dispatch(message(1, Kind::Probe, 1, number));
+        pending.dispatch(Message {
             from: NodeId(1),
             payload: vec![0; 3],
         });

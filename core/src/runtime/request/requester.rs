@@ -69,7 +69,7 @@ pub struct Requester<N> {
     network: N,
     port: Port,
     limits: RequestLimits,
-    desk: Arc<Desk>,
+    dispatcher: Arc<Dispatcher>,
 }
 
 impl<N: Clone> Clone for Requester<N> {
@@ -78,7 +78,7 @@ impl<N: Clone> Clone for Requester<N> {
             network: self.network.clone(),
             port: self.port,
             limits: self.limits,
-            desk: self.desk.clone(),
+            dispatcher: self.dispatcher.clone(),
         }
     }
 }
@@ -96,12 +96,12 @@ where
         let inbox = network.bind(port, limits.in_flight_max)?;
         // Start numbering at the current time, so that an earlier requester on this port
         // used lower numbers and its late responses cannot be mistaken for ours.
-        let desk = Desk::open(inbox, network.incarnation(), network.now().0);
+        let dispatcher = Dispatcher::open(inbox, network.incarnation(), network.now().0);
         Ok(Self {
             network: network.clone(),
             port,
             limits,
-            desk,
+            dispatcher,
         })
     }
 
@@ -123,21 +123,23 @@ where
         limit: Duration,
     ) -> Result<Vec<u8>, RequestError> {
         let deadline = self.network.now() + limit;
-        let mut ticket = self.begin(peer)?;
-        let sent = self.header(Kind::Request, ticket.number).encode(&payload);
+        let mut in_flight = self.begin(peer)?;
+        let sent = self
+            .header(Kind::Request, in_flight.number)
+            .encode(&payload);
         drop(payload);
         self.network.send(peer, port, sent)?;
         loop {
-            let rest = deadline.since(self.network.now());
-            let wait = rest.min(self.limits.probe_interval.max(PROBE_INTERVAL_MIN));
-            match timeout(&self.network, wait, &mut ticket).await {
-                Ok(Outcome::Answered(answer)) => return Ok(answer),
+            let remaining = deadline.since(self.network.now());
+            let wait = remaining.min(self.limits.probe_interval.max(PROBE_INTERVAL_MIN));
+            match timeout(&self.network, wait, &mut in_flight).await {
+                Ok(Outcome::Response(response)) => return Ok(response),
                 Ok(Outcome::Declined) => return Err(RequestError::Declined { peer }),
                 Ok(Outcome::Closed) => return Err(self.closed()),
                 Err(_) if self.network.now() >= deadline => {
                     return Err(RequestError::TimedOut { peer, limit });
                 }
-                Err(_) => self.probe(peer, port, ticket.number)?,
+                Err(_) => self.probe(peer, port, in_flight.number)?,
             }
         }
     }
@@ -145,28 +147,28 @@ where
     /// Returns the number of requests in flight.
     #[must_use]
     pub fn in_flight(&self) -> usize {
-        self.desk.state.lock().pending.len()
+        self.dispatcher.state.lock().pending.len()
     }
 
     /// Returns the counts of dropped messages.
     #[must_use]
     pub fn counts(&self) -> RequestCounts {
-        let state = self.desk.state.lock();
+        let state = self.dispatcher.state.lock();
         RequestCounts {
             late: state.pending.late,
             garbage: state.pending.garbage,
         }
     }
 
-    fn begin(&self, peer: NodeId) -> Result<Ticket<'_>, RequestError> {
-        let mut state = self.desk.state.lock();
+    fn begin(&self, peer: NodeId) -> Result<InFlight<'_>, RequestError> {
+        let mut state = self.dispatcher.state.lock();
         if state.pending.len() >= self.limits.in_flight_max {
             let limit = self.limits.in_flight_max;
             return Err(RequestError::TooManyInFlight { limit });
         }
         match state.pending.begin(peer) {
-            Some(number) => Ok(Ticket {
-                desk: &self.desk,
+            Some(number) => Ok(InFlight {
+                dispatcher: &self.dispatcher,
                 number,
             }),
             None => Err(self.closed()),
@@ -204,30 +206,30 @@ impl<N> fmt::Debug for Requester<N> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Requester")
             .field("port", &self.port)
-            .field("in_flight", &self.desk.state.lock().pending.len())
+            .field("in_flight", &self.dispatcher.state.lock().pending.len())
             .finish_non_exhaustive()
     }
 }
 
 /// A request in flight. Dropping it cancels the request.
-struct Ticket<'a> {
-    desk: &'a Desk,
+struct InFlight<'a> {
+    dispatcher: &'a Dispatcher,
     number: u64,
 }
 
-impl Future for Ticket<'_> {
+impl Future for InFlight<'_> {
     type Output = Outcome;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<Outcome> {
-        let mut state = self.desk.state.lock();
+        let mut state = self.dispatcher.state.lock();
         let outcome = state.pending.outcome(self.number, context.waker());
         outcome.map_or(Poll::Pending, Poll::Ready)
     }
 }
 
-impl Drop for Ticket<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        self.desk.state.lock().pending.withdraw(self.number);
+        self.dispatcher.state.lock().pending.cancel(self.number);
     }
 }
 
@@ -237,32 +239,32 @@ struct State {
 }
 
 /// The response dispatcher.
-struct Desk {
+struct Dispatcher {
     state: Mutex<State>,
-    bell: Waker,
+    waker: Waker,
 }
 
-impl Desk {
+impl Dispatcher {
     fn open(inbox: Inbox, incarnation: Incarnation, first: u64) -> Arc<Self> {
         let pending = Pending::new(incarnation, first);
-        let desk = Arc::new_cyclic(|desk: &Weak<Self>| Self {
+        let dispatcher = Arc::new_cyclic(|dispatcher: &Weak<Self>| Self {
             state: Mutex::new(State { inbox, pending }),
-            bell: Waker::from(Arc::new(Bell(desk.clone()))),
+            waker: Waker::from(Arc::new(InboxWaker(dispatcher.clone()))),
         });
-        desk.sort();
-        desk
+        dispatcher.dispatch();
+        dispatcher
     }
 
     /// Dispatches all received messages, and registers the waker for the next one.
-    fn sort(&self) {
-        let mut context = Context::from_waker(&self.bell);
+    fn dispatch(&self) {
+        let mut context = Context::from_waker(&self.waker);
         let mut wakers = Vec::new();
         {
             let mut state = self.state.lock();
             let State { inbox, pending } = &mut *state;
             loop {
                 match pin!(inbox.receive()).poll(&mut context) {
-                    Poll::Ready(Some(message)) => wakers.extend(pending.take(message)),
+                    Poll::Ready(Some(message)) => wakers.extend(pending.dispatch(message)),
                     Poll::Ready(None) => {
                         wakers.extend(pending.close());
                         break;
@@ -277,12 +279,12 @@ impl Desk {
 
 /// The inbox's waker. The reference is weak because the dispatcher owns the inbox, which
 /// owns this waker.
-struct Bell(Weak<Desk>);
+struct InboxWaker(Weak<Dispatcher>);
 
-impl Wake for Bell {
+impl Wake for InboxWaker {
     fn wake(self: Arc<Self>) {
-        if let Some(desk) = self.0.upgrade() {
-            desk.sort();
+        if let Some(dispatcher) = self.0.upgrade() {
+            dispatcher.dispatch();
         }
     }
 }

@@ -84,7 +84,7 @@ impl<N: Network> Request<N> {
     ///
     /// See [`SendError`]. On error, the requester waits until its timeout.
     pub fn answer(self, payload: &[u8]) -> Result<(), SendError> {
-        self.reply(Kind::Answer, payload)
+        self.reply(Kind::Response, payload)
     }
 
     /// Notifies the requester that the request is declined.

@@ -10,11 +10,11 @@ use super::claim::{ClaimError, holder};
 use super::clock::TokioClock;
 use super::incarnation;
 use super::local::LocalNetwork;
-use super::node::{Link, Root, Shared, TokioRuntime};
+use super::node::{EntropySource, Shared, TokioRuntime, Transport};
 use super::ports::Ports;
 use super::storage::Directory;
 use super::tcp::{LinkError, TcpLink, TcpNetwork};
-use super::thread::OwnThread;
+use super::thread::DedicatedThread;
 use crate::event::Event;
 use crate::runtime::{Clock as _, Incarnation, NodeId};
 
@@ -22,7 +22,7 @@ use crate::runtime::{Clock as _, Incarnation, NodeId};
 pub(super) type EventObserver = Box<dyn Fn(&Event) + Send + Sync>;
 
 /// The configured network.
-enum Wire {
+enum NetworkConfig {
     Local(LocalNetwork),
     Tcp(Box<TcpNetwork>),
 }
@@ -34,7 +34,7 @@ pub struct TokioBuilder {
     incarnation: Option<Incarnation>,
     observer: Option<EventObserver>,
     storage: Option<PathBuf>,
-    network: Wire,
+    network: NetworkConfig,
     own_thread: Option<bool>,
 }
 
@@ -97,7 +97,7 @@ impl TokioBuilder {
             incarnation: None,
             observer: None,
             storage: None,
-            network: Wire::Local(LocalNetwork::new()),
+            network: NetworkConfig::Local(LocalNetwork::new()),
             own_thread: None,
         }
     }
@@ -140,13 +140,13 @@ impl TokioBuilder {
     /// Connects to the other nodes in this operating-system process that share `network`.
     /// Without a network, the node can send only to itself.
     pub fn local_network(mut self, network: &LocalNetwork) -> Self {
-        self.network = Wire::Local(network.clone());
+        self.network = NetworkConfig::Local(network.clone());
         self
     }
 
     /// Connects to other nodes over TCP.
     pub fn tcp_network(mut self, network: TcpNetwork) -> Self {
-        self.network = Wire::Tcp(Box::new(network));
+        self.network = NetworkConfig::Tcp(Box::new(network));
         self
     }
 
@@ -175,13 +175,15 @@ impl TokioBuilder {
         let Ok(executor) = Handle::try_current() else {
             return Err(BuildError::NoExecutor);
         };
-        let several = executor.runtime_flavor() != RuntimeFlavor::CurrentThread;
-        let own = self.own_thread.unwrap_or(several);
-        let own = own.then(|| OwnThread::start(self.node, &executor));
-        let own = own.transpose().map_err(BuildError::Thread)?;
-        let own_handle = own.as_ref().map(|own| own.handle().clone());
-        let handle = own_handle.as_ref().unwrap_or(&executor).clone();
-        let entropy = Root::draw().map_err(BuildError::Entropy)?;
+        let is_multi_thread = executor.runtime_flavor() != RuntimeFlavor::CurrentThread;
+        let dedicated = self.own_thread.unwrap_or(is_multi_thread);
+        let dedicated = dedicated.then(|| DedicatedThread::start(self.node, &executor));
+        let dedicated = dedicated.transpose().map_err(BuildError::Thread)?;
+        let dedicated_handle = dedicated
+            .as_ref()
+            .map(|dedicated| dedicated.handle().clone());
+        let handle = dedicated_handle.as_ref().unwrap_or(&executor).clone();
+        let entropy = EntropySource::new().map_err(BuildError::Entropy)?;
         let storage = match &self.storage {
             None => None,
             Some(directory) => {
@@ -197,19 +199,21 @@ impl TokioBuilder {
             }
         };
         let ports = Arc::new(Ports::new(self.node));
-        let clock = TokioClock::new(executor.clone(), own_handle);
+        let clock = TokioClock::new(executor.clone(), dedicated_handle);
         let incarnation = match self.incarnation {
             Some(incarnation) => incarnation,
-            None => self.next_start(storage.as_ref(), &clock)?,
+            None => self.next_incarnation(storage.as_ref(), &clock)?,
         };
-        let link = match self.network {
-            Wire::Local(network) if network.attach(&ports, incarnation) => Link::Local(network),
-            Wire::Local(_) => return Err(BuildError::NodeInUse { node: self.node }),
-            Wire::Tcp(network) => {
+        let transport = match self.network {
+            NetworkConfig::Local(network) if network.attach(&ports, incarnation) => {
+                Transport::Local(network)
+            }
+            NetworkConfig::Local(_) => return Err(BuildError::NodeInUse { node: self.node }),
+            NetworkConfig::Tcp(network) => {
                 let start = (incarnation, entropy.stream().next_u64());
                 let (ports, clock) = (ports.clone(), clock.clone());
-                let link = TcpLink::start(*network, start, ports, clock, handle);
-                Link::Tcp(link.map_err(|error| match error {
+                let transport = TcpLink::start(*network, start, ports, clock, handle);
+                Transport::Tcp(transport.map_err(|error| match error {
                     LinkError::Io(source) => BuildError::Thread(source),
                     LinkError::Certificate { file, problem } => {
                         BuildError::Certificate { file, problem }
@@ -223,28 +227,28 @@ impl TokioBuilder {
             observer: self.observer,
             clock,
             executor,
-            own,
+            dedicated,
             entropy,
             storage,
             ports,
-            link,
+            transport,
         }))
     }
 
     /// Returns an incarnation greater than any that other nodes may have seen.
-    fn next_start(
+    fn next_incarnation(
         &self,
         storage: Option<&Directory>,
         clock: &TokioClock,
     ) -> Result<Incarnation, BuildError> {
         let earliest = match &self.network {
-            Wire::Local(network) => network.next_start(self.node),
-            Wire::Tcp(_) => incarnation::by_the_clock(clock.unix_time()),
+            NetworkConfig::Local(network) => network.next_incarnation(self.node),
+            NetworkConfig::Tcp(_) => incarnation::from_clock(clock.unix_time()),
         };
         let Some(open) = storage else {
             return Ok(earliest);
         };
-        incarnation::counted(open.root(), earliest).map_err(|source| BuildError::Storage {
+        incarnation::next_persisted(open.root(), earliest).map_err(|source| BuildError::Storage {
             directory: open.root().to_owned(),
             source,
         })

@@ -28,10 +28,10 @@ const ATTEMPTS: usize = 100;
 
 /// The number of lock attempts for an operation after release. The previous operation may
 /// be about to unlock.
-const ATTEMPTS_AGAIN: usize = 5;
+const RELOCK_ATTEMPTS: usize = 5;
 
 /// The delay between attempts.
-const PAUSE: Duration = Duration::from_millis(10);
+const RETRY_DELAY: Duration = Duration::from_millis(10);
 
 /// The file lock, held by running operations.
 pub(super) struct Lock(File);
@@ -47,9 +47,9 @@ impl Drop for Lock {
 
 enum Held {
     /// Held while the runtime is active.
-    Kept(Arc<Lock>),
+    Persistent(Arc<Lock>),
     /// Held only while operations are running.
-    Shared(Weak<Lock>),
+    PerOperation(Weak<Lock>),
 }
 
 struct State {
@@ -62,7 +62,7 @@ struct State {
 pub(super) struct Claim {
     root: PathBuf,
     /// The contents of the lock file while this runtime is its last holder.
-    mark: String,
+    holder_id: String,
     state: Mutex<State>,
     running: AtomicUsize,
 }
@@ -94,21 +94,23 @@ impl Claim {
             .truncate(false)
             .open(root.join(FILE))?;
         if !lock(&file, ATTEMPTS)? {
-            let process = content(&mut file).ok().and_then(|mark| process_of(&mark));
+            let process = content(&mut file)
+                .ok()
+                .and_then(|holder_id| process_of(&holder_id));
             return Err(ClaimError::InUse { process });
         }
-        let mark = format!("{} {nonce:016x}", std::process::id());
+        let holder_id = format!("{} {nonce:016x}", std::process::id());
         file.set_len(0)?;
         file.rewind()?;
-        file.write_all(mark.as_bytes())?;
-        let held = Held::Kept(Arc::new(Lock(file)));
+        file.write_all(holder_id.as_bytes())?;
+        let held = Held::Persistent(Arc::new(Lock(file)));
         let state = State {
             held,
             closed: false,
         };
         Ok(Arc::new(Self {
             root: root.to_owned(),
-            mark,
+            holder_id,
             state: Mutex::new(state),
             running: AtomicUsize::new(0),
         }))
@@ -119,32 +121,32 @@ impl Claim {
     pub(super) fn enter(&self) -> io::Result<Arc<Lock>> {
         let mut state = self.state.lock();
         let shared = match &state.held {
-            Held::Kept(lock) => return Ok(lock.clone()),
-            Held::Shared(lock) => lock.upgrade(),
+            Held::Persistent(lock) => return Ok(lock.clone()),
+            Held::PerOperation(lock) => lock.upgrade(),
         };
         let lock = match shared {
             Some(lock) => lock,
-            None => Arc::new(self.lock_again()?),
+            None => Arc::new(self.relock()?),
         };
         state.held = if state.closed || self.running.load(Ordering::Acquire) == 0 {
-            Held::Shared(Arc::downgrade(&lock))
+            Held::PerOperation(Arc::downgrade(&lock))
         } else {
-            Held::Kept(lock.clone())
+            Held::Persistent(lock.clone())
         };
         Ok(lock)
     }
 
     /// Reacquires the lock, unless another runtime has held it since.
-    fn lock_again(&self) -> io::Result<Lock> {
+    fn relock(&self) -> io::Result<Lock> {
         let path = self.root.join(FILE);
         let opened = OpenOptions::new().read(true).write(true).open(path);
         let mut file = opened.map_err(|error| self.lost(&error.to_string()))?;
-        let free = lock(&file, ATTEMPTS_AGAIN)?;
-        let mark = content(&mut file)?;
-        if free && mark == self.mark {
+        let free = lock(&file, RELOCK_ATTEMPTS)?;
+        let holder_id = content(&mut file)?;
+        if free && holder_id == self.holder_id {
             return Ok(Lock(file));
         }
-        let other = holder(process_of(&mark));
+        let other = holder(process_of(&holder_id));
         Err(self.lost(&format!("{other} has opened it since")))
     }
 
@@ -160,28 +162,28 @@ impl Claim {
     pub(super) fn close(&self) {
         let mut state = self.state.lock();
         state.closed = true;
-        Self::let_go(&mut state);
+        Self::release(&mut state);
     }
 
-    fn let_go(state: &mut State) {
-        if let Held::Kept(lock) = &state.held {
-            state.held = Held::Shared(Arc::downgrade(lock));
+    fn release(state: &mut State) {
+        if let Held::Persistent(lock) = &state.held {
+            state.held = Held::PerOperation(Arc::downgrade(lock));
         }
     }
 }
 
 /// A guard for activity on a runtime. The directory is held until the last guard is
 /// dropped.
-pub(super) struct AtWork(Arc<Claim>);
+pub(super) struct ActivityGuard(Arc<Claim>);
 
-impl AtWork {
+impl ActivityGuard {
     pub(super) fn on(claim: &Arc<Claim>) -> Self {
         claim.running.fetch_add(1, Ordering::AcqRel);
         Self(claim.clone())
     }
 }
 
-impl Drop for AtWork {
+impl Drop for ActivityGuard {
     fn drop(&mut self) {
         if self.0.running.fetch_sub(1, Ordering::AcqRel) > 1 {
             return;
@@ -189,7 +191,7 @@ impl Drop for AtWork {
         let mut state = self.0.state.lock();
         // New activity may have started since the check above.
         if self.0.running.load(Ordering::Acquire) == 0 {
-            Claim::let_go(&mut state);
+            Claim::release(&mut state);
         }
     }
 }
@@ -197,12 +199,12 @@ impl Drop for AtWork {
 /// Locks a file. Returns `false` if it is still locked elsewhere after all attempts.
 #[expect(
     clippy::disallowed_methods,
-    reason = "the operating system tells nobody that a lock is free"
+    reason = "the operating system sends no notification when a lock is released"
 )]
 fn lock(file: &File, attempts: usize) -> io::Result<bool> {
     for attempt in 0..attempts {
         if attempt > 0 {
-            std::thread::sleep(PAUSE);
+            std::thread::sleep(RETRY_DELAY);
         }
         match file.try_lock() {
             Ok(()) => return Ok(true),
@@ -220,10 +222,10 @@ fn lock(file: &File, attempts: usize) -> io::Result<bool> {
 }
 
 fn content(file: &mut File) -> io::Result<String> {
-    let mut mark = String::new();
+    let mut holder_id = String::new();
     file.rewind()?;
-    file.read_to_string(&mut mark)?;
-    Ok(mark)
+    file.read_to_string(&mut holder_id)?;
+    Ok(holder_id)
 }
 
 /// Describes the holder of a directory, for error messages.
@@ -237,8 +239,8 @@ pub(super) fn holder(process: Option<u32>) -> String {
     }
 }
 
-fn process_of(mark: &str) -> Option<u32> {
-    mark.split(' ').next()?.parse().ok()
+fn process_of(holder_id: &str) -> Option<u32> {
+    holder_id.split(' ').next()?.parse().ok()
 }
 
 #[cfg(test)]
@@ -270,11 +272,11 @@ mod tests {
             .stdout(Stdio::piped())
             .spawn()
             .unwrap();
-        let said = BufReader::new(holder.stdout.take().unwrap()).lines();
-        let mut said = said.map(Result::unwrap);
-        assert!(said.any(|line| line.ends_with("held")));
-        let refused = Claim::take(root.path(), 2).err().unwrap();
-        assert!(matches!(refused, ClaimError::InUse { process } if process == Some(holder.id())));
+        let lines = BufReader::new(holder.stdout.take().unwrap()).lines();
+        let mut lines = lines.map(Result::unwrap);
+        assert!(lines.any(|line| line.ends_with("held")));
+        let rejected = Claim::take(root.path(), 2).err().unwrap();
+        assert!(matches!(rejected, ClaimError::InUse { process } if process == Some(holder.id())));
         holder.kill().unwrap();
         holder.wait().unwrap();
         assert!(Claim::take(root.path(), 2).is_ok());
@@ -297,10 +299,10 @@ mod tests {
         let root = tempfile::tempdir().unwrap();
         let claim = Claim::take(root.path(), 1).ok().unwrap();
         let other = File::open(root.path().join(FILE)).unwrap();
-        drop(AtWork::on(&claim));
+        drop(ActivityGuard::on(&claim));
         other.try_lock().unwrap();
         other.unlock().unwrap();
-        let _at_work = AtWork::on(&claim);
+        let _guard = ActivityGuard::on(&claim);
         drop(claim.enter().unwrap());
         assert!(matches!(other.try_lock(), Err(TryLockError::WouldBlock)));
     }

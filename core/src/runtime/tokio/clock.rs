@@ -6,7 +6,6 @@
     reason = "this file is the one that reads the machine's clock"
 )]
 
-use std::future::Future;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
@@ -19,52 +18,52 @@ use crate::runtime::{Clock, Timestamp};
 /// The longest that a system task sleeps before it rechecks the clock. Timers stop while
 /// the machine is suspended, and a lock holder must detect the loss of its lock soon after
 /// resuming.
-const LOOK_PAUSE: Duration = Duration::from_secs(1);
+const RECHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// Reference readings of the system clocks.
-struct Machine {
+struct SystemClocks {
     /// A clock that stops during suspend.
     awake: std::time::Instant,
     /// A clock that keeps running during suspend, where available.
     #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
-    always: (nix::time::ClockId, Duration),
+    boot_time: (nix::time::ClockId, Duration),
     /// Simulated suspend time, for tests.
     #[cfg(test)]
-    slept: AtomicU64,
+    suspended: AtomicU64,
 }
 
 #[cfg(any(target_os = "linux", target_os = "android", target_vendor = "apple"))]
-impl Machine {
+impl SystemClocks {
     fn new() -> Self {
         use nix::time::ClockId;
 
         #[cfg(not(target_vendor = "apple"))]
-        const ALWAYS: ClockId = ClockId::CLOCK_BOOTTIME;
+        const BOOT_TIME: ClockId = ClockId::CLOCK_BOOTTIME;
         #[cfg(target_vendor = "apple")]
-        const ALWAYS: ClockId = ClockId::from_raw(nix::libc::CLOCK_MONOTONIC_RAW);
+        const BOOT_TIME: ClockId = ClockId::from_raw(nix::libc::CLOCK_MONOTONIC_RAW);
 
         // Read this clock first, so that a suspend is never detected spuriously.
         let awake = std::time::Instant::now();
-        let known = nix::time::clock_gettime(ALWAYS).is_ok();
+        let known = nix::time::clock_gettime(BOOT_TIME).is_ok();
         let clock = if known {
-            ALWAYS
+            BOOT_TIME
         } else {
             ClockId::CLOCK_MONOTONIC
         };
         Self {
             awake,
-            always: (clock, read(clock)),
+            boot_time: (clock, read(clock)),
             #[cfg(test)]
-            slept: AtomicU64::new(0),
+            suspended: AtomicU64::new(0),
         }
     }
 
     /// Returns the elapsed time, including time spent suspended.
     fn elapsed(&self) -> Duration {
-        let (clock, start) = self.always;
+        let (clock, start) = self.boot_time;
         let elapsed = read(clock).saturating_sub(start);
         #[cfg(test)]
-        let elapsed = elapsed + Duration::from_nanos(self.slept.load(Ordering::Relaxed));
+        let elapsed = elapsed + Duration::from_nanos(self.suspended.load(Ordering::Relaxed));
         elapsed
     }
 }
@@ -76,19 +75,19 @@ fn read(clock: nix::time::ClockId) -> Duration {
 }
 
 #[cfg(not(any(target_os = "linux", target_os = "android", target_vendor = "apple")))]
-impl Machine {
+impl SystemClocks {
     fn new() -> Self {
         Self {
             awake: std::time::Instant::now(),
             #[cfg(test)]
-            slept: AtomicU64::new(0),
+            suspended: AtomicU64::new(0),
         }
     }
 
     fn elapsed(&self) -> Duration {
         let elapsed = self.awake.elapsed();
         #[cfg(test)]
-        let elapsed = elapsed + Duration::from_nanos(self.slept.load(Ordering::Relaxed));
+        let elapsed = elapsed + Duration::from_nanos(self.suspended.load(Ordering::Relaxed));
         elapsed
     }
 }
@@ -98,12 +97,12 @@ struct Shared {
     executor: Handle,
     /// The executor of the dedicated thread, whose tasks must not depend on the main
     /// executor's timers.
-    own: Option<Handle>,
+    dedicated: Option<Handle>,
     epoch: Instant,
-    machine: Machine,
+    system: SystemClocks,
     /// The known suspend time, in nanoseconds. Counted only when following tokio's clock,
     /// which stops during suspend.
-    slept: AtomicU64,
+    suspended: AtomicU64,
 }
 
 /// A monotonic clock with its own epoch that includes time spent suspended.
@@ -113,27 +112,33 @@ struct Shared {
 pub(super) struct TokioClock(Arc<Shared>);
 
 impl TokioClock {
-    pub(super) fn new(executor: Handle, own: Option<Handle>) -> Self {
-        // Read before the system clocks. See `Machine::new`.
+    pub(super) fn new(executor: Handle, dedicated: Option<Handle>) -> Self {
+        // Read before the system clocks. See `SystemClocks::new`.
         let epoch = {
             let _entered = executor.enter();
             Instant::now()
         };
         Self(Arc::new(Shared {
             executor,
-            own,
+            dedicated,
             epoch,
-            machine: Machine::new(),
-            slept: AtomicU64::new(0),
+            system: SystemClocks::new(),
+            suspended: AtomicU64::new(0),
         }))
     }
 
     /// Returns a timer for the current task, which may fire before `rest` has elapsed.
     fn timer(&self, rest: Duration) -> Sleep {
-        let Shared { executor, own, .. } = &*self.0;
-        let here = |own: &Handle| Handle::try_current().is_ok_and(|here| here.id() == own.id());
-        if own.as_ref().is_some_and(here) {
-            return tokio::time::sleep(rest.min(LOOK_PAUSE));
+        let Shared {
+            executor,
+            dedicated,
+            ..
+        } = &*self.0;
+        let here = |dedicated: &Handle| {
+            Handle::try_current().is_ok_and(|here| here.id() == dedicated.id())
+        };
+        if dedicated.as_ref().is_some_and(here) {
+            return tokio::time::sleep(rest.min(RECHECK_INTERVAL));
         }
         let _entered = executor.enter();
         tokio::time::sleep(rest)
@@ -141,29 +146,29 @@ impl TokioClock {
 
     /// Updates and returns the suspend time when tokio's clock lags the system clock. A lag
     /// caused by pausing tokio's clock does not count.
-    fn look_for_sleep(&self, elapsed: Duration) -> Duration {
-        let slept = elapsed.saturating_sub(self.0.machine.awake.elapsed());
-        let slept = u64::try_from(slept.as_nanos()).unwrap_or(u64::MAX);
-        let before = self.0.slept.fetch_max(slept, Ordering::Relaxed);
-        Duration::from_nanos(before.max(slept))
+    fn update_suspend_time(&self, elapsed: Duration) -> Duration {
+        let suspended = elapsed.saturating_sub(self.0.system.awake.elapsed());
+        let suspended = u64::try_from(suspended.as_nanos()).unwrap_or(u64::MAX);
+        let before = self.0.suspended.fetch_max(suspended, Ordering::Relaxed);
+        Duration::from_nanos(before.max(suspended))
     }
 }
 
 impl Clock for TokioClock {
     fn now(&self) -> Timestamp {
-        let elapsed = self.0.machine.elapsed();
-        if self.0.own.is_some() {
+        let elapsed = self.0.system.elapsed();
+        if self.0.dedicated.is_some() {
             return Timestamp::ZERO + elapsed;
         }
         let awake = {
             let _entered = self.0.executor.enter();
             self.0.epoch.elapsed()
         };
-        let mut slept = Duration::from_nanos(self.0.slept.load(Ordering::Relaxed));
-        if elapsed > awake + slept {
-            slept = self.look_for_sleep(elapsed);
+        let mut suspended = Duration::from_nanos(self.0.suspended.load(Ordering::Relaxed));
+        if elapsed > awake + suspended {
+            suspended = self.update_suspend_time(elapsed);
         }
-        Timestamp::ZERO + awake + slept
+        Timestamp::ZERO + awake + suspended
     }
 
     fn unix_time(&self) -> Duration {
@@ -198,10 +203,10 @@ mod tests {
 
     impl TokioClock {
         /// Simulates a suspend.
-        fn sleep_through(&self, time: Duration) {
+        fn simulate_suspend(&self, time: Duration) {
             let nanoseconds = u64::try_from(time.as_nanos()).unwrap();
-            let slept = &self.0.machine.slept;
-            slept.fetch_add(nanoseconds, Ordering::Relaxed);
+            let suspended = &self.0.system.suspended;
+            suspended.fetch_add(nanoseconds, Ordering::Relaxed);
         }
     }
 
@@ -209,10 +214,10 @@ mod tests {
     fn time_in_which_the_machine_slept_has_passed_at_the_next_look() {
         let executor = Builder::new_current_thread().enable_time().build().unwrap();
         let handle = executor.handle();
-        for own in [None, Some(handle.clone())] {
-            let clock = TokioClock::new(handle.clone(), own);
+        for dedicated in [None, Some(handle.clone())] {
+            let clock = TokioClock::new(handle.clone(), dedicated);
             let before = clock.now();
-            clock.sleep_through(HOUR);
+            clock.simulate_suspend(HOUR);
             let passed = clock.now().since(before);
             assert!(HOUR / 2 < passed && passed < HOUR * 2, "{passed:?}");
             // The sleep completes without a timer.
@@ -233,7 +238,7 @@ mod tests {
             let mut sleep = pin!(clock.sleep_until(clock.now() + HOUR));
             let mut context = Context::from_waker(Waker::noop());
             assert!(sleep.as_mut().poll(&mut context).is_pending());
-            clock.sleep_through(HOUR);
+            clock.simulate_suspend(HOUR);
             // Without the recheck, this would take an hour.
             sleep.await;
         });

@@ -12,24 +12,24 @@ use crate::runtime::Incarnation;
 const FILE: &str = "~incarnation";
 
 /// The start of 2026 in Unix time.
-const BEGINNING: Duration = Duration::from_secs(1_767_225_600);
+const EPOCH: Duration = Duration::from_secs(1_767_225_600);
 
 /// Returns an incarnation later than all previous ones, wherever they are recorded: the
 /// number of quarter seconds since the start of 2026. The range lasts until 2060.
-pub(super) fn by_the_clock(unix_time: Duration) -> Incarnation {
-    let quarters = unix_time.saturating_sub(BEGINNING).as_millis() / 250;
+pub(super) fn from_clock(unix_time: Duration) -> Incarnation {
+    let quarters = unix_time.saturating_sub(EPOCH).as_millis() / 250;
     Incarnation(u32::try_from(quarters).unwrap_or(u32::MAX).max(1))
 }
 
 /// Returns the incarnation after the directory's last one, and at least `earliest`. The
 /// result is durable when this returns.
-pub(super) fn counted(root: &Path, earliest: Incarnation) -> io::Result<Incarnation> {
+pub(super) fn next_persisted(root: &Path, earliest: Incarnation) -> io::Result<Incarnation> {
     let path = root.join(FILE);
     let next = match fs::read_to_string(&path) {
         Ok(text) => {
             let last = text.parse().ok();
             let next = last.and_then(|last: u32| last.checked_add(1));
-            next.ok_or_else(|| broken(&text))?.max(earliest.0)
+            next.ok_or_else(|| invalid_content(&text))?.max(earliest.0)
         }
         Err(error) if error.kind() == io::ErrorKind::NotFound => earliest.0,
         Err(error) => return Err(error),
@@ -38,7 +38,7 @@ pub(super) fn counted(root: &Path, earliest: Incarnation) -> io::Result<Incarnat
     Ok(Incarnation(next))
 }
 
-fn broken(content: &str) -> io::Error {
+fn invalid_content(content: &str) -> io::Error {
     let why = format!("{FILE} should contain the last incarnation, but contains {content:?}");
     io::Error::new(io::ErrorKind::InvalidData, why)
 }
@@ -50,17 +50,21 @@ mod tests {
     #[test]
     fn a_directory_counts_starts() {
         let root = tempfile::tempdir().unwrap();
-        let next = |earliest| counted(root.path(), Incarnation(earliest)).unwrap().0;
+        let next = |earliest| {
+            next_persisted(root.path(), Incarnation(earliest))
+                .unwrap()
+                .0
+        };
         assert_eq!([next(1), next(1), next(7), next(1)], [1, 2, 7, 8]);
         fs::write(root.path().join(FILE), "seven").unwrap();
-        let error = counted(root.path(), Incarnation(1)).unwrap_err();
+        let error = next_persisted(root.path(), Incarnation(1)).unwrap_err();
         assert!(error.to_string().contains("seven"), "{error}");
     }
 
     #[test]
     fn the_clock_gives_later_starts_greater_numbers() {
-        let at = |millis| by_the_clock(BEGINNING + Duration::from_millis(millis)).0;
+        let at = |millis| from_clock(EPOCH + Duration::from_millis(millis)).0;
         assert_eq!([at(0), at(499), at(500), at(60_000)], [1, 1, 2, 240]);
-        assert_eq!(by_the_clock(Duration::ZERO), Incarnation(1));
+        assert_eq!(from_clock(Duration::ZERO), Incarnation(1));
     }
 }

@@ -14,16 +14,16 @@ use crate::sync::Mutex;
 /// A message is in the inbox of its receiver when `send` returns. A node that was
 /// never built, was closed, or was dropped is unreachable.
 #[derive(Clone, Default)]
-pub struct LocalNetwork(Arc<Mutex<BTreeMap<NodeId, Place>>>);
+pub struct LocalNetwork(Arc<Mutex<BTreeMap<NodeId, Entry>>>);
 
 /// The entry of one node.
-struct Place {
+struct Entry {
     /// The node's latest incarnation.
     incarnation: Incarnation,
     ports: Weak<Ports>,
 }
 
-impl Place {
+impl Entry {
     /// Returns the node's ports, if it exists and is open.
     fn open(&self) -> Option<Arc<Ports>> {
         self.ports.upgrade().filter(|ports| !ports.is_closed())
@@ -40,21 +40,21 @@ impl LocalNetwork {
     /// Adds a node. Returns `false` and does nothing if an open node has the same id.
     pub(super) fn attach(&self, ports: &Arc<Ports>, incarnation: Incarnation) -> bool {
         let mut nodes = self.0.lock();
-        if nodes.get(&ports.node()).and_then(Place::open).is_some() {
+        if nodes.get(&ports.node()).and_then(Entry::open).is_some() {
             return false;
         }
         let (node, ports) = (ports.node(), Arc::downgrade(ports));
-        nodes.insert(node, Place { incarnation, ports });
+        nodes.insert(node, Entry { incarnation, ports });
         true
     }
 
     /// Returns the incarnation after the latest one seen for `node`.
-    pub(super) fn next_start(&self, node: NodeId) -> Incarnation {
+    pub(super) fn next_incarnation(&self, node: NodeId) -> Incarnation {
         let last = self
             .0
             .lock()
             .get(&node)
-            .map_or(0, |place| place.incarnation.0);
+            .map_or(0, |entry| entry.incarnation.0);
         Incarnation(last.saturating_add(1))
     }
 
@@ -65,7 +65,7 @@ impl LocalNetwork {
         port: Port,
         payload: Vec<u8>,
     ) -> Result<(), SendError> {
-        let peer = self.0.lock().get(&to).and_then(Place::open);
+        let peer = self.0.lock().get(&to).and_then(Entry::open);
         match peer {
             Some(peer) => {
                 peer.deliver(port, Message { from, payload });

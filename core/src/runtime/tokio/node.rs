@@ -15,7 +15,7 @@ use super::local::LocalNetwork;
 use super::ports::{NetworkCounts, Ports};
 use super::storage::Directory;
 use super::tcp::{Peers, TcpLink};
-use super::thread::OwnThread;
+use super::thread::DedicatedThread;
 use crate::event::Event;
 use crate::label::Label;
 use crate::runtime::{
@@ -26,7 +26,7 @@ use crate::runtime::{
 use crate::sync::Mutex;
 
 /// The transport for outgoing messages.
-pub(super) enum Link {
+pub(super) enum Transport {
     Local(LocalNetwork),
     Tcp(TcpLink),
 }
@@ -36,12 +36,12 @@ pub(super) struct Shared {
     pub(super) incarnation: Incarnation,
     pub(super) observer: Option<EventObserver>,
     pub(super) executor: Handle,
-    pub(super) own: Option<OwnThread>,
+    pub(super) dedicated: Option<DedicatedThread>,
     pub(super) clock: TokioClock,
-    pub(super) entropy: Root,
+    pub(super) entropy: EntropySource,
     pub(super) storage: Option<Directory>,
     pub(super) ports: Arc<Ports>,
-    pub(super) link: Link,
+    pub(super) transport: Transport,
 }
 
 /// One incarnation of one node on tokio. Cheap to clone.
@@ -78,9 +78,9 @@ impl TokioRuntime {
     /// Call this method again to wait for them.
     pub async fn close(&self) {
         self.0.ports.close();
-        match &self.0.link {
-            Link::Local(_) => {}
-            Link::Tcp(link) => link.close().await,
+        match &self.0.transport {
+            Transport::Local(_) => {}
+            Transport::Tcp(transport) => transport.close().await,
         }
         if let Some(directory) = &self.0.storage {
             directory.close();
@@ -97,9 +97,9 @@ impl TokioRuntime {
     /// an in-process network, which has no addresses.
     #[must_use]
     pub fn peers(&self) -> Option<Peers> {
-        match &self.0.link {
-            Link::Local(_) => None,
-            Link::Tcp(link) => Some(link.peers().clone()),
+        match &self.0.transport {
+            Transport::Local(_) => None,
+            Transport::Tcp(transport) => Some(transport.peers().clone()),
         }
     }
 
@@ -109,20 +109,20 @@ impl TokioRuntime {
         &self,
         system: bool,
         name: &Label,
-        place: &Location<'_>,
+        location: &Location<'_>,
         (task, handle): (F, TaskHandle),
     ) -> TaskHandle
     where
         F: Future<Output = TaskEnd> + Send + Unpin + 'static,
     {
-        tracing::trace!(target: "steadfast::tokio", event = "task.spawned", task = %crate::runtime::OneLine(&name), %place);
-        let own = self.0.own.as_ref().filter(|_| system);
-        let at_work = self.0.storage.as_ref().map(Directory::at_work);
-        let task = Lasting {
+        tracing::trace!(target: "steadfast::tokio", event = "task.spawned", task = %crate::runtime::OneLine(&name), place = %location);
+        let dedicated = self.0.dedicated.as_ref().filter(|_| system);
+        let activity_guard = self.0.storage.as_ref().map(Directory::activity_guard);
+        let task = WithGuards {
             task,
-            _kept: (at_work, own.cloned()),
+            _guards: (activity_guard, dedicated.cloned()),
         };
-        let executor = own.map_or(&self.0.executor, OwnThread::handle);
+        let executor = dedicated.map_or(&self.0.executor, DedicatedThread::handle);
         // Detached on purpose: `handle` aborts the task and receives its outcome.
         drop(executor.spawn(task));
         handle
@@ -138,12 +138,12 @@ impl TokioRuntime {
 }
 
 /// A task and the resources that must live as long as it does.
-struct Lasting<T, K> {
+struct WithGuards<T, K> {
     task: T,
-    _kept: K,
+    _guards: K,
 }
 
-impl<T: Future + Unpin, K: Unpin> Future for Lasting<T, K> {
+impl<T: Future + Unpin, K: Unpin> Future for WithGuards<T, K> {
     type Output = T::Output;
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T::Output> {
@@ -193,11 +193,11 @@ impl Spawner for TokioRuntime {
     fn spawn_boxed(
         &self,
         name: Label,
-        place: &'static Location<'static>,
+        location: &'static Location<'static>,
         system: bool,
         task: BoxFuture<'static, ()>,
     ) -> TaskHandle {
-        self.start(system, &name, place, supervised_boxed_task(task))
+        self.start(system, &name, location, supervised_boxed_task(task))
     }
 }
 
@@ -241,9 +241,9 @@ impl Network for TokioRuntime {
         if self.0.ports.is_closed() {
             return Err(SendError::Closed { node });
         }
-        match &self.0.link {
-            Link::Local(network) => network.send(node, to, port, payload),
-            Link::Tcp(link) => link.send(to, port, payload),
+        match &self.0.transport {
+            Transport::Local(network) => network.send(node, to, port, payload),
+            Transport::Tcp(transport) => transport.send(to, port, payload),
         }
     }
 }
@@ -295,10 +295,10 @@ impl fmt::Debug for TokioRuntime {
 }
 
 /// A source of distinct streams, seeded once from the operating system.
-pub(super) struct Root(Mutex<EntropyStream>);
+pub(super) struct EntropySource(Mutex<EntropyStream>);
 
-impl Root {
-    pub(super) fn draw() -> Result<Self, getrandom::Error> {
+impl EntropySource {
+    pub(super) fn new() -> Result<Self, getrandom::Error> {
         let mut seed = [0; 32];
         getrandom::fill(&mut seed)?;
         Ok(Self(Mutex::new(EntropyStream::from_seed(seed))))

@@ -16,7 +16,7 @@ use std::sync::Arc;
 use tokio::runtime::Handle;
 use tokio::sync::{Mutex, OwnedMutexGuard};
 
-use super::claim::{AtWork, Claim, ClaimError};
+use super::claim::{ActivityGuard, Claim, ClaimError};
 use crate::runtime::{FileName, StorageError, StorageOperation};
 
 /// The number of lock stripes, which bounds concurrent file operations.
@@ -37,7 +37,7 @@ struct Stripe {
 
 impl Stripe {
     /// Invalidates the cache for a file that is about to be replaced or removed.
-    fn forget(&mut self, file: &FileName) {
+    fn invalidate(&mut self, file: &FileName) {
         self.durable.remove(file);
         self.open.take_if(|(open, _)| open == file);
     }
@@ -110,8 +110,8 @@ impl Directory {
     }
 
     /// Returns a guard that keeps the directory held.
-    pub(super) fn at_work(&self) -> AtWork {
-        AtWork::on(&self.claim)
+    pub(super) fn activity_guard(&self) -> ActivityGuard {
+        ActivityGuard::on(&self.claim)
     }
 
     /// Releases the directory for other runtimes.
@@ -148,7 +148,7 @@ impl Directory {
         let (path, data) = (self.path(file), data.to_vec());
         let name = file.clone();
         let work = move |stripe: &mut Stripe| {
-            stripe.forget(&name);
+            stripe.invalidate(&name);
             write_and_rename(&path, &data)
         };
         self.on_file(StorageOperation::Replace, file, work).await
@@ -163,7 +163,7 @@ impl Directory {
     pub(super) async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
         let (path, name) = (self.path(file), file.clone());
         let work = move |stripe: &mut Stripe| {
-            stripe.forget(&name);
+            stripe.invalidate(&name);
             match fs::remove_file(path) {
                 Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
                 result => result,
@@ -197,10 +197,10 @@ impl Directory {
         file: &FileName,
         work: impl FnOnce(&mut Stripe) -> io::Result<T> + Send + 'static,
     ) -> Result<T, StorageError> {
-        let mut turn: OwnedMutexGuard<Stripe> = self.stripe(file).lock_owned().await;
+        let mut stripe: OwnedMutexGuard<Stripe> = self.stripe(file).lock_owned().await;
         let result = self.blocking(move || {
-            let result = work(&mut turn);
-            drop(turn);
+            let result = work(&mut stripe);
+            drop(stripe);
             result
         });
         result.await.map_err(|error| {
@@ -291,7 +291,7 @@ fn create_private_directory(
 }
 
 /// Writes and syncs a file, so that its contents are durable before it is renamed.
-fn write_whole(path: &Path, data: &[u8]) -> io::Result<()> {
+fn write_synced(path: &Path, data: &[u8]) -> io::Result<()> {
     // A leftover file would keep its permissions. If it cannot be removed, opening fails.
     drop(fs::remove_file(path));
     let mut open = private_file().write(true).create_new(true).open(path)?;
@@ -303,7 +303,7 @@ fn write_whole(path: &Path, data: &[u8]) -> io::Result<()> {
 fn write_and_rename(path: &Path, data: &[u8]) -> io::Result<()> {
     let mut unfinished = path.as_os_str().to_owned();
     unfinished.push("~");
-    let written = write_whole(unfinished.as_ref(), data);
+    let written = write_synced(unfinished.as_ref(), data);
     let replaced = written.and_then(|()| fs::rename(&unfinished, path));
     if replaced.is_err() {
         // Return the first error. A leftover file is never listed, and the next replacement

@@ -17,35 +17,38 @@ use crate::sync::either;
 /// A handle that keeps the thread running. The thread and its tasks stop when the last
 /// handle is dropped, or when the executor that the node was built on shuts down.
 #[derive(Clone)]
-pub(super) struct OwnThread {
+pub(super) struct DedicatedThread {
     handle: Handle,
-    _kept: Arc<oneshot::Sender<Infallible>>,
+    _keep_alive: Arc<oneshot::Sender<Infallible>>,
 }
 
-impl OwnThread {
+impl DedicatedThread {
     /// Spawns a thread whose lifetime is tied to `executor`.
     pub(super) fn start(node: NodeId, executor: &Handle) -> io::Result<Self> {
-        let (kept, dropped) = oneshot::channel();
-        let (mut present, gone) = oneshot::channel::<Infallible>();
+        let (keep_alive, dropped) = oneshot::channel();
+        let (mut executor_alive, executor_stopped) = oneshot::channel::<Infallible>();
         // An executor drops its tasks when it shuts down, which closes the channel.
-        drop(executor.spawn(async move { present.closed().await }));
+        drop(executor.spawn(async move { executor_alive.closed().await }));
         let (started, start) = mpsc::sync_channel(1);
         let name = format!("steadfast {node}");
         thread::Builder::new().name(name).spawn(move || {
             // Create and drop the executor on this thread, because neither is allowed
             // inside another executor.
             match Builder::new_current_thread().enable_all().build() {
-                Ok(own) => {
+                Ok(dedicated) => {
                     // The spawning thread is waiting for this result.
-                    drop(started.send(Ok(own.handle().clone())));
-                    own.block_on(either(dropped, gone));
+                    drop(started.send(Ok(dedicated.handle().clone())));
+                    dedicated.block_on(either(dropped, executor_stopped));
                 }
                 Err(error) => drop(started.send(Err(error))),
             }
         })?;
         let handle = start.recv().map_err(io::Error::other)??;
-        let _kept = Arc::new(kept);
-        Ok(Self { handle, _kept })
+        let _keep_alive = Arc::new(keep_alive);
+        Ok(Self {
+            handle,
+            _keep_alive,
+        })
     }
 
     pub(super) const fn handle(&self) -> &Handle {

@@ -190,7 +190,7 @@ fn control_characters_are_escaped_in_every_kind_of_field() {
 #[test]
 fn direct_log_calls_escape_every_formatted_field() {
     /// Ids, addresses and source locations.
-    const WITHOUT_TEXT: [&str; 4] = ["self.peer", "peer", "from", "place"];
+    const WITHOUT_TEXT: [&str; 4] = ["self.peer", "peer", "from", "location"];
     let levels =
         ["trace", "debug", "info", "warn", "error"].map(|level| format!("{level}!(target"));
     let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];

@@ -1,15 +1,14 @@
 //! Parsing and resolution of `host:port` addresses.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::time::Duration;
+use std::{fmt, io};
 
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::{BoxFuture, timeout};
 
 /// The DNS timeout, after which the cached result is used.
-const LOOK_UP_LIMIT: Duration = Duration::from_secs(1);
+const DNS_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum address length: a 253-byte host name plus `:65535`.
 pub(super) const ADDRESS_LEN_MAX: usize = 259;
@@ -106,7 +105,7 @@ impl Resolver {
     }
 
     /// Resolves the address, and falls back to the cached result if the lookup fails.
-    pub(super) async fn look_up(&mut self, clock: &TokioClock) -> io::Result<&[SocketAddr]> {
+    pub(super) async fn resolve(&mut self, clock: &TokioClock) -> io::Result<&[SocketAddr]> {
         if let Some(literal) = self.address.literal() {
             self.known = vec![literal];
             return Ok(&self.known);
@@ -116,7 +115,7 @@ impl Resolver {
             let name = address.as_str().to_owned();
             Box::pin(async move { Ok(tokio::net::lookup_host(name).await?.collect()) })
         });
-        let found = match timeout(clock, LOOK_UP_LIMIT, request.as_mut()).await {
+        let found = match timeout(clock, DNS_TIMEOUT, request.as_mut()).await {
             Ok(found) => {
                 self.request = None;
                 found

@@ -14,7 +14,7 @@ pub(super) const CONNECTIONS_MAX: usize = if cfg!(test) { 16 } else { 1_024 };
 
 /// The maximum number of unidentified connections. At the limit, a new one evicts the
 /// oldest, so that unknown clients cannot lock out peers.
-pub(super) const STRANGERS_MAX: usize = CONNECTIONS_MAX / 2;
+pub(super) const UNIDENTIFIED_MAX: usize = CONNECTIONS_MAX / 2;
 
 /// The maximum number of large messages received concurrently. At the limit, a new one
 /// evicts the oldest.
@@ -22,7 +22,7 @@ pub(super) const LONG_MESSAGES_MAX: usize = if cfg!(test) { 4 } else { 64 };
 
 /// The identity of a connected peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Visitor {
+pub(super) struct PeerIdentity {
     pub(super) node: NodeId,
     /// The peer's run id, if it sent one.
     pub(super) run: Option<u64>,
@@ -36,24 +36,24 @@ struct Connection {
     from: IpAddr,
     task: TaskHandle,
     /// The time of the last received data, in nanoseconds.
-    heard: Arc<AtomicU64>,
+    last_read: Arc<AtomicU64>,
     /// `None` until the peer has identified itself.
-    visitor: Option<Visitor>,
+    peer: Option<PeerIdentity>,
     /// The start time of the large message being received, if any.
     long_message: Option<Timestamp>,
 }
 
 impl Connection {
-    fn heard(&self) -> Timestamp {
-        Timestamp(self.heard.load(Ordering::Relaxed))
+    fn last_read(&self) -> Timestamp {
+        Timestamp(self.last_read.load(Ordering::Relaxed))
     }
 
     fn silence(&self, now: Timestamp) -> Duration {
-        now.since(self.heard())
+        now.since(self.last_read())
     }
 
-    fn is_over(&self, now: Timestamp) -> bool {
-        let limit = self.visitor.map(|visitor| visitor.silence_limit);
+    fn is_expired(&self, now: Timestamp) -> bool {
+        let limit = self.peer.map(|peer| peer.silence_limit);
         // The task of an unidentified connection enforces its own timeout.
         self.task.end().is_some() || limit.is_some_and(|limit| self.silence(now) >= limit)
     }
@@ -66,9 +66,9 @@ struct State {
 }
 
 impl State {
-    fn identify(&mut self, number: u64, visitor: Visitor) {
+    fn identify(&mut self, number: u64, peer: PeerIdentity) {
         if let Some(it) = self.connections.iter_mut().find(|it| it.number == number) {
-            it.visitor = Some(visitor);
+            it.peer = Some(peer);
         }
     }
 }
@@ -76,7 +76,7 @@ impl State {
 /// A connected peer with the same node id but another run id.
 pub(super) struct Holder {
     pub(super) from: IpAddr,
-    pub(super) heard: Timestamp,
+    pub(super) last_read: Timestamp,
 }
 
 /// The connection table, shared by the network's owner and the accept task. Dropping a
@@ -92,8 +92,8 @@ impl Connections {
     }
 
     /// Removes finished connections and closes idle ones.
-    pub(super) fn tidy(&self, now: Timestamp) {
-        self.0.lock().connections.retain(|it| !it.is_over(now));
+    pub(super) fn prune(&self, now: Timestamp) {
+        self.0.lock().connections.retain(|it| !it.is_expired(now));
     }
 
     /// Adds a connection, whose task `start` spawns. Returns `false` if the table is full
@@ -103,19 +103,19 @@ impl Connections {
         now: Timestamp,
         from: IpAddr,
         silence_limit: Duration,
-        start: impl FnOnce(OwnConnection) -> TaskHandle,
+        start: impl FnOnce(ConnectionHandle) -> TaskHandle,
     ) -> bool {
-        self.tidy(now);
+        self.prune(now);
         let mut state = self.0.lock();
         let connections = &mut state.connections;
-        let strangers = connections.iter().filter(|it| it.visitor.is_none());
-        if strangers.count() >= STRANGERS_MAX {
-            if let Some(oldest) = connections.iter().position(|it| it.visitor.is_none()) {
+        let unidentified = connections.iter().filter(|it| it.peer.is_none());
+        if unidentified.count() >= UNIDENTIFIED_MAX {
+            if let Some(oldest) = connections.iter().position(|it| it.peer.is_none()) {
                 drop(connections.remove(oldest));
             }
         } else if connections.len() >= CONNECTIONS_MAX {
             let each = connections.iter().enumerate();
-            let oldest = each.min_by_key(|(_, it)| it.heard());
+            let oldest = each.min_by_key(|(_, it)| it.last_read());
             let Some((oldest, _)) = oldest.filter(|(_, it)| it.silence(now) >= silence_limit)
             else {
                 return false;
@@ -123,20 +123,20 @@ impl Connections {
             drop(connections.remove(oldest));
         }
         state.last += 1;
-        let heard = Arc::new(AtomicU64::new(now.0));
-        let own = OwnConnection {
+        let last_read = Arc::new(AtomicU64::new(now.0));
+        let connection = ConnectionHandle {
             number: state.last,
-            heard: heard.clone(),
+            last_read: last_read.clone(),
             state: Arc::downgrade(&self.0),
         };
         let number = state.last;
-        let task = start(own);
+        let task = start(connection);
         state.connections.push(Connection {
             number,
             from,
             task,
-            heard,
-            visitor: None,
+            last_read,
+            peer: None,
             long_message: None,
         });
         true
@@ -146,39 +146,39 @@ impl Connections {
 /// A connection task's handle to its own entry. The reference is weak, so that the task
 /// does not keep itself alive.
 #[derive(Clone)]
-pub(super) struct OwnConnection {
+pub(super) struct ConnectionHandle {
     number: u64,
-    heard: Arc<AtomicU64>,
+    last_read: Arc<AtomicU64>,
     state: Weak<Mutex<State>>,
 }
 
-impl OwnConnection {
+impl ConnectionHandle {
     /// Records that data was received.
-    pub(super) fn heard(&self, now: Timestamp) {
-        self.heard.store(now.0, Ordering::Relaxed);
+    pub(super) fn record_read(&self, now: Timestamp) {
+        self.last_read.store(now.0, Ordering::Relaxed);
     }
 
     /// Records the peer's identity.
-    pub(super) fn identify(&self, visitor: Visitor) {
-        self.with(|state, number| state.identify(number, visitor));
+    pub(super) fn identify(&self, peer: PeerIdentity) {
+        self.with(|state, number| state.identify(number, peer));
     }
 
     /// Claims the node id for the peer's run. If another run of that node is connected and
     /// may still be alive, returns it and changes nothing.
-    pub(super) fn claim(&self, now: Timestamp, visitor: Visitor) -> Option<Holder> {
+    pub(super) fn claim(&self, now: Timestamp, peer: PeerIdentity) -> Option<Holder> {
         let other = |it: &Connection| {
-            let known = it.visitor.filter(|it| it.node == visitor.node);
-            known.is_some_and(|it| it.run.is_some() && it.run != visitor.run)
+            let known = it.peer.filter(|it| it.node == peer.node);
+            known.is_some_and(|it| it.run.is_some() && it.run != peer.run)
         };
         self.with(|state, number| {
             let mut others = state.connections.iter().filter(|it| other(it));
-            if let Some(it) = others.find(|it| !it.is_over(now)) {
-                let (from, heard) = (it.from, it.heard());
-                return Some(Holder { from, heard });
+            if let Some(it) = others.find(|it| !it.is_expired(now)) {
+                let (from, last_read) = (it.from, it.last_read());
+                return Some(Holder { from, last_read });
             }
             // A run that was paused must not resume on its old connection.
             state.connections.retain(|it| !other(it));
-            state.identify(number, visitor);
+            state.identify(number, peer);
             None
         })
         .flatten()
@@ -203,7 +203,7 @@ impl OwnConnection {
 
     fn with<T>(&self, work: impl FnOnce(&mut State, u64) -> T) -> Option<T> {
         let state = self.state.upgrade()?;
-        let answer = work(&mut state.lock(), self.number);
-        Some(answer)
+        let response = work(&mut state.lock(), self.number);
+        Some(response)
     }
 }

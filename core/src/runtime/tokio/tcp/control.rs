@@ -1,20 +1,21 @@
-//! Control notes between nodes: introductions and address gossip.
+//! Control messages between nodes: introductions and address gossip.
 //!
-//! A note is carried in a heartbeat, which a release without notes treats as a plain
-//! heartbeat. Unknown note kinds and trailing fields added by later releases are ignored.
+//! A control message is carried in a heartbeat, which a release without control messages
+//! treats as a plain heartbeat. Unknown control message kinds and trailing fields added by
+//! later releases are ignored.
 
 use serde::{Deserialize, Serialize};
 
-use super::refusal::Refusal;
+use super::rejection::Rejection;
 use crate::runtime::{Incarnation, NodeId};
 
-/// The minimum and maximum supported protocol versions. Version 1 has no notes.
+/// The minimum and maximum supported protocol versions. Version 1 has no control messages.
 pub(super) const VERSIONS: (u16, u16) = (1, 2);
 
 const INTRODUCTION: u8 = 1;
 const ADDRESSES: u8 = 2;
 
-/// The maximum number of addresses in a note.
+/// The maximum number of addresses in a control message.
 pub(super) const ADDRESSES_MAX: usize = 1_024;
 
 /// The identity that a node sends after connecting.
@@ -42,12 +43,12 @@ pub(super) struct KnownAddress {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Note {
+pub(super) enum Control {
     Introduction(Introduction),
     Addresses(Vec<KnownAddress>),
 }
 
-impl Note {
+impl Control {
     pub(super) fn encode(&self) -> Vec<u8> {
         let encoded = match self {
             Self::Introduction(it) => postcard::to_allocvec(&(INTRODUCTION, VERSIONS, it)),
@@ -56,9 +57,9 @@ impl Note {
         encoded.expect("encoding a note into memory cannot fail")
     }
 
-    /// Decodes the bytes after the heartbeat prefix. Returns `None` if there is no note or
-    /// its kind is unknown.
-    pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, Refusal> {
+    /// Decodes the bytes after the heartbeat prefix. Returns `None` if there is no control
+    /// message or its kind is unknown.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, Rejection> {
         let Some((kind, rest)) = bytes.split_first() else {
             return Ok(None);
         };
@@ -66,14 +67,14 @@ impl Note {
             INTRODUCTION => {
                 let ((min, max), rest) = take::<(u16, u16)>(rest)?;
                 if max < VERSIONS.0 || VERSIONS.1 < min {
-                    return Err(Refusal::OtherVersion(min, max));
+                    return Err(Rejection::OtherVersion(min, max));
                 }
                 Ok(Some(Self::Introduction(take(rest)?.0)))
             }
             ADDRESSES => {
                 let known: Vec<KnownAddress> = take(rest)?.0;
                 if known.len() > ADDRESSES_MAX {
-                    return Err(Refusal::Garbled);
+                    return Err(Rejection::Malformed);
                 }
                 Ok(Some(Self::Addresses(known)))
             }
@@ -82,6 +83,6 @@ impl Note {
     }
 }
 
-fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), Refusal> {
-    postcard::take_from_bytes(bytes).map_err(|_| Refusal::Garbled)
+fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), Rejection> {
+    postcard::take_from_bytes(bytes).map_err(|_| Rejection::Malformed)
 }

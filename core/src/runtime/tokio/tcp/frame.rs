@@ -4,29 +4,29 @@
 //! sender's node id. Each message follows as a payload length (4 bytes), a port (2 bytes)
 //! and the payload. Integers are big-endian.
 //!
-//! Heartbeats are messages to an unbound port, and can carry a [note](super::control). The
-//! first one introduces the connecting node. The listener responds to each with one byte.
-//! Release `23b4237` does not support heartbeats, and drops them like any message to an
-//! unbound port. A node that supports them sends one as its first frame, so that peers can
-//! recognize that release and do not wait for its responses.
+//! Heartbeats are messages to an unbound port, and can carry a [control
+//! message](super::control). The first one introduces the connecting node. The listener
+//! responds to each with one byte. Release `23b4237` does not support heartbeats, and drops
+//! them like any message to an unbound port. A node that supports them sends one as its
+//! first frame, so that peers can recognize that release and do not wait for its responses.
 
 use std::io;
 
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::control::Note;
-use super::refusal::{Failure, Refusal};
+use super::control::Control;
+use super::rejection::{ConnectionError, Rejection};
 use crate::runtime::{NodeId, Port};
 
 const PROTOCOL: [u8; 7] = *b"stdfst\x00";
 const VERSION: u8 = 1;
 
 /// The port and payload prefix of heartbeats.
-const LIFE_PORT: Port = Port(u16::MAX);
-const LIFE: &[u8] = b"stdfst alive";
+const HEARTBEAT_PORT: Port = Port(u16::MAX);
+const HEARTBEAT: &[u8] = b"stdfst alive";
 
 /// The maximum buffer size allocated before any of a payload has arrived.
-const ROOM: usize = 16 << 10;
+const INITIAL_CAPACITY: usize = 16 << 10;
 
 /// Returns the hello that starts a connection.
 pub(super) fn hello(node: NodeId) -> Vec<u8> {
@@ -34,18 +34,20 @@ pub(super) fn hello(node: NodeId) -> Vec<u8> {
 }
 
 /// Reads the hello and returns the peer's node id.
-pub(super) async fn read_hello(stream: &mut (impl AsyncRead + Unpin)) -> Result<NodeId, Failure> {
+pub(super) async fn read_hello(
+    stream: &mut (impl AsyncRead + Unpin),
+) -> Result<NodeId, ConnectionError> {
     for expected in PROTOCOL {
         // Compare byte by byte, so that another protocol is rejected without waiting for
         // more data.
         if stream.read_u8().await? != expected {
-            return Err(Refusal::OtherProtocol("something else").into());
+            return Err(Rejection::OtherProtocol("something else").into());
         }
     }
     let version = stream.read_u8().await?;
     if version != VERSION {
         let version = u16::from(version);
-        return Err(Refusal::OtherVersion(version, version).into());
+        return Err(Rejection::OtherVersion(version, version).into());
     }
     Ok(NodeId(stream.read_u32().await?))
 }
@@ -60,19 +62,28 @@ pub(super) fn write(buffer: &mut Vec<u8>, port: Port, payload: &[u8]) {
 }
 
 /// Appends a heartbeat to `buffer`.
-pub(super) fn write_life(buffer: &mut Vec<u8>) {
-    write(buffer, LIFE_PORT, LIFE);
+pub(super) fn write_heartbeat(buffer: &mut Vec<u8>) {
+    write(buffer, HEARTBEAT_PORT, HEARTBEAT);
 }
 
-/// Appends a heartbeat with a note to `buffer`.
-pub(super) fn write_note(buffer: &mut Vec<u8>, note: &Note) {
-    write(buffer, LIFE_PORT, &[LIFE, &note.encode()].concat());
+/// Appends a heartbeat with a control message to `buffer`.
+pub(super) fn write_control(buffer: &mut Vec<u8>, control: &Control) {
+    write(
+        buffer,
+        HEARTBEAT_PORT,
+        &[HEARTBEAT, &control.encode()].concat(),
+    );
 }
 
-/// Decodes the note of a heartbeat. Returns `None` if the message is not a heartbeat.
-pub(super) fn read_life(port: Port, payload: &[u8]) -> Option<Result<Option<Note>, Refusal>> {
-    let note = payload.strip_prefix(LIFE).filter(|_| port == LIFE_PORT)?;
-    Some(Note::decode(note))
+/// Decodes the control message of a heartbeat. Returns `None` if the message is not a heartbeat.
+pub(super) fn read_heartbeat(
+    port: Port,
+    payload: &[u8],
+) -> Option<Result<Option<Control>, Rejection>> {
+    let control = payload
+        .strip_prefix(HEARTBEAT)
+        .filter(|_| port == HEARTBEAT_PORT)?;
+    Some(Control::decode(control))
 }
 
 /// Reads the port and length of the next message. Returns `None` if the connection closed
@@ -80,7 +91,7 @@ pub(super) fn read_life(port: Port, payload: &[u8]) -> Option<Result<Option<Note
 pub(super) async fn read_header(
     stream: &mut (impl AsyncRead + Unpin),
     len_max: usize,
-) -> Result<Option<(Port, usize)>, Failure> {
+) -> Result<Option<(Port, usize)>, ConnectionError> {
     let mut header = [0; 6];
     if stream.read(&mut header[..1]).await? == 0 {
         return Ok(None);
@@ -89,7 +100,7 @@ pub(super) async fn read_header(
     let [l0, l1, l2, l3, p0, p1] = header;
     let len = u32::from_be_bytes([l0, l1, l2, l3]) as usize;
     if len > len_max {
-        return Err(Refusal::TooLong { len, max: len_max }.into());
+        return Err(Rejection::TooLong { len, max: len_max }.into());
     }
     Ok(Some((Port(u16::from_be_bytes([p0, p1])), len)))
 }
@@ -99,7 +110,7 @@ pub(super) async fn read_payload(
     stream: &mut (impl AsyncRead + Unpin),
     len: usize,
 ) -> io::Result<Vec<u8>> {
-    let mut payload = Vec::with_capacity(len.min(ROOM));
+    let mut payload = Vec::with_capacity(len.min(INITIAL_CAPACITY));
     let mut rest = stream.take(len as u64);
     while payload.len() < len {
         if payload.len() == payload.capacity() {

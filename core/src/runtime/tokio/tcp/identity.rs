@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use super::address::Address;
-use super::control::{Introduction, Note};
-use super::refusal::Refusal;
+use super::control::{Control, Introduction};
+use super::rejection::Rejection;
 use crate::label::Label;
 use crate::runtime::{Incarnation, NodeId};
 
@@ -23,9 +23,9 @@ pub(super) struct NodeIdentity {
 
 impl NodeIdentity {
     /// Returns the introduction to send to the node `to`.
-    pub(super) fn introduction(&self, to: NodeId) -> Note {
+    pub(super) fn introduction(&self, to: NodeId) -> Control {
         let silence_limit = self.silence_limit.as_millis();
-        Note::Introduction(Introduction {
+        Control::Introduction(Introduction {
             to,
             incarnation: self.incarnation,
             run: self.run,
@@ -41,25 +41,25 @@ impl NodeIdentity {
         &self,
         from: NodeId,
         introduction: Option<&Introduction>,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         if let Some(it) = introduction {
             if it.run == self.run {
-                return Err(Refusal::Itself(it.to));
+                return Err(Rejection::Itself(it.to));
             }
             if it.to != self.node {
                 let (wanted, here) = (it.to, self.node);
-                return Err(Refusal::OtherNode { wanted, here });
+                return Err(Rejection::OtherNode { wanted, here });
             }
             if let (Some(ours), Some(theirs)) = (&self.cluster, &it.cluster)
                 && **ours != **theirs
             {
                 let (ours, theirs) = (ours.to_string(), theirs.clone());
-                return Err(Refusal::OtherCluster { ours, theirs });
+                return Err(Rejection::OtherCluster { ours, theirs });
             }
         }
         if from == self.node {
             // A peer must not be able to impersonate this node.
-            return Err(Refusal::SameId(from));
+            return Err(Rejection::SameId(from));
         }
         Ok(())
     }
@@ -84,24 +84,30 @@ mod tests {
     fn those_are_let_in_who_mean_this_node_of_this_cluster() {
         let own = node(1, 10, Some("shop"));
         let admit = |other: &NodeIdentity, to| match other.introduction(NodeId(to)) {
-            Note::Introduction(it) => own.admit(other.node, Some(&it)),
-            Note::Addresses(_) => panic!("no introduction"),
+            Control::Introduction(it) => own.admit(other.node, Some(&it)),
+            Control::Addresses(_) => panic!("no introduction"),
         };
         assert_eq!(admit(&node(2, 20, Some("shop")), 1), Ok(()));
         assert_eq!(admit(&node(2, 20, None), 1), Ok(()));
         assert_eq!(own.admit(NodeId(2), None), Ok(()));
-        assert_eq!(own.admit(NodeId(1), None), Err(Refusal::SameId(NodeId(1))));
+        assert_eq!(
+            own.admit(NodeId(1), None),
+            Err(Rejection::SameId(NodeId(1)))
+        );
         assert_eq!(
             admit(&node(1, 20, None), 1),
-            Err(Refusal::SameId(NodeId(1)))
+            Err(Rejection::SameId(NodeId(1)))
         );
-        assert_eq!(admit(&own, 3), Err(Refusal::Itself(NodeId(3))));
+        assert_eq!(admit(&own, 3), Err(Rejection::Itself(NodeId(3))));
         let other = admit(&node(2, 20, Some("cafe")), 1);
         assert!(
-            matches!(other, Err(Refusal::OtherCluster { .. })),
+            matches!(other, Err(Rejection::OtherCluster { .. })),
             "{other:?}"
         );
         let other = admit(&node(2, 20, None), 3);
-        assert!(matches!(other, Err(Refusal::OtherNode { .. })), "{other:?}");
+        assert!(
+            matches!(other, Err(Rejection::OtherNode { .. })),
+            "{other:?}"
+        );
     }
 }

@@ -9,47 +9,51 @@ use tokio::io::{
     AsyncRead, AsyncReadExt as _, AsyncWrite as _, AsyncWriteExt as _, BufReader, ReadBuf,
 };
 
-use super::connections::OwnConnection;
-use super::refusal::Refusal;
+use super::connections::ConnectionHandle;
+use super::rejection::Rejection;
 use super::{Stream, response};
 use crate::runtime::tokio::clock::TokioClock;
 use crate::runtime::{Clock, Timestamp, timeout};
 
 /// The interval between heartbeat responses while a large message is being received.
-const ANSWER_PAUSE: Duration = Duration::from_millis(100);
+const RESPONSE_INTERVAL: Duration = Duration::from_millis(100);
 
 /// The time for which a rejected connection stays open, so that the peer can read the
 /// reason.
-const REFUSAL_LIMIT: Duration = Duration::from_secs(1);
+const REJECTION_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// The maximum number of bytes drained from a rejected connection.
-const REFUSAL_LEN_MAX: u64 = 1 << 20;
+const REJECTION_DRAIN_MAX: u64 = 1 << 20;
 
 /// A stream that records the time of received data and sends heartbeat responses to peers
 /// that expect them.
 pub(super) struct Incoming {
     stream: Stream,
     clock: TokioClock,
-    own: OwnConnection,
+    connection: ConnectionHandle,
     /// The time of the last response, if the peer expects responses.
-    answered: Option<Timestamp>,
+    responded: Option<Timestamp>,
 }
 
 impl Incoming {
-    pub(super) fn new(stream: Stream, clock: TokioClock, own: OwnConnection) -> BufReader<Self> {
+    pub(super) fn new(
+        stream: Stream,
+        clock: TokioClock,
+        connection: ConnectionHandle,
+    ) -> BufReader<Self> {
         BufReader::new(Self {
             stream,
             clock,
-            own,
-            answered: None,
+            connection,
+            responded: None,
         })
     }
 
     /// Sends one byte if the socket is writable. A peer that is not reading needs no
     /// response.
-    fn poll_answer(&mut self, context: &mut Context<'_>, answer: u8) {
-        self.answered = Some(self.clock.now());
-        let written = Pin::new(&mut self.stream).poll_write(context, &[answer]);
+    fn poll_respond(&mut self, context: &mut Context<'_>, response: u8) {
+        self.responded = Some(self.clock.now());
+        let written = Pin::new(&mut self.stream).poll_write(context, &[response]);
         if written.is_ready() {
             drop(Pin::new(&mut self.stream).poll_flush(context));
         }
@@ -59,9 +63,9 @@ impl Incoming {
         self.stream
     }
 
-    pub(super) async fn answer(&mut self, answer: u8) {
+    pub(super) async fn respond(&mut self, response: u8) {
         std::future::poll_fn(|context| {
-            self.poll_answer(context, answer);
+            self.poll_respond(context, response);
             Poll::Ready(())
         })
         .await;
@@ -77,12 +81,12 @@ impl AsyncRead for Incoming {
         let read = Pin::new(&mut self.stream).poll_read(context, buffer);
         if read.is_ready() {
             let now = self.clock.now();
-            self.own.heard(now);
+            self.connection.record_read(now);
             if self
-                .answered
-                .is_some_and(|last| now.since(last) >= ANSWER_PAUSE)
+                .responded
+                .is_some_and(|last| now.since(last) >= RESPONSE_INTERVAL)
             {
-                self.poll_answer(context, response::ALIVE);
+                self.poll_respond(context, response::ALIVE);
             }
         }
         read
@@ -91,20 +95,20 @@ impl AsyncRead for Incoming {
 
 /// Sends the rejection reason and closes the connection. Incoming data is drained, because
 /// closing with unread data resets the connection and discards the response.
-pub(super) async fn refuse(mut stream: Stream, clock: &TokioClock, why: &Refusal) {
+pub(super) async fn reject(mut stream: Stream, clock: &TokioClock, reason: &Rejection) {
     // TLS reports handshake failures with its own alerts.
-    let answer = if matches!(why, Refusal::Handshake(_)) {
+    let response = if matches!(reason, Rejection::Handshake(_)) {
         Vec::new()
     } else {
-        response::refused(&why.to_string())
+        response::rejection(&reason.to_string())
     };
-    let said = async {
-        stream.write_all(&answer).await?;
+    let send = async {
+        stream.write_all(&response).await?;
         stream.shutdown().await?;
-        let mut rest = stream.take(REFUSAL_LEN_MAX);
+        let mut rest = stream.take(REJECTION_DRAIN_MAX);
         while rest.read(&mut [0; 1 << 10]).await? > 0 {}
         Ok::<_, io::Error>(())
     };
     // Ignore errors: the peer may not be reading.
-    drop(timeout(clock, REFUSAL_LIMIT, said).await);
+    drop(timeout(clock, REJECTION_TIMEOUT, send).await);
 }

@@ -13,9 +13,9 @@ use super::dialer::Dialer;
 use super::identity::NodeIdentity;
 use super::listener::{Listener, accept};
 use super::network::{Security, TcpNetwork};
-use super::outbox::{Outbox, Post};
+use super::outbox::{Enqueue, Outbox};
 use super::peers::Peers;
-use super::refusal::Refusals;
+use super::rejection::RejectionLog;
 use super::tls::Tls;
 #[cfg(feature = "tls")]
 use crate::label::Label;
@@ -27,7 +27,7 @@ use crate::runtime::{
 use crate::sync::Mutex;
 
 /// The interval between reloads of the certificate files.
-const RELOAD_PAUSE: Duration = if cfg!(test) {
+const RELOAD_INTERVAL: Duration = if cfg!(test) {
     Duration::from_millis(100)
 } else {
     Duration::from_secs(10)
@@ -42,7 +42,10 @@ pub(in crate::runtime::tokio) enum LinkError {
     /// An I/O error.
     Io(io::Error),
     /// The certificates cannot be used.
-    #[cfg_attr(not(feature = "tls"), expect(dead_code, reason = "there are none"))]
+    #[cfg_attr(
+        not(feature = "tls"),
+        expect(dead_code, reason = "only TLS has certificates")
+    )]
     Certificate { file: PathBuf, problem: String },
 }
 
@@ -122,7 +125,7 @@ impl TcpLink {
             ports: self.ports.clone(),
             clock: self.clock.clone(),
             tls: self.tls.clone(),
-            refusals: Refusals::default(),
+            rejections: RejectionLog::default(),
         });
         let accepting = accept(
             socket,
@@ -162,10 +165,10 @@ impl TcpLink {
         if !outbox.has_dialer() {
             self.dial(to, &outbox)?;
         }
-        match outbox.post(self.clock.now(), port, payload) {
-            Post::Taken => Ok(()),
-            Post::Full => Err(SendError::QueueFull { peer: to }),
-            Post::Unreachable => Err(SendError::Unreachable { peer: to }),
+        match outbox.enqueue(self.clock.now(), port, payload) {
+            Enqueue::Queued => Ok(()),
+            Enqueue::Full => Err(SendError::QueueFull { peer: to }),
+            Enqueue::Unreachable => Err(SendError::Unreachable { peer: to }),
         }
     }
 
@@ -173,10 +176,10 @@ impl TcpLink {
     pub(in crate::runtime::tokio) async fn close(&self) {
         let tasks = std::mem::take(&mut *self.tasks.lock());
         // Stop the accept task first, so that no connection is added afterwards.
-        end(tasks).await;
-        end(self.connections.take()).await;
+        abort_all(tasks).await;
+        abort_all(self.connections.take()).await;
         let dialers = std::mem::take(&mut *self.dialers.lock());
-        end(dialers).await;
+        abort_all(dialers).await;
     }
 
     /// Spawns the dialer for a peer, on the first message to it.
@@ -211,10 +214,10 @@ impl TcpLink {
 /// Periodically reloads the certificates, and re-establishes all connections if they
 /// changed. Warns before the current certificate expires.
 async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) {
-    let mut told = None;
+    let mut logged = None;
     loop {
         tls.warn_of_expiry();
-        clock.sleep(RELOAD_PAUSE).await;
+        clock.sleep(RELOAD_INTERVAL).await;
         let again = tls.clone();
         // File I/O can block.
         let problem = match handle.spawn_blocking(move || again.reload()).await {
@@ -227,10 +230,10 @@ async fn reload(tls: Arc<Tls>, peers: Peers, clock: TokioClock, handle: Handle) 
             Ok(Err(error)) => Some(error.to_string()),
             Err(error) => Some(error.to_string()),
         };
-        if let Some(reason) = problem.as_ref().filter(|_| problem != told) {
+        if let Some(reason) = problem.as_ref().filter(|_| problem != logged) {
             tracing::error!(target: "steadfast::tokio", event = "link.certificates_unusable", reason = %crate::runtime::OneLine(reason), "cannot reload the certificates: the current ones stay in use");
         }
-        told = problem;
+        logged = problem;
     }
 }
 
@@ -240,7 +243,7 @@ fn spawn(handle: &Handle, task: impl Future<Output = ()> + Send + 'static) -> Ta
     ended
 }
 
-async fn end(tasks: Vec<TaskHandle>) {
+async fn abort_all(tasks: Vec<TaskHandle>) {
     tasks.iter().for_each(TaskHandle::abort);
     for task in &tasks {
         task.ended().await;

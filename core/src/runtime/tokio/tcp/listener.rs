@@ -9,12 +9,12 @@ use tokio::io::BufReader;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
 
-use super::connections::{Connections, OwnConnection, Visitor};
-use super::control::{Introduction, KnownAddress, Note};
+use super::connections::{ConnectionHandle, Connections, PeerIdentity};
+use super::control::{Control, Introduction, KnownAddress};
 use super::identity::NodeIdentity;
-use super::incoming::{Incoming, refuse};
+use super::incoming::{Incoming, reject};
 use super::peers::Peers;
-use super::refusal::{Failure, Refusal, Refusals};
+use super::rejection::{ConnectionError, Rejection, RejectionLog};
 use super::tls::{PeerCertificate, Tls};
 use super::{Stream, frame, response};
 use crate::runtime::tokio::clock::TokioClock;
@@ -36,10 +36,10 @@ const MESSAGE_LIMITS: u32 = 15;
 const LONG_MESSAGE: usize = 64 << 10;
 
 /// The timeout for a peer to identify itself.
-const HELLO_LIMIT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 5 });
+const HELLO_TIMEOUT: Duration = Duration::from_secs(if cfg!(test) { 1 } else { 5 });
 
 /// The delay after a failed accept, which usually means too many open files.
-const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
+const ACCEPT_DELAY: Duration = Duration::from_millis(100);
 
 /// State shared by all connection tasks. Holds no reference that keeps a task alive.
 pub(super) struct Listener {
@@ -48,7 +48,7 @@ pub(super) struct Listener {
     pub(super) ports: Arc<Ports>,
     pub(super) clock: TokioClock,
     pub(super) tls: Option<Arc<Tls>>,
-    pub(super) refusals: Refusals,
+    pub(super) rejections: RejectionLog,
 }
 
 /// A connection whose peer has sent its hello.
@@ -56,17 +56,17 @@ struct Opened {
     stream: BufReader<Incoming>,
     node: NodeId,
     /// Whether the peer can decode a rejection.
-    listens: bool,
+    reads_rejections: bool,
     /// The certificate generation at the time of the handshake.
     generation: u64,
 }
 
 /// The reason a connection ended, and the stream if the reason should be sent on it.
-struct Rejected(Failure, Option<Stream>);
+struct Closed(ConnectionError, Option<Stream>);
 
-impl<E: Into<Failure>> From<E> for Rejected {
-    fn from(why: E) -> Self {
-        Self(why.into(), None)
+impl<E: Into<ConnectionError>> From<E> for Closed {
+    fn from(reason: E) -> Self {
+        Self(reason.into(), None)
     }
 }
 
@@ -86,138 +86,146 @@ pub(super) async fn accept(
         // Wake periodically to clean up dead connections.
         match timeout(clock, silence_limit, socket.accept()).await {
             Ok(Ok((stream, from))) => {
-                let added = connections.add(clock.now(), from.ip(), silence_limit, |own| {
-                    let task = listener.clone().serve(stream, from.ip(), own);
+                let added = connections.add(clock.now(), from.ip(), silence_limit, |connection| {
+                    let task = listener.clone().serve(stream, from.ip(), connection);
                     let (task, ended) = supervised_task(task);
                     drop(handle.spawn(task));
                     ended
                 });
                 if !added
                     && listener
-                        .refusals
-                        .is_news(clock.now(), from.ip(), "too many")
+                        .rejections
+                        .should_log(clock.now(), from.ip(), "too many")
                 {
                     tracing::warn!(target: "steadfast::tokio", event = "link.too_many", limit = super::connections::CONNECTIONS_MAX);
                 }
             }
             Ok(Err(error)) => {
                 tracing::warn!(target: "steadfast::tokio", event = "link.accept_failed", error = %crate::runtime::OneLine(&error));
-                clock.sleep(ACCEPT_PAUSE).await;
+                clock.sleep(ACCEPT_DELAY).await;
             }
-            Err(_) => connections.tidy(clock.now()),
+            Err(_) => connections.prune(clock.now()),
         }
     }
 }
 
 impl Listener {
     /// Reads from one connection until it ends.
-    async fn serve(self: Arc<Self>, stream: TcpStream, from: IpAddr, own: OwnConnection) {
-        let ended = match self.open(stream, &own).await {
-            Ok(mut opened) => match self.talk(&mut opened, &own).await {
+    async fn serve(self: Arc<Self>, stream: TcpStream, from: IpAddr, connection: ConnectionHandle) {
+        let ended = match self.open(stream, &connection).await {
+            Ok(mut opened) => match self.admit_and_read(&mut opened, &connection).await {
                 Ok(()) => return,
-                Err(why) => {
-                    let stream = opened.listens.then(|| opened.stream.into_inner());
-                    Rejected(why, stream.map(Incoming::into_stream))
+                Err(reason) => {
+                    let stream = opened.reads_rejections.then(|| opened.stream.into_inner());
+                    Closed(reason, stream.map(Incoming::into_stream))
                 }
             },
             Err(rejected) => rejected,
         };
         match ended {
-            Rejected(Failure::Io(error), _) => {
+            Closed(ConnectionError::Io(error), _) => {
                 tracing::debug!(target: "steadfast::tokio", event = "link.closed", %from, error = %crate::runtime::OneLine(&error));
             }
-            Rejected(Failure::Refused(why), stream) => {
+            Closed(ConnectionError::Rejected(reason), stream) => {
                 if self
-                    .refusals
-                    .is_news(self.clock.now(), from, &why.to_string())
+                    .rejections
+                    .should_log(self.clock.now(), from, &reason.to_string())
                 {
-                    tracing::warn!(target: "steadfast::tokio", event = "link.peer_refused", %from, reason = %crate::runtime::OneLine(&why), "a connection was refused");
+                    tracing::warn!(target: "steadfast::tokio", event = "link.peer_refused", %from, reason = %crate::runtime::OneLine(&reason), "a connection was refused");
                 }
                 if let Some(stream) = stream {
-                    refuse(stream, &self.clock, &why).await;
+                    reject(stream, &self.clock, &reason).await;
                 }
             }
         }
     }
 
     /// Waits for the peer to identify itself.
-    async fn open(&self, stream: TcpStream, own: &OwnConnection) -> Result<Opened, Rejected> {
+    async fn open(
+        &self,
+        stream: TcpStream,
+        connection: &ConnectionHandle,
+    ) -> Result<Opened, Closed> {
         let mut first = [0];
-        let peeked = timeout(&self.clock, HELLO_LIMIT, stream.peek(&mut first)).await;
-        if peeked.map_err(|_| Refusal::Silent)?? == 0 {
+        let peeked = timeout(&self.clock, HELLO_TIMEOUT, stream.peek(&mut first)).await;
+        if peeked.map_err(|_| Rejection::Silent)?? == 0 {
             return Err(io::Error::from(io::ErrorKind::UnexpectedEof).into());
         }
-        let opened = self.greet(stream, first[0], own);
-        let opened = timeout(&self.clock, HELLO_LIMIT, opened).await;
-        opened.unwrap_or_else(|_| Err(Refusal::Incomplete.into()))
+        let opened = self.handshake(stream, first[0], connection);
+        let opened = timeout(&self.clock, HELLO_TIMEOUT, opened).await;
+        opened.unwrap_or_else(|_| Err(Rejection::Incomplete.into()))
     }
 
-    async fn greet(
+    async fn handshake(
         &self,
         stream: TcpStream,
         first: u8,
-        own: &OwnConnection,
-    ) -> Result<Opened, Rejected> {
+        connection: &ConnectionHandle,
+    ) -> Result<Opened, Closed> {
         let generation = self.generation();
         let (stream, certificate): (Stream, Option<PeerCertificate>) = match (first, &self.tls) {
             (PLAIN, None) => (Box::new(stream), None),
             (PLAIN, Some(tls)) if tls.is_optional() => (Box::new(stream), None),
             (TLS, Some(tls)) => match tls.accept(stream).await {
                 Ok((stream, certificate)) => (stream, Some(certificate)),
-                Err((why, stream)) => {
+                Err((reason, stream)) => {
                     let stream = stream.map(|stream| Box::new(stream) as Stream);
-                    return Err(Rejected(why.into(), stream));
+                    return Err(Closed(reason.into(), stream));
                 }
             },
             (PLAIN, Some(_)) => {
-                return Err(Rejected(Refusal::TlsMissing.into(), Some(Box::new(stream))));
+                return Err(Closed(Rejection::TlsMissing.into(), Some(Box::new(stream))));
             }
             (TLS, None) => {
-                return Err(Rejected(
-                    Refusal::TlsUnexpected.into(),
+                return Err(Closed(
+                    Rejection::TlsUnexpected.into(),
                     Some(Box::new(stream)),
                 ));
             }
-            (b'A'..=b'Z', _) => return Err(Refusal::OtherProtocol("HTTP").into()),
-            _ => return Err(Refusal::OtherProtocol("something else").into()),
+            (b'A'..=b'Z', _) => return Err(Rejection::OtherProtocol("HTTP").into()),
+            _ => return Err(Rejection::OtherProtocol("something else").into()),
         };
-        let mut stream = Incoming::new(stream, self.clock.clone(), own.clone());
+        let mut stream = Incoming::new(stream, self.clock.clone(), connection.clone());
         let node = frame::read_hello(&mut stream).await?;
         if let (Some(tls), Some(certificate)) = (&self.tls, &certificate)
-            && let Err(why) = tls.check_name(certificate, node)
+            && let Err(reason) = tls.check_name(certificate, node)
         {
             let stream = stream.into_inner().into_stream();
-            return Err(Rejected(why.into(), Some(stream)));
+            return Err(Closed(reason.into(), Some(stream)));
         }
         Ok(Opened {
             stream,
             node,
-            listens: false,
+            reads_rejections: false,
             generation,
         })
     }
 
     /// Admits a peer and reads its messages until it closes the connection.
-    async fn talk(&self, opened: &mut Opened, own: &OwnConnection) -> Result<(), Failure> {
+    async fn admit_and_read(
+        &self,
+        opened: &mut Opened,
+        connection: &ConnectionHandle,
+    ) -> Result<(), ConnectionError> {
         let node = opened.node;
-        own.identify(Visitor {
+        connection.identify(PeerIdentity {
             node,
             run: None,
             silence_limit: self.own.silence_limit * IDLE_LIMITS,
         });
-        let Some((port, payload)) = self.next(&mut opened.stream, own).await? else {
+        let Some((port, payload)) = self.next(&mut opened.stream, connection).await? else {
             return Ok(());
         };
-        let life = frame::read_life(port, &payload);
-        let is_life = life.is_some();
-        opened.listens = matches!(life, Some(Err(_) | Ok(Some(_))));
-        let introduction = match life.transpose()?.flatten() {
-            Some(Note::Introduction(introduction)) => Some(introduction),
-            Some(Note::Addresses(_)) | None => None,
+        let heartbeat = frame::read_heartbeat(port, &payload);
+        let is_heartbeat = heartbeat.is_some();
+        opened.reads_rejections = matches!(heartbeat, Some(Err(_) | Ok(Some(_))));
+        let introduction = match heartbeat.transpose()?.flatten() {
+            Some(Control::Introduction(introduction)) => Some(introduction),
+            Some(Control::Addresses(_)) | None => None,
         };
         self.own.admit(node, introduction.as_ref())?;
         if let Some(introduction) = introduction {
-            self.claim(opened, &introduction, own).await?;
+            self.claim(opened, &introduction, connection).await?;
             if let Some(address) = introduction.address {
                 self.peers.learn(&KnownAddress {
                     node,
@@ -227,10 +235,10 @@ impl Listener {
             }
         }
         if let Some(outbox) = self.peers.outbox(node) {
-            outbox.heard();
-            outbox.set_mute(!is_life);
+            outbox.record_contact();
+            outbox.set_ignores_heartbeats(!is_heartbeat);
         }
-        self.read(opened, (port, payload), own).await
+        self.read(opened, (port, payload), connection).await
     }
 
     /// Waits until no other run of the peer's node is connected. A dead run can appear
@@ -240,22 +248,22 @@ impl Listener {
         &self,
         opened: &mut Opened,
         introduction: &Introduction,
-        own: &OwnConnection,
-    ) -> Result<(), Failure> {
+        connection: &ConnectionHandle,
+    ) -> Result<(), ConnectionError> {
         let limit = self.own.silence_limit;
         let theirs = Duration::from_millis(introduction.silence_limit.into());
-        let visitor = Visitor {
+        let peer = PeerIdentity {
             node: opened.node,
             run: Some(introduction.run),
             silence_limit: theirs.clamp(limit, limit * IDLE_LIMITS) * SILENT_LIMITS,
         };
         let arrived = self.clock.now();
-        while let Some(holder) = own.claim(self.clock.now(), visitor) {
-            if holder.heard > arrived + limit / 8 {
+        while let Some(holder) = connection.claim(self.clock.now(), peer) {
+            if holder.last_read > arrived + limit / 8 {
                 let (node, holder) = (opened.node, holder.from);
-                return Err(Refusal::IdInUse { node, holder }.into());
+                return Err(Rejection::IdInUse { node, holder }.into());
             }
-            opened.stream.get_mut().answer(response::WAITING).await;
+            opened.stream.get_mut().respond(response::WAITING).await;
             self.clock.sleep(limit / 16).await;
         }
         Ok(())
@@ -266,16 +274,16 @@ impl Listener {
         &self,
         opened: &mut Opened,
         first: (Port, Vec<u8>),
-        own: &OwnConnection,
-    ) -> Result<(), Failure> {
+        connection: &ConnectionHandle,
+    ) -> Result<(), ConnectionError> {
         let from = opened.node;
         let mut next = Some(first);
         let mut renewing = None;
         while let Some((port, payload)) = next {
-            match frame::read_life(port, &payload) {
+            match frame::read_heartbeat(port, &payload) {
                 None => self.ports.deliver(port, Message { from, payload }),
-                Some(note) => {
-                    if let Some(Note::Addresses(known)) = note? {
+                Some(control) => {
+                    if let Some(Control::Addresses(known)) = control? {
                         known.iter().for_each(|known| self.peers.learn(known));
                     }
                     let now = self.clock.now();
@@ -286,15 +294,15 @@ impl Listener {
                         )
                         .into());
                     }
-                    let answer = if renew {
+                    let response = if renew {
                         response::RENEW
                     } else {
                         response::ALIVE
                     };
-                    opened.stream.get_mut().answer(answer).await;
+                    opened.stream.get_mut().respond(response).await;
                 }
             }
-            next = self.next(&mut opened.stream, own).await?;
+            next = self.next(&mut opened.stream, connection).await?;
         }
         Ok(())
     }
@@ -303,8 +311,8 @@ impl Listener {
     async fn next(
         &self,
         stream: &mut BufReader<Incoming>,
-        own: &OwnConnection,
-    ) -> Result<Option<(Port, Vec<u8>)>, Failure> {
+        connection: &ConnectionHandle,
+    ) -> Result<Option<(Port, Vec<u8>)>, ConnectionError> {
         let header = frame::read_header(stream, TokioRuntime::PAYLOAD_LEN_MAX).await?;
         let Some((port, len)) = header else {
             return Ok(None);
@@ -312,11 +320,11 @@ impl Listener {
         if len < LONG_MESSAGE {
             return Ok(Some((port, frame::read_payload(stream, len).await?)));
         }
-        own.long_message(Some(self.clock.now()));
+        connection.long_message(Some(self.clock.now()));
         let limit = self.own.silence_limit * MESSAGE_LIMITS;
         let payload = timeout(&self.clock, limit, frame::read_payload(stream, len)).await;
-        own.long_message(None);
-        let payload = payload.map_err(|_| Refusal::Stalled(len))??;
+        connection.long_message(None);
+        let payload = payload.map_err(|_| Rejection::Stalled(len))??;
         Ok(Some((port, payload)))
     }
 

@@ -11,8 +11,8 @@
 //! | file | contents |
 //! |---|---|
 //! | `network.rs`, `link.rs` | the configuration, and the tasks of one node |
-//! | `frame.rs`, `control.rs`, `response.rs` | the wire format: messages, control notes and responses |
-//! | `identity.rs`, `refusal.rs` | peer admission and rejection reasons |
+//! | `frame.rs`, `control.rs`, `response.rs` | the wire format: messages, control messages and responses |
+//! | `identity.rs`, `rejection.rs` | peer admission and rejection reasons |
 //! | `address.rs`, `peers.rs` | peer addresses |
 //! | `outbox.rs` | the send queue and reachability state of one peer |
 //! | `dialer.rs` | the task that connects to one peer and writes |
@@ -31,7 +31,7 @@ mod listener;
 mod network;
 mod outbox;
 mod peers;
-mod refusal;
+mod rejection;
 mod response;
 #[cfg_attr(not(feature = "tls"), path = "without_tls.rs")]
 mod tls;

@@ -59,8 +59,8 @@ impl TcpNetwork {
     /// Returns the operating system's error, with the address added to its message.
     pub async fn bind(address: SocketAddr) -> io::Result<Self> {
         let listener = TcpListener::bind(address).await.map_err(|error| {
-            let why = format!("cannot listen on {address}: {error}");
-            io::Error::new(error.kind(), why)
+            let reason = format!("cannot listen on {address}: {error}");
+            io::Error::new(error.kind(), reason)
         })?;
         let address = listener.local_addr()?;
         Ok(Self {

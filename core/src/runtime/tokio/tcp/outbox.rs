@@ -18,18 +18,18 @@ pub(super) const QUEUE_MAX: usize = 1_024;
 const QUEUE_BYTES_MAX: usize = 16 << 20;
 
 /// The retry delay after a failed connection attempt.
-pub(super) const RETRY_PAUSE: Duration = Duration::from_millis(100);
+pub(super) const RETRY_DELAY: Duration = Duration::from_millis(100);
 
 /// The retry delay after the peer rejects this node.
-const REFUSED_PAUSE: Duration = Duration::from_secs(1);
+const REJECTED_DELAY: Duration = Duration::from_secs(1);
 
 /// The target size of a write batch. The last message of a batch can exceed it.
 const BATCH_LEN: usize = 64 << 10;
 
 /// The result of queueing a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Post {
-    Taken,
+pub(super) enum Enqueue {
+    Queued,
     Full,
     Unreachable,
 }
@@ -51,9 +51,9 @@ struct State {
     down_until: Option<Timestamp>,
     attempt_wanted: bool,
     /// Whether the peer has contacted this node since the last connection attempt began.
-    heard: bool,
+    contacted: bool,
     /// Whether the peer runs a release that does not respond to heartbeats.
-    mute: bool,
+    ignores_heartbeats: bool,
     /// Whether the connection must be re-established.
     renew: bool,
     connected: bool,
@@ -80,31 +80,31 @@ impl Outbox {
 
     /// Queues a message. If the peer is known to be down, rejects the message, and requests
     /// a new connection attempt if the retry delay has elapsed.
-    pub(super) fn post(&self, now: Timestamp, port: Port, payload: Vec<u8>) -> Post {
-        let (post, dialer) = {
+    pub(super) fn enqueue(&self, now: Timestamp, port: Port, payload: Vec<u8>) -> Enqueue {
+        let (enqueue, dialer) = {
             let mut state = self.state.lock();
             let full = state.queue.len() >= QUEUE_MAX
                 || (state.queued_bytes + payload.len() > QUEUE_BYTES_MAX
                     && !state.queue.is_empty());
-            let post = match state.down_until {
+            let enqueue = match state.down_until {
                 Some(until) => {
                     state.attempt_wanted |= now >= until;
-                    Post::Unreachable
+                    Enqueue::Unreachable
                 }
-                None if full => Post::Full,
+                None if full => Enqueue::Full,
                 None => {
                     state.queued_bytes += payload.len();
                     state.queue.push_back((port, payload));
-                    Post::Taken
+                    Enqueue::Queued
                 }
             };
             let work = state.attempt_wanted || !state.queue.is_empty();
-            (post, state.dialer.take_if(|_| work))
+            (enqueue, state.dialer.take_if(|_| work))
         };
         if let Some(dialer) = dialer {
             dialer.wake();
         }
-        post
+        enqueue
     }
 
     /// Polls for a reason to connect. Yields `false` if the outbox is closed.
@@ -114,7 +114,7 @@ impl Outbox {
             return Poll::Ready(false);
         }
         if std::mem::take(&mut state.attempt_wanted) || !state.queue.is_empty() {
-            state.heard = false;
+            state.contacted = false;
             state.renew = false;
             return Poll::Ready(true);
         }
@@ -180,31 +180,31 @@ impl Outbox {
 
     /// Marks the peer as up because it contacted this node. The reply to its first message
     /// must not be dropped because it was down earlier.
-    pub(super) fn heard(&self) {
+    pub(super) fn record_contact(&self) {
         let mut state = self.state.lock();
         state.down_until = None;
-        state.heard = true;
+        state.contacted = true;
     }
 
     /// Records whether the peer ignores heartbeats.
-    pub(super) fn set_mute(&self, mute: bool) {
-        self.state.lock().mute = mute;
+    pub(super) fn set_ignores_heartbeats(&self, ignores_heartbeats: bool) {
+        self.state.lock().ignores_heartbeats = ignores_heartbeats;
     }
 
     /// Returns `true` if the peer is known to ignore heartbeats.
-    pub(super) fn is_mute(&self) -> bool {
-        self.state.lock().mute
+    pub(super) fn ignores_heartbeats(&self) -> bool {
+        self.state.lock().ignores_heartbeats
     }
 
     /// Handles a failed connection attempt by dropping the queue, unless the peer has since
     /// contacted this node. Returns the number of messages dropped.
-    pub(super) fn refused(&self, now: Timestamp) -> usize {
+    pub(super) fn connect_failed(&self, now: Timestamp) -> usize {
         let lost = {
             let mut state = self.state.lock();
-            if state.heard {
+            if state.contacted {
                 return 0;
             }
-            state.give_up(now + RETRY_PAUSE)
+            state.mark_down(now + RETRY_DELAY)
         };
         lost.len()
     }
@@ -212,14 +212,14 @@ impl Outbox {
     /// Handles a rejection by the peer by dropping the queue. Returns the number of
     /// messages dropped.
     pub(super) fn rejected(&self, now: Timestamp) -> usize {
-        let lost = self.state.lock().give_up(now + REFUSED_PAUSE);
+        let lost = self.state.lock().mark_down(now + REJECTED_DELAY);
         lost.len()
     }
 }
 
 impl State {
     /// Drains the queue, and rejects new messages until an attempt after `until` succeeds.
-    fn give_up(&mut self, until: Timestamp) -> VecDeque<(Port, Vec<u8>)> {
+    fn mark_down(&mut self, until: Timestamp) -> VecDeque<(Port, Vec<u8>)> {
         self.down_until = Some(until);
         self.attempt_wanted = false;
         self.queued_bytes = 0;
@@ -233,8 +233,8 @@ mod tests {
 
     const NOW: Timestamp = Timestamp(1_000_000);
 
-    fn post(outbox: &Outbox, now: Timestamp, len: usize) -> Post {
-        outbox.post(now, Port(1), vec![0; len])
+    fn enqueue(outbox: &Outbox, now: Timestamp, len: usize) -> Enqueue {
+        outbox.enqueue(now, Port(1), vec![0; len])
     }
 
     fn is_wanted(outbox: &Outbox) -> bool {
@@ -244,53 +244,53 @@ mod tests {
     #[test]
     fn messages_and_bytes_that_wait_are_bounded() {
         let outbox = Outbox::default();
-        assert!((0..QUEUE_MAX).all(|_| post(&outbox, NOW, 1) == Post::Taken));
-        assert_eq!(post(&outbox, NOW, 1), Post::Full);
+        assert!((0..QUEUE_MAX).all(|_| enqueue(&outbox, NOW, 1) == Enqueue::Queued));
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Full);
 
         let outbox = Outbox::default();
-        assert_eq!(post(&outbox, NOW, QUEUE_BYTES_MAX + 1), Post::Taken);
-        assert_eq!(post(&outbox, NOW, 1), Post::Full);
+        assert_eq!(enqueue(&outbox, NOW, QUEUE_BYTES_MAX + 1), Enqueue::Queued);
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Full);
         assert!(outbox.poll_work(Waker::noop()).is_ready());
-        assert_eq!(post(&outbox, NOW, 1), Post::Taken);
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Queued);
     }
 
     #[test]
     fn a_peer_that_is_down_is_tried_again_on_demand_after_the_pause() {
         let outbox = Outbox::default();
         assert!(!is_wanted(&outbox));
-        assert_eq!(post(&outbox, NOW, 1), Post::Taken);
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Queued);
         assert!(is_wanted(&outbox));
-        assert_eq!(outbox.refused(NOW), 1);
+        assert_eq!(outbox.connect_failed(NOW), 1);
 
-        assert_eq!(post(&outbox, NOW, 1), Post::Unreachable);
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Unreachable);
         assert!(!is_wanted(&outbox));
-        assert_eq!(post(&outbox, NOW + RETRY_PAUSE, 1), Post::Unreachable);
+        assert_eq!(enqueue(&outbox, NOW + RETRY_DELAY, 1), Enqueue::Unreachable);
         assert!(is_wanted(&outbox));
         outbox.connected();
-        assert_eq!(post(&outbox, NOW, 1), Post::Taken);
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Queued);
     }
 
     #[test]
     fn a_peer_that_is_heard_of_is_up_whatever_an_earlier_attempt_comes_to() {
         let outbox = Outbox::default();
-        post(&outbox, NOW, 1);
+        enqueue(&outbox, NOW, 1);
         assert!(is_wanted(&outbox));
-        outbox.refused(NOW);
-        outbox.heard();
-        assert_eq!(post(&outbox, NOW, 1), Post::Taken);
+        outbox.connect_failed(NOW);
+        outbox.record_contact();
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Queued);
         assert!(is_wanted(&outbox));
-        outbox.heard();
-        assert_eq!(outbox.refused(NOW), 0);
-        assert!(is_wanted(&outbox), "for the message that still waits");
-        assert_eq!(outbox.refused(NOW), 1);
-        assert_eq!(post(&outbox, NOW, 1), Post::Unreachable);
+        outbox.record_contact();
+        assert_eq!(outbox.connect_failed(NOW), 0);
+        assert!(is_wanted(&outbox), "a message is still queued");
+        assert_eq!(outbox.connect_failed(NOW), 1);
+        assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Unreachable);
     }
 
     #[test]
     fn a_batch_keeps_the_order_and_stops_when_it_is_long() {
         let outbox = Outbox::default();
         for len in [1, BATCH_LEN, 2] {
-            post(&outbox, NOW, len);
+            enqueue(&outbox, NOW, len);
         }
         let mut sizes = Vec::new();
         while let Poll::Ready(Work::Write(messages, batch)) = outbox.poll_work(Waker::noop()) {
@@ -302,10 +302,10 @@ mod tests {
     #[test]
     fn a_connection_is_made_anew_on_demand_and_none_after_the_end() {
         let outbox = Outbox::default();
-        post(&outbox, NOW, 1);
+        enqueue(&outbox, NOW, 1);
         outbox.renew();
         assert_eq!(outbox.poll_work(Waker::noop()), Poll::Ready(Work::Renew));
-        assert!(is_wanted(&outbox), "for the message that still waits");
+        assert!(is_wanted(&outbox), "a message is still queued");
         assert!(outbox.poll_work(Waker::noop()).is_ready());
         assert!(outbox.poll_work(Waker::noop()).is_pending());
         outbox.close();
@@ -316,12 +316,15 @@ mod tests {
     #[test]
     fn a_peer_that_refuses_this_node_is_left_alone_for_longer() {
         let outbox = Outbox::default();
-        post(&outbox, NOW, 1);
-        outbox.heard();
+        enqueue(&outbox, NOW, 1);
+        outbox.record_contact();
         assert_eq!(outbox.rejected(NOW), 1);
-        assert_eq!(post(&outbox, NOW + RETRY_PAUSE, 1), Post::Unreachable);
+        assert_eq!(enqueue(&outbox, NOW + RETRY_DELAY, 1), Enqueue::Unreachable);
         assert!(!is_wanted(&outbox));
-        assert_eq!(post(&outbox, NOW + REFUSED_PAUSE, 1), Post::Unreachable);
+        assert_eq!(
+            enqueue(&outbox, NOW + REJECTED_DELAY, 1),
+            Enqueue::Unreachable
+        );
         assert!(is_wanted(&outbox));
     }
 }

@@ -170,10 +170,10 @@ impl Peers {
     }
 
     /// Returns the current revision and all learned addresses, if they changed since
-    /// revision `told`.
-    pub(super) fn news(&self, told: u64) -> Option<(u64, Vec<KnownAddress>)> {
+    /// revision `since`.
+    pub(super) fn changes_since(&self, since: u64) -> Option<(u64, Vec<KnownAddress>)> {
         let state = self.state.lock();
-        if state.revision == told {
+        if state.revision == since {
             return None;
         }
         let known = state.peers.iter().filter_map(|(node, peer)| {
@@ -255,15 +255,15 @@ mod tests {
     #[test]
     fn what_was_learned_is_news_once_and_bounded() {
         let peers = Peers::new(NodeId(1), BTreeMap::new());
-        assert_eq!(peers.news(0), None);
+        assert_eq!(peers.changes_since(0), None);
         for node in 2..2 * ADDRESSES_MAX as u32 {
             peers.learn(&known(node, 1, "b:1"));
         }
-        let (revision, told) = peers.news(0).unwrap();
-        assert_eq!(told.len(), ADDRESSES_MAX);
+        let (revision, changes) = peers.changes_since(0).unwrap();
+        assert_eq!(changes.len(), ADDRESSES_MAX);
         peers.learn(&known(2, 1, "b:1"));
-        assert_eq!(peers.news(revision), None);
+        assert_eq!(peers.changes_since(revision), None);
         peers.learn(&known(2, 2, "b:1"));
-        assert!(peers.news(revision).is_some());
+        assert!(peers.changes_since(revision).is_some());
     }
 }

@@ -5,7 +5,7 @@ use std::io;
 use tokio::net::TcpStream;
 
 use super::Stream;
-use super::refusal::Refusal;
+use super::rejection::Rejection;
 use crate::runtime::NodeId;
 
 pub(super) enum Tls {}
@@ -37,7 +37,7 @@ impl Tls {
     pub(super) async fn accept(
         &self,
         _stream: TcpStream,
-    ) -> Result<(Stream, PeerCertificate), (Refusal, Option<TcpStream>)> {
+    ) -> Result<(Stream, PeerCertificate), (Rejection, Option<TcpStream>)> {
         match *self {}
     }
 
@@ -45,7 +45,7 @@ impl Tls {
         &self,
         _certificate: &PeerCertificate,
         _node: NodeId,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         match *self {}
     }
 

@@ -18,7 +18,7 @@ use crate::runtime::tokio::{LocalNetwork, TcpNetwork, TokioRuntime};
 
 /// The transport between the nodes of a test case.
 #[expect(clippy::large_enum_variant, reason = "there is one of them in a test")]
-enum Wire {
+enum NetworkConfig {
     Local(LocalNetwork),
     Tcp(BTreeMap<NodeId, SocketAddr>),
     /// TLS with certificates from this CA.
@@ -28,39 +28,39 @@ enum Wire {
 
 /// A running node. It has its own executor, standing in for an OS process, so that a crash
 /// terminates all of its tasks.
-struct Up {
+struct RunningNode {
     executor: Runtime,
     runtime: TokioRuntime,
 }
 
 /// Runs nodes on tokio.
 pub(super) struct TokioHarness {
-    wire: Wire,
+    network: NetworkConfig,
     storage: TempDir,
-    nodes: Mutex<BTreeMap<NodeId, Up>>,
+    nodes: Mutex<BTreeMap<NodeId, RunningNode>>,
 }
 
 impl TokioHarness {
-    fn new(wire: Wire) -> Self {
+    fn new(network: NetworkConfig) -> Self {
         Self {
-            wire,
+            network,
             storage: tempfile::tempdir().unwrap(),
             nodes: Mutex::default(),
         }
     }
 
     pub(super) fn local() -> Self {
-        Self::new(Wire::Local(LocalNetwork::new()))
+        Self::new(NetworkConfig::Local(LocalNetwork::new()))
     }
 
     async fn tcp() -> Self {
-        Self::new(Wire::Tcp(Self::addresses().await))
+        Self::new(NetworkConfig::Tcp(Self::addresses().await))
     }
 
     #[cfg(feature = "tls")]
     async fn tls() -> Self {
         let authority = tcp::Authority::new("contract");
-        Self::new(Wire::Tls(Self::addresses().await, authority))
+        Self::new(NetworkConfig::Tls(Self::addresses().await, authority))
     }
 
     async fn addresses() -> BTreeMap<NodeId, SocketAddr> {
@@ -84,7 +84,7 @@ impl TokioHarness {
         self.storage.path().join(node.to_string())
     }
 
-    async fn start(&self, node: NodeId) -> Up {
+    async fn start(&self, node: NodeId) -> RunningNode {
         let executor = Builder::new_multi_thread()
             .worker_threads(1)
             .enable_all()
@@ -92,11 +92,13 @@ impl TokioHarness {
             .unwrap();
         let directory = self.directory(node);
         let builder = TokioRuntime::builder(node).storage(directory);
-        let builder = match &self.wire {
-            Wire::Local(network) => builder.local_network(network),
-            Wire::Tcp(addresses) => builder.tcp_network(connect(&executor, addresses, node).await),
+        let builder = match &self.network {
+            NetworkConfig::Local(network) => builder.local_network(network),
+            NetworkConfig::Tcp(addresses) => {
+                builder.tcp_network(connect(&executor, addresses, node).await)
+            }
             #[cfg(feature = "tls")]
-            Wire::Tls(addresses, authority) => {
+            NetworkConfig::Tls(addresses, authority) => {
                 let network = connect(&executor, addresses, node).await;
                 let files = authority.files(self.storage.path(), node);
                 builder.tcp_network(network.cluster("shop").tls(files))
@@ -106,7 +108,7 @@ impl TokioHarness {
             let _entered = executor.enter();
             builder.build().unwrap()
         };
-        Up { executor, runtime }
+        RunningNode { executor, runtime }
     }
 }
 
@@ -130,14 +132,14 @@ impl Harness for TokioHarness {
         let mut nodes = self.nodes.lock().await;
         let up = match nodes.entry(node) {
             Entry::Occupied(up) => up.into_mut(),
-            Entry::Vacant(place) => place.insert(self.start(node).await),
+            Entry::Vacant(entry) => entry.insert(self.start(node).await),
         };
         up.runtime.clone()
     }
 
     async fn crash_and_restart(&self, node: NodeId) -> TokioRuntime {
         let mut nodes = self.nodes.lock().await;
-        if let Some(Up { executor, runtime }) = nodes.remove(&node) {
+        if let Some(RunningNode { executor, runtime }) = nodes.remove(&node) {
             runtime.close().await;
             let limit = Duration::from_secs(10);
             let ended = Handle::current().spawn_blocking(move || executor.shutdown_timeout(limit));
@@ -202,7 +204,7 @@ fn the_promises_are_kept_over_tls() {
 #[test]
 fn every_promise_has_a_name_of_its_own_and_a_sentence() {
     let cases = contract::cases::<TokioHarness>();
-    assert!(cases.len() >= 25, "{} promises", cases.len());
+    assert!(cases.len() >= 25, "{} cases", cases.len());
     let names: std::collections::BTreeSet<&str> = cases.iter().map(contract::Case::id).collect();
     assert_eq!(names.len(), cases.len());
     for case in &cases {

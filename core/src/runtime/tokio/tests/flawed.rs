@@ -39,7 +39,7 @@ enum Flaw {
     PayloadAltered,
     InboxTooLarge,
     PortHeldTwice,
-    RefusalSwallowed,
+    SendErrorSwallowed,
     AppendsOvertake,
     ListUnordered,
     ReplaceAppends,
@@ -66,8 +66,8 @@ const PLANTED: &[(Flaw, &str)] = &[
     (Flaw::PayloadAltered, "network.unaltered"),
     (Flaw::InboxTooLarge, "network.bounded"),
     (Flaw::PortHeldTwice, "network.port_in_use"),
-    (Flaw::RefusalSwallowed, "network.stranger"),
-    (Flaw::RefusalSwallowed, "network.too_long"),
+    (Flaw::SendErrorSwallowed, "network.stranger"),
+    (Flaw::SendErrorSwallowed, "network.too_long"),
     (Flaw::AppendsOvertake, "storage.call_order"),
     (Flaw::ListUnordered, "storage.list"),
     (Flaw::ReplaceAppends, "storage.replace"),
@@ -186,14 +186,14 @@ impl Observer for Flawed {
 }
 
 /// Runs a task, and swallows or replaces its panic.
-async fn caught(task: impl Future<Output = ()>, panics_anew: bool) {
+async fn caught(task: impl Future<Output = ()>, replaces_panic: bool) {
     let mut task = std::pin::pin!(task);
     let polled = std::future::poll_fn(|context| {
         let poll = AssertUnwindSafe(|| task.as_mut().poll(context));
         match std::panic::catch_unwind(poll) {
             Ok(polled) => polled,
             Err(_) => {
-                assert!(!panics_anew, "some task panicked");
+                assert!(!replaces_panic, "some task panicked");
                 std::task::Poll::Ready(())
             }
         }
@@ -287,7 +287,7 @@ impl Network for Flawed {
         }
         let sender = self.sibling.as_ref().unwrap_or(&self.inner);
         match sender.send(to, port, payload) {
-            Err(_) if self.flaw == Flaw::RefusalSwallowed => Ok(()),
+            Err(_) if self.flaw == Flaw::SendErrorSwallowed => Ok(()),
             sent => sent,
         }
     }

@@ -123,16 +123,16 @@ fn a_directory_belongs_to_one_runtime_until_its_node_has_stopped() {
         let first = Node::new(build().unwrap());
         let idle = |_: Context<TokioRuntime>| std::future::pending::<()>();
         first.start(ProcessSpec::new("idle"), idle).unwrap();
-        let refused = build().unwrap_err();
+        let rejected = build().unwrap_err();
         let own = Some(std::process::id());
         assert!(
-            matches!(&refused, BuildError::DirectoryInUse { process, .. } if *process == own),
-            "{refused:?}"
+            matches!(&rejected, BuildError::DirectoryInUse { process, .. } if *process == own),
+            "{rejected:?}"
         );
         let path = directory.path().canonicalize().unwrap();
         assert!(
-            refused.to_string().contains(path.to_str().unwrap()),
-            "{refused}"
+            rejected.to_string().contains(path.to_str().unwrap()),
+            "{rejected}"
         );
 
         first.stop(Duration::from_secs(10)).await;
@@ -155,19 +155,19 @@ fn system_processes_run_beside_the_executor_and_so_do_their_children() {
     on_tokio(async {
         let node = Node::new(TokioRuntime::builder(NodeId(1)).build().unwrap());
         let (here, there) = mpsc::sync_channel(8);
-        let tell = move |name: &'static str| {
+        let record = move |name: &'static str| {
             let thread = std::thread::current().name().map(str::to_owned);
             here.send((name, thread == Some("steadfast n1".to_owned())))
                 .unwrap();
         };
         let body = move |context: Context<TokioRuntime>| async move {
-            tell("parent");
+            record("parent");
             for (name, spec) in [
                 ("child", ProcessSpec::new("child")),
                 ("other", ProcessSpec::new("other").system(false)),
             ] {
-                let tell = tell.clone();
-                let body = move |_: Context<TokioRuntime>| async move { tell(name) };
+                let record = record.clone();
+                let body = move |_: Context<TokioRuntime>| async move { record(name) };
                 context.spawn_child(spec, body).unwrap();
                 context.signal().await;
             }
@@ -176,8 +176,11 @@ fn system_processes_run_beside_the_executor_and_so_do_their_children() {
             .start(ProcessSpec::new("parent").system(true), body)
             .unwrap();
         node.exited(parent).await;
-        let told: Vec<_> = there.try_iter().collect();
-        assert_eq!(told, [("parent", true), ("child", true), ("other", false)]);
+        let recorded: Vec<_> = there.try_iter().collect();
+        assert_eq!(
+            recorded,
+            [("parent", true), ("child", true), ("other", false)]
+        );
     });
 }
 

@@ -16,12 +16,12 @@ use crate::runtime::{
 
 const CLIENT: NodeId = NodeId(1);
 const SERVER: NodeId = NodeId(2);
-const ASK: Port = Port(10);
-const REPLY: Port = Port(11);
+const SERVER_PORT: Port = Port(10);
+const CLIENT_PORT: Port = Port(11);
 const LONG: Duration = Duration::from_secs(60);
 const SHORT: Duration = Duration::from_millis(10);
 
-struct World {
+struct Nodes {
     client: TokioRuntime,
     server: TokioRuntime,
 }
@@ -30,13 +30,13 @@ fn limits() -> RequestLimits {
     RequestLimits::default().probe_interval(SHORT)
 }
 
-impl World {
+impl Nodes {
     fn requester(&self) -> Requester<TokioRuntime> {
-        Requester::open(&self.client, REPLY, limits()).unwrap()
+        Requester::open(&self.client, CLIENT_PORT, limits()).unwrap()
     }
 
     fn responder(&self) -> Responder<TokioRuntime> {
-        Responder::open(&self.server, ASK, 64).unwrap()
+        Responder::open(&self.server, SERVER_PORT, 64).unwrap()
     }
 
     /// Starts a server that echoes every payload.
@@ -52,11 +52,11 @@ impl World {
 }
 
 /// Runs `body` on one thread, so that the server responds only while the body awaits.
-fn with_world<F: Future<Output = ()>>(body: impl FnOnce(World) -> F) {
+fn with_nodes<F: Future<Output = ()>>(body: impl FnOnce(Nodes) -> F) {
     on(Builder::new_current_thread(), body);
 }
 
-fn on<F: Future<Output = ()>>(mut executor: Builder, body: impl FnOnce(World) -> F) {
+fn on<F: Future<Output = ()>>(mut executor: Builder, body: impl FnOnce(Nodes) -> F) {
     let executor = executor.enable_all().build().unwrap();
     executor.block_on(async {
         let network = LocalNetwork::new();
@@ -65,23 +65,25 @@ fn on<F: Future<Output = ()>>(mut executor: Builder, body: impl FnOnce(World) ->
             builder.build().unwrap()
         };
         let (client, server) = (build(CLIENT), build(SERVER));
-        body(World { client, server }).await;
+        body(Nodes { client, server }).await;
     });
 }
 
 #[test]
 fn each_request_gets_its_own_answer() {
-    on(Builder::new_multi_thread(), async |world| {
-        let _echo = world.echo();
-        let requester = world.requester();
+    on(Builder::new_multi_thread(), async |nodes| {
+        let _echo = nodes.echo();
+        let requester = nodes.requester();
         let count = Arc::new(Mutex::new(0));
         let tasks = (0..50_u8).map(|number| {
             let (requester, count) = (requester.clone(), count.clone());
-            world.client.spawn(Label::from("asker"), async move {
+            nodes.client.spawn(Label::from("client"), async move {
                 for round in 0..20_u8 {
                     let payload = vec![number, round];
-                    let answer = requester.request(SERVER, ASK, payload.clone(), LONG).await;
-                    assert_eq!(answer, Ok(payload));
+                    let response = requester
+                        .request(SERVER, SERVER_PORT, payload.clone(), LONG)
+                        .await;
+                    assert_eq!(response, Ok(payload));
                     *count.lock().unwrap() += 1;
                 }
             })
@@ -98,15 +100,15 @@ fn each_request_gets_its_own_answer() {
 
 #[test]
 fn d04_a_late_answer_is_dropped_and_counted_and_leaves_nothing_behind() {
-    with_world(async |world| {
-        let mut responder = world.responder();
-        let requester = world.requester();
-        let asked = requester.request(SERVER, ASK, vec![1], SHORT).await;
+    with_nodes(async |nodes| {
+        let mut responder = nodes.responder();
+        let requester = nodes.requester();
+        let result = requester.request(SERVER, SERVER_PORT, vec![1], SHORT).await;
         let timed_out = RequestError::TimedOut {
             peer: SERVER,
             limit: SHORT,
         };
-        assert_eq!(asked, Err(timed_out));
+        assert_eq!(result, Err(timed_out));
         assert_eq!(requester.in_flight(), 0);
         let request = responder.receive().await.unwrap();
         request.answer(b"late").unwrap();
@@ -116,71 +118,79 @@ fn d04_a_late_answer_is_dropped_and_counted_and_leaves_nothing_behind() {
 
 #[test]
 fn d15_a_peer_that_goes_away_ends_the_wait_before_its_limit() {
-    with_world(async |world| {
-        let mut responder = world.responder();
-        let requester = world.requester();
-        let server = world.server.clone();
-        let _task = world.server.spawn(Label::from("server"), async move {
+    with_nodes(async |nodes| {
+        let mut responder = nodes.responder();
+        let requester = nodes.requester();
+        let server = nodes.server.clone();
+        let _task = nodes.server.spawn(Label::from("server"), async move {
             let request = responder.receive().await;
             server.close().await;
             drop(request);
         });
-        let asked = requester.request(SERVER, ASK, vec![1], LONG).await;
-        assert_eq!(asked, Err(RequestError::NoConnection { peer: SERVER }));
+        let result = requester.request(SERVER, SERVER_PORT, vec![1], LONG).await;
+        assert_eq!(result, Err(RequestError::NoConnection { peer: SERVER }));
     });
 }
 
 #[test]
 fn a_peer_that_was_never_there_is_refused_at_once() {
-    with_world(async |world| {
-        let requester = world.requester();
-        let asked = requester.request(NodeId(9), ASK, vec![1], LONG).await;
-        let refused = RequestError::NoConnection { peer: NodeId(9) };
-        assert_eq!(asked, Err(refused));
+    with_nodes(async |nodes| {
+        let requester = nodes.requester();
+        let result = requester
+            .request(NodeId(9), SERVER_PORT, vec![1], LONG)
+            .await;
+        let rejected = RequestError::NoConnection { peer: NodeId(9) };
+        assert_eq!(result, Err(rejected));
         assert_eq!(requester.in_flight(), 0);
     });
 }
 
 #[test]
 fn a_declined_request_ends_at_once() {
-    with_world(async |world| {
-        let mut responder = world.responder();
-        let _task = world.server.spawn(Label::from("server"), async move {
+    with_nodes(async |nodes| {
+        let mut responder = nodes.responder();
+        let _task = nodes.server.spawn(Label::from("server"), async move {
             if let Some(request) = responder.receive().await {
                 request.decline().unwrap();
             }
         });
-        let requester = world.requester();
-        let asked = requester.request(SERVER, ASK, vec![1], LONG).await;
-        assert_eq!(asked, Err(RequestError::Declined { peer: SERVER }));
+        let requester = nodes.requester();
+        let result = requester.request(SERVER, SERVER_PORT, vec![1], LONG).await;
+        assert_eq!(result, Err(RequestError::Declined { peer: SERVER }));
     });
 }
 
 #[test]
 fn a_request_over_the_bound_is_refused_until_one_has_ended() {
-    with_world(async |world| {
-        let _echo = world.echo();
-        let requester = Requester::open(&world.client, REPLY, limits().in_flight_max(1)).unwrap();
+    with_nodes(async |nodes| {
+        let _echo = nodes.echo();
+        let requester =
+            Requester::open(&nodes.client, CLIENT_PORT, limits().in_flight_max(1)).unwrap();
         let mut context = Context::from_waker(Waker::noop());
         let mut first = Box::pin(requester.request(SERVER, Port(99), vec![1], LONG));
         assert!(first.as_mut().poll(&mut context).is_pending());
-        let refused = requester.request(SERVER, ASK, vec![2], LONG).await;
-        assert_eq!(refused, Err(RequestError::TooManyInFlight { limit: 1 }));
+        let rejected = requester.request(SERVER, SERVER_PORT, vec![2], LONG).await;
+        assert_eq!(rejected, Err(RequestError::TooManyInFlight { limit: 1 }));
         // Dropping a request frees its slot immediately.
         drop(first);
-        assert!(requester.request(SERVER, ASK, vec![3], LONG).await.is_ok());
+        assert!(
+            requester
+                .request(SERVER, SERVER_PORT, vec![3], LONG)
+                .await
+                .is_ok()
+        );
     });
 }
 
 #[test]
 fn a_request_that_is_held_without_being_polled_holds_up_no_other() {
-    with_world(async |world| {
-        let _echo = world.echo();
-        let requester = world.requester();
+    with_nodes(async |nodes| {
+        let _echo = nodes.echo();
+        let requester = nodes.requester();
         let mut context = Context::from_waker(Waker::noop());
-        let mut held = pin!(requester.request(SERVER, ASK, vec![1], LONG));
+        let mut held = pin!(requester.request(SERVER, SERVER_PORT, vec![1], LONG));
         assert!(held.as_mut().poll(&mut context).is_pending());
-        let second = requester.request(SERVER, ASK, vec![2], LONG).await;
+        let second = requester.request(SERVER, SERVER_PORT, vec![2], LONG).await;
         assert_eq!(second, Ok(vec![2]));
         assert_eq!(held.await, Ok(vec![1]));
     });
@@ -188,16 +198,16 @@ fn a_request_that_is_held_without_being_polled_holds_up_no_other() {
 
 #[test]
 fn closing_the_runtime_ends_what_waits() {
-    with_world(async |world| {
-        let requester = world.requester();
+    with_nodes(async |nodes| {
+        let requester = nodes.requester();
         let mut context = Context::from_waker(Waker::noop());
-        let mut waiting = pin!(requester.request(SERVER, ASK, vec![1], LONG));
+        let mut waiting = pin!(requester.request(SERVER, SERVER_PORT, vec![1], LONG));
         assert!(waiting.as_mut().poll(&mut context).is_pending());
-        world.client.close().await;
+        nodes.client.close().await;
         let closed = RequestError::Closed { node: CLIENT };
         assert_eq!(waiting.await, Err(closed));
-        let refused = requester.request(SERVER, ASK, vec![1], LONG).await;
-        assert_eq!(refused, Err(closed));
+        let rejected = requester.request(SERVER, SERVER_PORT, vec![1], LONG).await;
+        assert_eq!(rejected, Err(closed));
     });
 }
 
@@ -206,49 +216,52 @@ const HEADER_LEN: usize = 16;
 
 #[test]
 fn the_limit_of_a_payload_is_told_without_the_header() {
-    with_world(async |world| {
-        let requester = world.requester();
-        let len_max = world.client.payload_len_max() - HEADER_LEN;
+    with_nodes(async |nodes| {
+        let requester = nodes.requester();
+        let len_max = nodes.client.payload_len_max() - HEADER_LEN;
         let long = vec![0; len_max + 1];
-        let asked = requester.request(SERVER, ASK, long, LONG).await;
+        let result = requester.request(SERVER, SERVER_PORT, long, LONG).await;
         let len = len_max + 1;
-        assert_eq!(asked, Err(RequestError::TooLong { len, len_max }));
+        assert_eq!(result, Err(RequestError::TooLong { len, len_max }));
     });
 }
 
 #[test]
 fn garbage_on_either_port_is_counted_and_harms_nothing() {
-    with_world(async |world| {
-        let mut responder = world.responder();
-        let requester = world.requester();
+    with_nodes(async |nodes| {
+        let mut responder = nodes.responder();
+        let requester = nodes.requester();
         for len in 0..40 {
             let garbage: Vec<u8> = (0..len).collect();
-            world.client.send(SERVER, ASK, garbage.clone()).unwrap();
-            world.server.send(CLIENT, REPLY, garbage).unwrap();
+            nodes
+                .client
+                .send(SERVER, SERVER_PORT, garbage.clone())
+                .unwrap();
+            nodes.server.send(CLIENT, CLIENT_PORT, garbage).unwrap();
         }
         assert_eq!(requester.counts().garbage, 40);
-        let mut asked = Box::pin(requester.request(SERVER, ASK, vec![1], LONG));
+        let mut result = Box::pin(requester.request(SERVER, SERVER_PORT, vec![1], LONG));
         let mut context = Context::from_waker(Waker::noop());
-        assert!(asked.as_mut().poll(&mut context).is_pending());
+        assert!(result.as_mut().poll(&mut context).is_pending());
         let request = responder.receive().await.unwrap();
         assert_eq!(
             (request.from, request.payload.as_slice()),
             (CLIENT, &[1][..])
         );
         assert_eq!(responder.garbage(), 40);
-        request.answer(b"well").unwrap();
-        assert_eq!(asked.await, Ok(b"well".to_vec()));
+        request.answer(b"valid").unwrap();
+        assert_eq!(result.await, Ok(b"valid".to_vec()));
     });
 }
 
 #[test]
 fn the_port_is_free_again_once_the_requester_is_gone() {
-    with_world(async |world| {
-        let requester = world.requester();
-        let second = Requester::open(&world.client, REPLY, limits()).map(drop);
+    with_nodes(async |nodes| {
+        let requester = nodes.requester();
+        let second = Requester::open(&nodes.client, CLIENT_PORT, limits()).map(drop);
         assert!(matches!(second, Err(BindError::InUse { .. })));
         drop(requester.clone());
         drop(requester);
-        drop(world.requester());
+        drop(nodes.requester());
     });
 }

@@ -6,7 +6,7 @@ use rcgen::ExtendedKeyUsagePurpose::{self, ClientAuth, ServerAuth};
 use rcgen::{BasicConstraints, CertificateParams, DnType, IsCa, Issuer, KeyPair, date_time_ymd};
 
 use super::certificates::{Authority, write};
-use super::refusals::{Exchange, shop};
+use super::rejections::{Exchange, shop};
 use super::*;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::tcp::tls::Tls;

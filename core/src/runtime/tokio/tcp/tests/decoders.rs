@@ -9,15 +9,15 @@ use tokio::io::{AsyncRead, ReadBuf};
 use super::*;
 use crate::runtime::Incarnation;
 use crate::runtime::tokio::tcp::address::Address;
-use crate::runtime::tokio::tcp::control::{Introduction, KnownAddress, Note};
-use crate::runtime::tokio::tcp::response::{self, Answer, Answers};
+use crate::runtime::tokio::tcp::control::{Control, Introduction, KnownAddress};
+use crate::runtime::tokio::tcp::response::{self, Response, ResponseDecoder};
 use crate::testing::read_damaged;
 
 /// Runs a decoder that reads from memory, and so never waits.
 fn now<T>(work: impl Future<Output = T>) -> T {
     match pin!(work).poll(&mut Context::from_waker(Waker::noop())) {
-        Poll::Ready(answer) => answer,
-        Poll::Pending => panic!("memory is always there"),
+        Poll::Ready(response) => response,
+        Poll::Pending => panic!("reads from memory never wait"),
     }
 }
 
@@ -31,7 +31,7 @@ fn damaged(valid: &[Vec<u8>], decode: impl Fn(&[u8]) -> bool) {
     assert!(0 < taken && taken < inputs, "{taken} of {inputs}");
 }
 
-fn notes() -> [Note; 2] {
+fn controls() -> [Control; 2] {
     let address = Some("n2.example:7100".to_owned());
     let introduction = Introduction {
         to: ONE,
@@ -47,7 +47,10 @@ fn notes() -> [Note; 2] {
         address: address.clone().unwrap(),
     };
     let known = (1..5).map(known).collect();
-    [Note::Introduction(introduction), Note::Addresses(known)]
+    [
+        Control::Introduction(introduction),
+        Control::Addresses(known),
+    ]
 }
 
 #[test]
@@ -62,8 +65,8 @@ fn hellos() {
 fn frames() {
     let mut valid = vec![Vec::new(); 3];
     frame::write(&mut valid[0], PORT, b"a message");
-    frame::write_life(&mut valid[1]);
-    frame::write_note(&mut valid[2], &notes()[0]);
+    frame::write_heartbeat(&mut valid[1]);
+    frame::write_control(&mut valid[2], &controls()[0]);
     let max = TokioRuntime::PAYLOAD_LEN_MAX;
     damaged(&valid, |mut input| {
         let given = input.len();
@@ -76,35 +79,37 @@ fn frames() {
             return false;
         };
         assert!(payload.len() <= given && payload.capacity() <= (1 << 14) + 2 * given);
-        frame::read_life(port, &payload).is_none_or(|note| note.is_ok())
+        frame::read_heartbeat(port, &payload).is_none_or(|control| control.is_ok())
     });
 }
 
 #[test]
 fn notes_of_nodes() {
-    for note in notes() {
-        let valid = note.encode();
-        assert_eq!(Note::decode(&valid), Ok(Some(note)));
+    for control in controls() {
+        let valid = control.encode();
+        assert_eq!(Control::decode(&valid), Ok(Some(control)));
         // Trailing data from a later release is ignored.
         let longer = [&valid[..], b"more"].concat();
-        assert_eq!(Note::decode(&longer), Note::decode(&valid));
-        damaged(&[valid], |input| matches!(Note::decode(input), Ok(Some(_))));
+        assert_eq!(Control::decode(&longer), Control::decode(&valid));
+        damaged(&[valid], |input| {
+            matches!(Control::decode(input), Ok(Some(_)))
+        });
     }
-    assert_eq!(Note::decode(&[]), Ok(None));
-    assert_eq!(Note::decode(b"\x63later"), Ok(None));
+    assert_eq!(Control::decode(&[]), Ok(None));
+    assert_eq!(Control::decode(b"\x63later"), Ok(None));
 }
 
 #[test]
 fn answers_to_signs_of_life() {
-    let valid = [vec![1, 2, 3, 1], response::refused("another cluster")];
+    let valid = [vec![1, 2, 3, 1], response::rejection("another cluster")];
     damaged(&valid, |input| {
-        let mut answers = Answers::default();
-        let taken = input.iter().filter_map(|byte| answers.take(*byte));
-        let mut refused = taken.filter_map(|answer| match answer {
-            Answer::Refused(text) => Some(text),
-            Answer::Alive | Answer::Waiting | Answer::Renew => None,
+        let mut responses = ResponseDecoder::default();
+        let taken = input.iter().filter_map(|byte| responses.take(*byte));
+        let mut rejected = taken.filter_map(|response| match response {
+            Response::Rejected(text) => Some(text),
+            Response::Alive | Response::Waiting | Response::Renew => None,
         });
-        refused.all(|text| !text.contains(char::is_control)) && !input.is_empty()
+        rejected.all(|text| !text.contains(char::is_control)) && !input.is_empty()
     });
 }
 
@@ -119,7 +124,7 @@ fn addresses() {
 /// A reader that yields one byte at a time and records the buffer size.
 struct Trickle {
     rest: usize,
-    room: usize,
+    capacity: usize,
 }
 
 impl AsyncRead for Trickle {
@@ -128,7 +133,7 @@ impl AsyncRead for Trickle {
         _context: &mut Context<'_>,
         buffer: &mut ReadBuf<'_>,
     ) -> Poll<io::Result<()>> {
-        self.room = self.room.max(buffer.remaining());
+        self.capacity = self.capacity.max(buffer.remaining());
         if self.rest > 0 {
             self.rest -= 1;
             buffer.put_slice(&[7]);
@@ -141,12 +146,12 @@ impl AsyncRead for Trickle {
 fn a_long_payload_takes_memory_as_it_arrives() {
     let mut stream = Trickle {
         rest: 20_000,
-        room: 0,
+        capacity: 0,
     };
     let read = now(frame::read_payload(
         &mut stream,
         TokioRuntime::PAYLOAD_LEN_MAX,
     ));
     assert!(read.is_err());
-    assert!(stream.room <= 20_000, "{}", stream.room);
+    assert!(stream.capacity <= 20_000, "{}", stream.capacity);
 }

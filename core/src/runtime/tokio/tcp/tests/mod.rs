@@ -6,7 +6,7 @@ mod certificate_files;
 #[cfg(feature = "tls")]
 mod certificates;
 mod decoders;
-mod refusals;
+mod rejections;
 mod releases;
 #[cfg(feature = "tls")]
 mod tls;
@@ -232,8 +232,8 @@ fn the_longest_payload_passes_and_a_longer_one_is_refused() {
         one.send(TWO, PORT, longest.clone()).unwrap();
         assert_eq!(inbox.receive().await.unwrap().payload, longest);
         let longer = vec![7; one.payload_len_max() + 1];
-        let refused = one.send(TWO, PORT, longer);
-        assert!(matches!(refused, Err(SendError::TooLong { .. })));
+        let rejected = one.send(TWO, PORT, longer);
+        assert!(matches!(rejected, Err(SendError::TooLong { .. })));
     });
 }
 
@@ -271,17 +271,17 @@ fn a_peer_that_went_away_becomes_unreachable_and_reachable_again_once_it_is_back
 fn a_peer_that_is_heard_of_again_can_be_answered_at_once() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
-        let mut heard = one.bind(PORT, 4).unwrap();
+        let mut at_one = one.bind(PORT, 4).unwrap();
         two.close().await;
         drop(two);
         send_until_unreachable(&one, TWO).await;
         let network = bind_again(addresses[1]).await.peer(ONE, addresses[0]);
         let two = build(TWO, network);
-        let mut answered = two.bind(PORT, 4).unwrap();
+        let mut at_two = two.bind(PORT, 4).unwrap();
         two.send(ONE, PORT, b"here again".to_vec()).unwrap();
-        assert_eq!(heard.receive().await.unwrap().payload, b"here again");
+        assert_eq!(at_one.receive().await.unwrap().payload, b"here again");
         one.send(TWO, PORT, b"welcome".to_vec()).unwrap();
-        assert_eq!(answered.receive().await.unwrap().payload, b"welcome");
+        assert_eq!(at_two.receive().await.unwrap().payload, b"welcome");
     });
 }
 
@@ -295,8 +295,8 @@ fn the_queue_towards_a_peer_that_reads_nothing_is_bounded() {
             one.send(TWO, PORT, Vec::new()).unwrap();
             silent.accept().await.unwrap()
         };
-        let refused = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
-        assert_eq!(refused, Some(SendError::QueueFull { peer: TWO }));
+        let rejected = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
+        assert_eq!(rejected, Some(SendError::QueueFull { peer: TWO }));
     });
 }
 
@@ -329,8 +329,8 @@ fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
             let mut stream = TcpStream::connect(addresses[1]).await.unwrap();
             stream.write_all(&garbage).await.unwrap();
             // The node closes the connection, with either an EOF or a reset.
-            let mut answer = Vec::new();
-            assert_eq!(stream.read_to_end(&mut answer).await.unwrap_or(0), 0);
+            let mut response = Vec::new();
+            assert_eq!(stream.read_to_end(&mut response).await.unwrap_or(0), 0);
         }
         let message = send_until_received(&one, TWO, &mut inbox).await;
         assert_eq!(message.payload, b"again");

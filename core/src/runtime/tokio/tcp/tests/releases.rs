@@ -1,7 +1,7 @@
 //! Wire compatibility with earlier releases.
 //!
 //! `23b4237` sends a hello followed by messages, and closes a connection on which it
-//! receives any data. `aa53557` adds heartbeats without notes, waits for their
+//! receives any data. `aa53557` adds heartbeats without control messages, waits for their
 //! acknowledgements, and treats any byte as one.
 
 use super::*;
@@ -61,7 +61,7 @@ fn an_older_release_that_never_answers_receives_everything_over_one_connection()
 }
 
 /// A heartbeat as `aa53557` writes it, to port 65535.
-const LIFE: &[u8] = b"\x00\x00\x00\x0c\xff\xffstdfst alive";
+const HEARTBEAT: &[u8] = b"\x00\x00\x00\x0c\xff\xffstdfst alive";
 
 #[test]
 fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
@@ -73,10 +73,10 @@ fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
             .await
             .unwrap();
         for _ in 0..3 {
-            old.write_all(LIFE).await.unwrap();
-            let mut answer = [0; 2];
-            assert_eq!(old.read(&mut answer).await.unwrap(), 1);
-            assert_eq!(answer[0], 1);
+            old.write_all(HEARTBEAT).await.unwrap();
+            let mut response = [0; 2];
+            assert_eq!(old.read(&mut response).await.unwrap(), 1);
+            assert_eq!(response[0], 1);
             old.write_all(b"\x00\x00\x00\x03\x00\x07old").await.unwrap();
             let message = inbox.receive().await.unwrap();
             assert_eq!(
@@ -114,7 +114,7 @@ fn the_release_before_takes_every_note_for_a_sign_of_life() {
                 assert_eq!(payload, b"new");
                 messages += 1;
             }
-            assert!(port == u16::MAX || number > 0, "a sign of life comes first");
+            assert!(port == u16::MAX || number > 0, "a heartbeat comes first");
         }
         assert_eq!(messages, 1);
         assert!(one.peers().unwrap().list()[&TWO].connected);

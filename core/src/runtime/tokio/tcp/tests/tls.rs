@@ -12,7 +12,7 @@ use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 
 use super::certificates::{Authority, write};
-use super::refusals::{Exchange, refused_on_both_sides, shop};
+use super::rejections::{Exchange, rejected_on_both_sides, shop};
 use super::*;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::BuildError;
@@ -98,7 +98,7 @@ fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
 }
 
 /// Returns a node that has a certificate from one CA and trusts both.
-async fn stranger(files: &TempDir, own: &Authority, known: &Authority) -> TcpNetwork {
+async fn foreign_node(files: &TempDir, own: &Authority, known: &Authority) -> TcpNetwork {
     let [certificate, key] = own.issue("n5.shop", YEAR);
     let trusted = format!("{}{}", own.certificate, known.certificate);
     let files = write(files.path(), NodeId(5), &trusted, &certificate, &key);
@@ -115,11 +115,11 @@ fn nodes_that_use_tls_in_another_way_are_told_why() {
 
         let plain = build(NodeId(5), shop(ANY).await.peer(ONE, address));
         let reason = "the listening node uses TLS, the connecting one does not";
-        refused_on_both_sides(&mut cluster, log, (plain, ONE), reason).await;
+        rejected_on_both_sides(&mut cluster, log, (plain, ONE), reason).await;
 
-        let unknown = stranger(&files, &other, &authority).await;
+        let unknown = foreign_node(&files, &other, &authority).await;
         let unknown = build(NodeId(5), unknown.peer(ONE, address));
-        send_until_told(
+        send_until_logged(
             &mut cluster,
             log,
             &unknown,
@@ -136,7 +136,7 @@ fn nodes_that_use_tls_in_another_way_are_told_why() {
     });
 }
 
-async fn send_until_told(cluster: &mut Exchange, log: &Log, node: &TokioRuntime, reason: &str) {
+async fn send_until_logged(cluster: &mut Exchange, log: &Log, node: &TokioRuntime, reason: &str) {
     while log.count(&["link.unusable", reason]) == 0 {
         node.send(ONE, PORT, b"wrong".to_vec()).unwrap_or_default();
         cluster.step().await;

@@ -12,7 +12,7 @@ const DAY: u64 = 24 * 60 * 60;
 const NOTICE: u64 = 14 * DAY;
 
 /// The start of the year 10000, which no certificate reaches.
-const END_OF_TIME: u64 = 253_402_300_800;
+const YEAR_10000: u64 = 253_402_300_800;
 
 /// The warning schedule of one certificate chain. Times are seconds since the Unix epoch.
 pub(super) struct Expiry {
@@ -42,7 +42,7 @@ impl Expiry {
             }
             time
         };
-        Self::new(nearest_valid(0), nearest_valid(END_OF_TIME))
+        Self::new(nearest_valid(0), nearest_valid(YEAR_10000))
     }
 
     fn new(not_before: u64, not_after: u64) -> Self {

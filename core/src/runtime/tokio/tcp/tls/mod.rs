@@ -27,7 +27,7 @@ use self::errors::{UNSUPPORTED_KEY, describe, describe_pem};
 use self::expiry::Expiry;
 use self::verifier::{NodeVerifier, verify_name};
 use super::Stream;
-use super::refusal::Refusal;
+use super::rejection::Rejection;
 use crate::label::Label;
 use crate::runtime::{NodeId, TlsFiles};
 
@@ -112,18 +112,18 @@ impl Tls {
     pub(super) async fn accept(
         &self,
         stream: TcpStream,
-    ) -> Result<(Stream, PeerCertificate), (Refusal, Option<TcpStream>)> {
+    ) -> Result<(Stream, PeerCertificate), (Rejection, Option<TcpStream>)> {
         let acceptor = self.loaded.load().acceptor.clone();
         let accepted = acceptor.accept(stream).into_fallible().await;
         let stream = accepted.map_err(|(error, stream)| {
-            let why = explain(&error).unwrap_or_else(|| error.to_string());
-            (Refusal::Handshake(why), Some(stream))
+            let reason = explain(&error).unwrap_or_else(|| error.to_string());
+            (Rejection::Handshake(reason), Some(stream))
         })?;
         let certificates = stream.get_ref().1.peer_certificates();
         let certificate = certificates.and_then(|chain| chain.first()).cloned();
         let Some(certificate) = certificate else {
-            let why = "the connecting node presents no certificate".to_owned();
-            return Err((Refusal::Handshake(why), None));
+            let reason = "the connecting node presents no certificate".to_owned();
+            return Err((Rejection::Handshake(reason), None));
         };
         Ok((Box::new(stream), certificate))
     }
@@ -133,10 +133,10 @@ impl Tls {
         &self,
         certificate: &PeerCertificate,
         node: NodeId,
-    ) -> Result<(), Refusal> {
+    ) -> Result<(), Rejection> {
         let verify = |name| verify_name(certificate, &name).map_err(|error| describe(&error));
         let checked = name(node, &self.cluster).and_then(verify);
-        checked.map_err(|why| Refusal::CertificateOfAnother { node, why })
+        checked.map_err(|reason| Rejection::CertificateOfAnother { node, reason })
     }
 
     pub(super) async fn connect(&self, stream: TcpStream, peer: NodeId) -> io::Result<Stream> {
@@ -228,7 +228,7 @@ fn load(
     content: Content,
     generation: u64,
 ) -> Result<Loaded, FileError> {
-    let name = name(node, cluster).map_err(|why| unusable(&files.certificate, why))?;
+    let name = name(node, cluster).map_err(|reason| unusable(&files.certificate, reason))?;
     let provider = Arc::new(ring::default_provider());
     let mut roots = RootCertStore::empty();
     for certificate in certificates(&files.authority, &content.authority)? {

@@ -5,13 +5,13 @@ use crate::runtime::tokio::tcp::connections::LONG_MESSAGES_MAX;
 use crate::runtime::tokio::tcp::control::VERSIONS;
 
 /// Long enough to avoid false timeouts on a busy machine.
-const PATIENCE: Duration = Duration::from_secs(5);
+const TIMEOUT: Duration = Duration::from_secs(5);
 
-const SIGNS_OF_LIFE: Port = Port(u16::MAX);
+const HEARTBEAT_PORT: Port = Port(u16::MAX);
 
 pub(super) async fn shop(address: SocketAddr) -> TcpNetwork {
     let network = TcpNetwork::bind(address).await.unwrap();
-    network.cluster("shop").silence_limit(PATIENCE)
+    network.cluster("shop").silence_limit(TIMEOUT)
 }
 
 /// Two nodes of one cluster that exchange messages until the result is checked.
@@ -44,7 +44,7 @@ impl Exchange {
         let begin = self.one.now();
         while log.count(parts) == 0 {
             let waited = self.one.now().since(begin);
-            assert!(waited < 12 * PATIENCE, "no {parts:?} in\n{}", log.text());
+            assert!(waited < 12 * TIMEOUT, "no {parts:?} in\n{}", log.text());
             self.step().await;
         }
     }
@@ -71,9 +71,13 @@ impl Exchange {
 /// Returns invalid inputs with their rejection reasons.
 fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
     let after_hello = |bytes: &[u8]| [frame::hello(NodeId(9)), bytes.to_vec()].concat();
-    let note = |note: &[u8]| {
+    let control = |control: &[u8]| {
         let mut bytes = frame::hello(NodeId(9));
-        frame::write(&mut bytes, SIGNS_OF_LIFE, &[b"stdfst alive", note].concat());
+        frame::write(
+            &mut bytes,
+            HEARTBEAT_PORT,
+            &[b"stdfst alive", control].concat(),
+        );
         bytes
     };
     let mut own_id = frame::hello(ONE);
@@ -86,10 +90,10 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
         (vec![0, 1, 2, 3], "speaks something else"),
         (b"stdfst\x00\x09".to_vec(), "speaks versions 9 to 9"),
         (
-            note(&postcard::to_allocvec(&(1_u8, versions)).unwrap()),
+            control(&postcard::to_allocvec(&(1_u8, versions)).unwrap()),
             "speaks versions 3 to 4",
         ),
-        (note(&[1, 1, 2, 0xff]), "malformed control message"),
+        (control(&[1, 1, 2, 0xff]), "malformed control message"),
         (after_hello(&[0xff; 6]), "a message of 4294967295 bytes"),
         (
             b"\x16\x03\x01\x02\x00".to_vec(),
@@ -123,7 +127,7 @@ fn whoever_says_something_wrong_is_refused_with_a_reason() {
         // A peer that never reads does not affect the others either.
         let mut deaf = TcpStream::connect(cluster.address).await.unwrap();
         let mut bytes = frame::hello(NodeId(9));
-        (0..10_000).for_each(|_| frame::write_life(&mut bytes));
+        (0..10_000).for_each(|_| frame::write_heartbeat(&mut bytes));
         deaf.write_all(&bytes).await.unwrap();
         cluster.step().await;
         cluster.check().await;
@@ -131,7 +135,7 @@ fn whoever_says_something_wrong_is_refused_with_a_reason() {
 }
 
 /// Sends to a node repeatedly until both sides log the rejection reason.
-pub(super) async fn refused_on_both_sides(
+pub(super) async fn rejected_on_both_sides(
     cluster: &mut Exchange,
     log: &Log,
     (node, to): (TokioRuntime, NodeId),
@@ -141,7 +145,7 @@ pub(super) async fn refused_on_both_sides(
     for event in ["link.peer_refused", "link.unusable"] {
         while log.count(&[event, reason]) == 0 {
             let waited = node.now().since(begin);
-            assert!(waited < 12 * PATIENCE, "{event} {reason}:\n{}", log.text());
+            assert!(waited < 12 * TIMEOUT, "{event} {reason}:\n{}", log.text());
             node.send(to, PORT, b"wrong".to_vec()).unwrap_or_default();
             cluster.step().await;
         }
@@ -158,7 +162,7 @@ fn nodes_that_are_wrong_here_are_told_why() {
         while cluster.one.network_counts().delivered == 0 {
             cluster.step().await;
         }
-        let bind = || async { TcpNetwork::bind(ANY).await.unwrap().silence_limit(PATIENCE) };
+        let bind = || async { TcpNetwork::bind(ANY).await.unwrap().silence_limit(TIMEOUT) };
         let address = cluster.address;
         let own = bind().await;
         let itself = own.local_address();
@@ -190,7 +194,7 @@ fn nodes_that_are_wrong_here_are_told_why() {
         ];
         for (node, to, network, reason) in wrong {
             let node = build(NodeId(node), network);
-            refused_on_both_sides(&mut cluster, log, (node, NodeId(to)), reason).await;
+            rejected_on_both_sides(&mut cluster, log, (node, NodeId(to)), reason).await;
         }
         cluster.check().await;
     });
@@ -248,7 +252,7 @@ fn long_messages_that_arrive_at_the_same_time_are_bounded() {
                 });
             }
         };
-        timeout(&one, 12 * PATIENCE, ended).await.unwrap();
+        timeout(&one, 12 * TIMEOUT, ended).await.unwrap();
     });
 }
 

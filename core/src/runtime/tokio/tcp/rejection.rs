@@ -15,7 +15,7 @@ use crate::sync::Mutex;
     not(feature = "tls"),
     expect(dead_code, reason = "some are about certificates")
 )]
-pub(super) enum Refusal {
+pub(super) enum Rejection {
     #[error("no data was received on the connection")]
     Silent,
     #[error("the handshake timed out")]
@@ -29,15 +29,15 @@ pub(super) enum Refusal {
     )]
     OtherVersion(u16, u16),
     #[error("the connecting node sent a malformed control message")]
-    Garbled,
+    Malformed,
     #[error("the listening node uses TLS, the connecting one does not: set `tls` there, too")]
     TlsMissing,
     #[error("the connecting node uses TLS, the listening one does not: set `tls` there, too")]
     TlsUnexpected,
     #[error("the TLS handshake failed: {0}")]
     Handshake(String),
-    #[error("the certificate presented by {node} is not valid for that node: {why}")]
-    CertificateOfAnother { node: NodeId, why: String },
+    #[error("the certificate presented by {node} is not valid for that node: {reason}")]
+    CertificateOfAnother { node: NodeId, reason: String },
     #[error("the connecting node belongs to the cluster `{theirs}`, the listening one to `{ours}`")]
     OtherCluster { ours: String, theirs: String },
     #[error(
@@ -62,35 +62,35 @@ pub(super) enum Refusal {
 
 /// The reason a connection ended abnormally.
 #[derive(Debug, thiserror::Error)]
-pub(super) enum Failure {
+pub(super) enum ConnectionError {
     #[error(transparent)]
-    Refused(#[from] Refusal),
+    Rejected(#[from] Rejection),
     #[error(transparent)]
     Io(#[from] io::Error),
 }
 
 /// The maximum number of distinct rejections tracked.
-const REMEMBERED_MAX: usize = 256;
+const TRACKED_MAX: usize = 256;
 
 /// The quiet period after which a rejection is logged again.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(600);
+const QUIET_PERIOD: Duration = Duration::from_secs(600);
 
 /// The rejections that have been logged. Needed because a rejected peer retries every
 /// second.
 #[derive(Default)]
-pub(super) struct Refusals(Mutex<BTreeMap<(IpAddr, String), Timestamp>>);
+pub(super) struct RejectionLog(Mutex<BTreeMap<(IpAddr, String), Timestamp>>);
 
-impl Refusals {
+impl RejectionLog {
     /// Records a rejection, and returns `true` if it should be logged.
-    pub(super) fn is_news(&self, now: Timestamp, from: IpAddr, text: &str) -> bool {
+    pub(super) fn should_log(&self, now: Timestamp, from: IpAddr, text: &str) -> bool {
         let mut known = self.0.lock();
         if let Some(last) = known.get_mut(&(from, text.to_owned())) {
             let quiet = now.since(*last);
             *last = now;
-            return quiet >= FORGOTTEN_AFTER;
+            return quiet >= QUIET_PERIOD;
         }
-        known.retain(|_, last| now.since(*last) < FORGOTTEN_AFTER);
-        if known.len() >= REMEMBERED_MAX {
+        known.retain(|_, last| now.since(*last) < QUIET_PERIOD);
+        if known.len() >= TRACKED_MAX {
             return false;
         }
         known.insert((from, text.to_owned()), now);
@@ -106,18 +106,18 @@ mod tests {
 
     #[test]
     fn a_refusal_is_news_once_until_it_stays_away_and_the_memory_is_bounded() {
-        let refusals = Refusals::default();
+        let rejections = RejectionLog::default();
         let from = |last| IpAddr::V4(Ipv4Addr::new(10, 0, 0, last));
         let at = |seconds| Timestamp::ZERO + Duration::from_secs(seconds);
-        assert!(refusals.is_news(at(0), from(1), "a"));
-        assert!(refusals.is_news(at(0), from(1), "b"));
-        assert!(refusals.is_news(at(0), from(2), "a"));
+        assert!(rejections.should_log(at(0), from(1), "a"));
+        assert!(rejections.should_log(at(0), from(1), "b"));
+        assert!(rejections.should_log(at(0), from(2), "a"));
         // Each repeat restarts the quiet period.
-        assert!((1..1_000).all(|second| !refusals.is_news(at(second), from(1), "a")));
-        assert!(refusals.is_news(at(1_599), from(1), "a"));
-        let told =
-            (0..10_000).filter(|text| refusals.is_news(at(1_600), from(3), &text.to_string()));
-        assert_eq!(told.count(), REMEMBERED_MAX - 1);
-        assert!(refusals.is_news(at(3_000), from(3), "later"));
+        assert!((1..1_000).all(|second| !rejections.should_log(at(second), from(1), "a")));
+        assert!(rejections.should_log(at(1_599), from(1), "a"));
+        let logged =
+            (0..10_000).filter(|text| rejections.should_log(at(1_600), from(3), &text.to_string()));
+        assert_eq!(logged.count(), TRACKED_MAX - 1);
+        assert!(rejections.should_log(at(3_000), from(3), "later"));
     }
 }
