@@ -90,13 +90,13 @@ macro_rules! emit {
 }
 
 /// Defines an exhaustive mapping from events to `tracing` events.
-macro_rules! facts {
-    ($source:ident, $event:expr; $($fact:pat => $level:ident $name:literal ($($fields:tt)*);)*) => {
-        match $event { $($fact => emit!($source $level $name $($fields)*),)* }
+macro_rules! log_events {
+    ($source:ident, $event:expr; $($pattern:pat => $level:ident $name:literal ($($fields:tt)*);)*) => {
+        match $event { $($pattern => emit!($source $level $name $($fields)*),)* }
     };
 }
 
-pub(super) use {emit, facts};
+pub(super) use {emit, log_events};
 
 pub(super) fn milliseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)

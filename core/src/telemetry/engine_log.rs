@@ -15,24 +15,27 @@ use tracing::subscriber::Interest;
 use tracing::{Dispatch, Event, Level, Metadata, Subscriber};
 
 /// The thread's original subscriber, saved while the engine is polled.
-pub(super) type Listener = LocalKey<RefCell<Option<Dispatch>>>;
+pub(super) type SavedSubscriber = LocalKey<RefCell<Option<Dispatch>>>;
 
-/// Calls `act`, which polls the engine, with the engine's logging suppressed. Every call
-/// must pass the same `listener`.
-pub(crate) fn without_engine_log<T>(listener: &'static Listener, act: impl FnOnce() -> T) -> T {
+/// Calls `poll`, which polls the engine, with the engine's logging suppressed. Every call
+/// must pass the same `saved`.
+pub(crate) fn without_engine_log<T>(
+    saved: &'static SavedSubscriber,
+    poll: impl FnOnce() -> T,
+) -> T {
     let is_wanted = || tracing::event_enabled!(target: "openraft", Level::DEBUG);
-    if !super::is_heard() || listener.with_borrow(Option::is_some) || is_wanted() {
-        return act();
+    if !super::is_enabled() || saved.with_borrow(Option::is_some) || is_wanted() {
+        return poll();
     }
     static FILTER: OnceLock<Dispatch> = OnceLock::new();
-    let filter = FILTER.get_or_init(|| Dispatch::new(Filter(listener)));
-    listener.set(Some(get_default(Dispatch::clone)));
-    let _restore = Restore(listener);
-    with_default(filter, act)
+    let filter = FILTER.get_or_init(|| Dispatch::new(Filter(saved)));
+    saved.set(Some(get_default(Dispatch::clone)));
+    let _restore = Restore(saved);
+    with_default(filter, poll)
 }
 
 /// Clears the saved subscriber, even if the poll panics.
-struct Restore(&'static Listener);
+struct Restore(&'static SavedSubscriber);
 
 impl Drop for Restore {
     fn drop(&mut self) {
@@ -41,12 +44,12 @@ impl Drop for Restore {
 }
 
 /// A subscriber that forwards everything except the engine's events and spans.
-struct Filter(&'static Listener);
+struct Filter(&'static SavedSubscriber);
 
 impl Filter {
     /// Calls the saved subscriber. Returns `None` if the engine is not being polled.
-    fn ask<T>(&self, ask: impl FnOnce(&Dispatch) -> T) -> Option<T> {
-        self.0.with_borrow(|listener| listener.as_ref().map(ask))
+    fn forward<T>(&self, forward: impl FnOnce(&Dispatch) -> T) -> Option<T> {
+        self.0.with_borrow(|saved| saved.as_ref().map(forward))
     }
 }
 
@@ -63,40 +66,40 @@ impl Subscriber for Filter {
 
     fn enabled(&self, metadata: &Metadata<'_>) -> bool {
         let is_engine = metadata.target().starts_with("openraft");
-        !is_engine && self.ask(|listener| listener.enabled(metadata)) == Some(true)
+        !is_engine && self.forward(|saved| saved.enabled(metadata)) == Some(true)
     }
 
     fn event(&self, event: &Event<'_>) {
-        self.ask(|listener| listener.event(event));
+        self.forward(|saved| saved.event(event));
     }
 
     fn new_span(&self, span: &Attributes<'_>) -> Id {
-        let id = self.ask(|listener| listener.new_span(span));
+        let id = self.forward(|saved| saved.new_span(span));
         id.unwrap_or_else(|| Id::from_u64(1))
     }
 
     fn record(&self, span: &Id, values: &Record<'_>) {
-        self.ask(|listener| listener.record(span, values));
+        self.forward(|saved| saved.record(span, values));
     }
 
     fn record_follows_from(&self, span: &Id, follows: &Id) {
-        self.ask(|listener| listener.record_follows_from(span, follows));
+        self.forward(|saved| saved.record_follows_from(span, follows));
     }
 
     fn enter(&self, span: &Id) {
-        self.ask(|listener| listener.enter(span));
+        self.forward(|saved| saved.enter(span));
     }
 
     fn exit(&self, span: &Id) {
-        self.ask(|listener| listener.exit(span));
+        self.forward(|saved| saved.exit(span));
     }
 
     fn clone_span(&self, span: &Id) -> Id {
-        let id = self.ask(|listener| listener.clone_span(span));
+        let id = self.forward(|saved| saved.clone_span(span));
         id.unwrap_or_else(|| span.clone())
     }
 
     fn try_close(&self, span: Id) -> bool {
-        self.ask(|listener| listener.try_close(span)) == Some(true)
+        self.forward(|saved| saved.try_close(span)) == Some(true)
     }
 }

@@ -2,8 +2,8 @@
 
 use tracing::level_filters::LevelFilter;
 
-use super::emit::{Source, emit, facts, milliseconds};
-use super::peers::Away;
+use super::emit::{Source, emit, log_events, milliseconds};
+use super::peers::EndedOutage;
 use crate::event::{
     BarrierEvent, BootEvent, ConsensusEvent, CoordinationEvent, CounterEvent, ElectionEvent, Event,
     FailureEvent, HealthStatus, LockEvent, LogPosition, MembershipEvent, ProcessEvent,
@@ -15,7 +15,7 @@ use crate::runtime::{Incarnation, NodeId};
 use crate::types::{AutoShutdown, ExitReason, Keys, Restart, SessionEnd, ShutdownPolicy, Strategy};
 
 /// Returns `true` if a subscriber may be interested in events. Costs one comparison.
-pub(crate) fn is_heard() -> bool {
+pub(crate) fn is_enabled() -> bool {
     LevelFilter::current() != LevelFilter::OFF
 }
 
@@ -25,8 +25,8 @@ pub(crate) fn is_heard_in_detail() -> bool {
 }
 
 /// Emits an event of one incarnation of a node.
-pub(crate) fn emit(node: NodeId, incarnation: Incarnation, event: &Event) {
-    if !is_heard() {
+pub(super) fn log_event(node: NodeId, incarnation: Incarnation, event: &Event) {
+    if !is_enabled() {
         return;
     }
     let source = Source(node, incarnation);
@@ -42,21 +42,21 @@ pub(crate) fn emit(node: NodeId, incarnation: Incarnation, event: &Event) {
     }
 }
 
-/// Logs a process event. For an exit, `path` is the process's path and `place` the location
+/// Logs a process event. For an exit, `path` is the process's path and `location` the location
 /// of its panic, if known.
 pub(super) fn process(
     source: Source,
     event: &ProcessEvent,
     path: Option<&Label>,
-    place: Option<&str>,
+    location: Option<&str>,
 ) {
     use ProcessEvent as P;
-    facts! { source, event;
+    log_events! { source, event;
         P::Spawned { process, parent, path } => debug "process.spawned"
             (%process, parent = parent.map(tracing::field::display), %path);
         P::Exited { process, reason: reason @ (ExitReason::Error(_) | ExitReason::Panic(_)) } =>
             warn "process.exited"
-            (%process, path = path.map(tracing::field::display), %reason, place);
+            (%process, path = path.map(tracing::field::display), %reason, place = location);
         P::Exited { process, reason } => debug "process.exited"
             (%process, path = path.map(tracing::field::display), %reason);
         P::MessageDiscarded { process, discarded } => warn "process.message_discarded"
@@ -66,16 +66,16 @@ pub(super) fn process(
 
 fn supervision(source: Source, event: &SupervisionEvent) {
     use SupervisionEvent as S;
-    facts! { source, event;
+    log_events! { source, event;
         S::SupervisorStarted { supervisor, strategy, intensity, period, auto_shutdown, dynamic } =>
             debug "supervisor.started"
-            (%supervisor, strategy = strategy_word(*strategy), intensity,
-             period_ms = milliseconds(*period), auto_shutdown = auto_shutdown_word(*auto_shutdown),
+            (%supervisor, strategy = strategy_name(*strategy), intensity,
+             period_ms = milliseconds(*period), auto_shutdown = auto_shutdown_name(*auto_shutdown),
              dynamic);
         S::SupervisorReconfigured { supervisor, strategy, intensity, period, auto_shutdown } =>
             info "supervisor.reconfigured"
-            (%supervisor, strategy = strategy_word(*strategy), intensity,
-             period_ms = milliseconds(*period), auto_shutdown = auto_shutdown_word(*auto_shutdown));
+            (%supervisor, strategy = strategy_name(*strategy), intensity,
+             period_ms = milliseconds(*period), auto_shutdown = auto_shutdown_name(*auto_shutdown));
         S::IntensityExceeded { supervisor, child, in_window } => error "supervisor.intensity_exceeded"
             (%supervisor, %child, in_window);
         S::AutoShutdown { supervisor, child } => info "supervisor.auto_shutdown"
@@ -85,8 +85,8 @@ fn supervision(source: Source, event: &SupervisionEvent) {
         S::SupervisorStopped { supervisor } => debug "supervisor.stopped" (%supervisor);
         S::ChildAdded { supervisor, child, index, restart, shutdown, significant } =>
             debug "child.added"
-            (%supervisor, %child, index, restart = restart_word(*restart),
-             shutdown = shutdown_words(*shutdown), significant);
+            (%supervisor, %child, index, restart = restart_name(*restart),
+             shutdown = shutdown_name(*shutdown), significant);
         S::ChildRemoved { supervisor, child } => debug "child.removed" (%supervisor, %child);
         S::ChildStarted { supervisor, child, process, starts } => debug "child.started"
             (%supervisor, %child, %process, starts);
@@ -100,7 +100,7 @@ fn supervision(source: Source, event: &SupervisionEvent) {
         S::RestartCancelled { supervisor, child } => info "child.restart_cancelled"
             (%supervisor, %child);
         S::ChildStopping { supervisor, child, process, shutdown } => debug "child.stopping"
-            (%supervisor, %child, %process, shutdown = shutdown_words(*shutdown));
+            (%supervisor, %child, %process, shutdown = shutdown_name(*shutdown));
         S::ChildKilled { supervisor, child, process } => warn "child.killed"
             (%supervisor, %child, %process);
         S::ChildLimitExceeded { supervisor, child, in_window } => error "child.limit_exceeded"
@@ -110,7 +110,7 @@ fn supervision(source: Source, event: &SupervisionEvent) {
 
 fn boot(source: Source, event: &BootEvent) {
     use BootEvent as B;
-    facts! { source, event;
+    log_events! { source, event;
         B::Planned { order } => debug "boot.planned" (order = order.join(" "));
         B::PhaseStarted { phase } => info "boot.phase_started" (%phase);
         B::ServiceStarted { service, process } => info "boot.service_started" (%service, %process);
@@ -119,20 +119,20 @@ fn boot(source: Source, event: &BootEvent) {
             (%service, %dependency);
         B::HealthChanged { service, from, to: HealthStatus::Healthy, detail } =>
             info "boot.health_changed"
-            (%service, from = health_word(*from), to = health_word(HealthStatus::Healthy), %detail);
+            (%service, from = health_name(*from), to = health_name(HealthStatus::Healthy), %detail);
         B::HealthChanged { service, from, to, detail } => warn "boot.health_changed"
-            (%service, from = health_word(*from), to = health_word(*to), %detail);
+            (%service, from = health_name(*from), to = health_name(*to), %detail);
         B::Completed => info "boot.completed" ();
         B::Failed { service, reason } => error "boot.failed" (%service, %reason);
     }
 }
 
-/// Logs a membership event. `away` is the outage of a member that is up again.
-pub(super) fn membership(source: Source, event: &MembershipEvent, away: Option<Away>) {
+/// Logs a membership event. `outage` is the outage of a member that is up again.
+pub(super) fn membership(source: Source, event: &MembershipEvent, outage: Option<EndedOutage>) {
     use MembershipEvent as M;
-    let away_ms = away.map(|away| milliseconds(away.lasted));
-    let suppressed = away.map(|away| away.suppressed);
-    facts! { source, event;
+    let away_ms = outage.map(|outage| milliseconds(outage.duration));
+    let suppressed = outage.map(|outage| outage.suppressed);
+    log_events! { source, event;
         M::MemberUp { member } => info "member.up" (%member, away_ms, suppressed);
         M::MemberSuspected { member } => debug "member.suspected" (%member);
         M::MemberRefuted { member } => debug "member.refuted" (%member);
@@ -147,10 +147,10 @@ pub(super) fn membership(source: Source, event: &MembershipEvent, away: Option<A
 
 fn registry(source: Source, event: &RegistryEvent) {
     use RegistryEvent as R;
-    facts! { source, event;
+    log_events! { source, event;
         R::RegistryStarted { registry, backend } => info "registry.started" (%registry, %backend);
         R::ScopeOpened { registry, scope, keys } => debug "registry.scope_opened"
-            (%registry, %scope, keys = keys_word(*keys));
+            (%registry, %scope, keys = keys_name(*keys));
         R::ScopeClosed { registry, scope } => debug "registry.scope_closed" (%registry, %scope);
         R::NameRegistered { registry, key, process, metadata, revision } =>
             debug "registry.registered"
@@ -178,11 +178,11 @@ fn registry(source: Source, event: &RegistryEvent) {
             (%registry, %from, %to, %why);
         R::BackendHealthChanged { registry, backend, from, to: HealthStatus::Healthy, detail } =>
             info "registry.health_changed"
-            (%registry, %backend, from = health_word(*from),
-             to = health_word(HealthStatus::Healthy), %detail);
+            (%registry, %backend, from = health_name(*from),
+             to = health_name(HealthStatus::Healthy), %detail);
         R::BackendHealthChanged { registry, backend, from, to, detail } =>
             warn "registry.health_changed"
-            (%registry, %backend, from = health_word(*from), to = health_word(*to), %detail);
+            (%registry, %backend, from = health_name(*from), to = health_name(*to), %detail);
     }
 }
 
@@ -199,7 +199,7 @@ fn coordination(source: Source, event: &CoordinationEvent) {
 
 fn session(source: Source, event: &SessionEvent) {
     use SessionEvent as S;
-    facts! { source, event;
+    log_events! { source, event;
         S::Opened { session, process, coordinator, ttl } => debug "coordination.session.opened"
             (session = session.0, %process, %coordinator, ttl_ms = milliseconds(*ttl));
         S::Ended { session, end: end @ SessionEnd::Closed } => debug "coordination.session.ended"
@@ -212,7 +212,7 @@ fn session(source: Source, event: &SessionEvent) {
 
 fn lock(source: Source, event: &LockEvent) {
     use LockEvent as L;
-    facts! { source, event;
+    log_events! { source, event;
         L::Requested { lock, kind, session } => debug "coordination.lock.request"
             (%lock, %kind, session = session.0);
         L::Queued { lock, kind, session, token, ahead } => debug "coordination.lock.queued"
@@ -242,7 +242,7 @@ fn lock(source: Source, event: &LockEvent) {
 
 fn election(source: Source, event: &ElectionEvent) {
     use ElectionEvent as E;
-    facts! { source, event;
+    log_events! { source, event;
         E::Campaigned { election, session, term, ahead } => debug "coordination.election.start"
             (%election, session = session.0, term = term.0.0, ahead);
         E::Elected { election, session, term, waited } => info "coordination.election.elected"
@@ -269,7 +269,7 @@ fn election(source: Source, event: &ElectionEvent) {
 
 fn barrier(source: Source, event: &BarrierEvent) {
     use BarrierEvent as B;
-    facts! { source, event;
+    log_events! { source, event;
         B::Held { barrier, session, generation } => debug "coordination.barrier.held"
             (%barrier, session = session.0, generation = generation.0);
         B::Lifted { barrier, generation } => debug "coordination.barrier.lifted"
@@ -293,7 +293,7 @@ fn barrier(source: Source, event: &BarrierEvent) {
 
 fn counter(source: Source, event: &CounterEvent) {
     use CounterEvent as C;
-    facts! { source, event;
+    log_events! { source, event;
         C::Added { counter, by, value, revision } => debug "coordination.counter.increment"
             (%counter, by, value, revision = revision.0);
         C::Stored { counter, from, to, revision } => debug "coordination.counter.stored"
@@ -307,7 +307,7 @@ fn counter(source: Source, event: &CounterEvent) {
 
 fn consensus(source: Source, event: &ConsensusEvent) {
     use ConsensusEvent as C;
-    facts! { source, event;
+    log_events! { source, event;
         C::Proposed { instance, value } => debug "coordination.consensus.start"
             (%instance, %value);
         C::Committed { instance, value, index, took } => info "coordination.consensus.committed"
@@ -322,7 +322,7 @@ fn consensus(source: Source, event: &ConsensusEvent) {
 
 fn store(source: Source, event: &StoreEvent) {
     use StoreEvent as S;
-    facts! { source, event;
+    log_events! { source, event;
         S::Opened { store, term, snapshot, entries } => info "store.opened"
             (%store, term, snapshot = snapshot.map(|last| last.index), entries = entries.len());
         S::Voted { store, term, candidate } => debug "store.voted" (%store, term, %candidate);
@@ -339,11 +339,11 @@ fn store(source: Source, event: &StoreEvent) {
 
 fn failure(source: Source, event: &FailureEvent) {
     use FailureEvent as F;
-    facts! { source, event;
+    log_events! { source, event;
         F::Delivered { failure, process, what } => debug "failure.delivered"
             (%failure, process = process.map(tracing::field::display), %what);
         F::Settled { failure, how } => debug "failure.settled"
-            (%failure, how = settlement_word(*how));
+            (%failure, how = settlement_name(*how));
         F::Dropped { failure, what } => error "failure.dropped" (%failure, %what);
         F::Incident { severity: Severity::Warning, failure, what } => warn "failure.incident"
             (failure = failure.map(tracing::field::display), %what);
@@ -352,7 +352,7 @@ fn failure(source: Source, event: &FailureEvent) {
     }
 }
 
-const fn strategy_word(strategy: Strategy) -> &'static str {
+const fn strategy_name(strategy: Strategy) -> &'static str {
     match strategy {
         Strategy::OneForOne => "one_for_one",
         Strategy::OneForAll => "one_for_all",
@@ -361,7 +361,7 @@ const fn strategy_word(strategy: Strategy) -> &'static str {
     }
 }
 
-const fn auto_shutdown_word(auto_shutdown: AutoShutdown) -> &'static str {
+const fn auto_shutdown_name(auto_shutdown: AutoShutdown) -> &'static str {
     match auto_shutdown {
         AutoShutdown::Never => "never",
         AutoShutdown::AnySignificant => "any_significant",
@@ -369,7 +369,7 @@ const fn auto_shutdown_word(auto_shutdown: AutoShutdown) -> &'static str {
     }
 }
 
-const fn restart_word(restart: Restart) -> &'static str {
+const fn restart_name(restart: Restart) -> &'static str {
     match restart {
         Restart::Permanent => "permanent",
         Restart::Transient => "transient",
@@ -377,7 +377,7 @@ const fn restart_word(restart: Restart) -> &'static str {
     }
 }
 
-fn shutdown_words(shutdown: ShutdownPolicy) -> String {
+fn shutdown_name(shutdown: ShutdownPolicy) -> String {
     match shutdown {
         ShutdownPolicy::Brutal => "brutal".to_owned(),
         ShutdownPolicy::Timeout(limit) => format!("timeout {} ms", milliseconds(limit)),
@@ -385,7 +385,7 @@ fn shutdown_words(shutdown: ShutdownPolicy) -> String {
     }
 }
 
-const fn health_word(status: HealthStatus) -> &'static str {
+const fn health_name(status: HealthStatus) -> &'static str {
     match status {
         HealthStatus::Healthy => "healthy",
         HealthStatus::Degraded => "degraded",
@@ -393,7 +393,7 @@ const fn health_word(status: HealthStatus) -> &'static str {
     }
 }
 
-const fn settlement_word(how: Settlement) -> &'static str {
+const fn settlement_name(how: Settlement) -> &'static str {
     match how {
         Settlement::Returned => "returned",
         Settlement::Escalated => "escalated",
@@ -402,7 +402,7 @@ const fn settlement_word(how: Settlement) -> &'static str {
     }
 }
 
-const fn keys_word(keys: Keys) -> &'static str {
+const fn keys_name(keys: Keys) -> &'static str {
     match keys {
         Keys::Unique => "unique",
         Keys::Duplicate => "duplicate",

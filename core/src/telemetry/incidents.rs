@@ -12,7 +12,7 @@ use crate::runtime::Timestamp;
 use crate::sync::Mutex;
 
 /// The number of incidents retained.
-const KEPT: usize = 100;
+const HISTORY_LEN: usize = 100;
 
 /// An event that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,11 +30,11 @@ pub(super) struct Incidents(Mutex<VecDeque<Incident>>);
 
 impl Incidents {
     pub(super) fn add(&self, incident: Incident) {
-        let mut kept = self.0.lock();
-        if kept.len() == KEPT {
-            kept.pop_front();
+        let mut retained = self.0.lock();
+        if retained.len() == HISTORY_LEN {
+            retained.pop_front();
         }
-        kept.push_back(incident);
+        retained.push_back(incident);
     }
 
     pub(super) fn list(&self) -> Vec<Incident> {
@@ -178,8 +178,11 @@ mod tests {
         for number in 0..250 {
             incidents.add(incident(number));
         }
-        let kept = incidents.list();
-        assert_eq!(kept.len(), KEPT);
-        assert_eq!((kept[0].at.0, kept[KEPT - 1].at.0), (150, 249));
+        let retained = incidents.list();
+        assert_eq!(retained.len(), HISTORY_LEN);
+        assert_eq!(
+            (retained[0].at.0, retained[HISTORY_LEN - 1].at.0),
+            (150, 249)
+        );
     }
 }

@@ -24,7 +24,7 @@ const SECONDS: [f64; 11] = [
 ];
 
 /// Histogram buckets for queue lengths.
-const PLACES: [f64; 9] = [1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0, 500.0];
+const QUEUE_LENGTHS: [f64; 9] = [1.0, 2.0, 3.0, 5.0, 10.0, 20.0, 50.0, 100.0, 500.0];
 
 /// The metrics of one node.
 pub(crate) struct Metrics {
@@ -202,7 +202,7 @@ impl LockMetrics {
         Self {
             wait: histogram(r, "lock_wait_seconds", wait, SECONDS),
             hold: histogram(r, "lock_hold_seconds", hold, SECONDS),
-            queue: histogram(r, "lock_queue_length", queue, PLACES),
+            queue: histogram(r, "lock_queue_length", queue, QUEUE_LENGTHS),
             held: add(r, "locks_held", "Locks currently held", Gauge::default()),
             lost: counter(r, "locks_lost", "Locks that were lost while held"),
             refusals: counter(r, "lock_requests_failed", refusals),

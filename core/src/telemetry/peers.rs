@@ -14,14 +14,14 @@ use crate::sync::Mutex;
 
 /// The time without incidents after which the next one counts as a new outage, because the
 /// peer may have recovered unnoticed.
-const FORGOTTEN_AFTER: Duration = Duration::from_secs(60);
+const OUTAGE_EXPIRY: Duration = Duration::from_secs(60);
 
 /// The interval between log reminders about an ongoing outage.
-const REMINDED_AFTER: Duration = Duration::from_secs(600);
+const REMINDER_INTERVAL: Duration = Duration::from_secs(600);
 
 /// The time that membership has to declare a peer dead or alive. After that, the peer is
 /// logged as unreachable even though it is a member.
-const LEFT_TO_MEMBERSHIP: Duration = Duration::from_secs(15);
+const MEMBERSHIP_GRACE: Duration = Duration::from_secs(15);
 
 /// Membership's view of a peer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,17 +45,17 @@ impl Presence {
 struct Outage {
     began: Timestamp,
     /// The time at which the outage was last logged, if it was.
-    told: Option<Timestamp>,
+    logged: Option<Timestamp>,
     last: Timestamp,
     /// The number of incidents suppressed since the last logged one.
     suppressed: u64,
 }
 
 impl Outage {
-    const fn new(now: Timestamp, told: Option<Timestamp>) -> Self {
+    const fn new(now: Timestamp, logged: Option<Timestamp>) -> Self {
         Self {
             began: now,
-            told,
+            logged,
             last: now,
             suppressed: 0,
         }
@@ -64,8 +64,8 @@ impl Outage {
 
 /// An outage that has ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Away {
-    pub(super) lasted: Duration,
+pub(super) struct EndedOutage {
+    pub(super) duration: Duration,
     /// The number of incidents suppressed.
     pub(super) suppressed: u64,
 }
@@ -78,11 +78,11 @@ struct Peer {
 
 impl Peer {
     /// Returns `true` if the peer may have recovered unnoticed.
-    fn is_forgotten(&self, now: Timestamp) -> bool {
+    fn is_expired(&self, now: Timestamp) -> bool {
         !self.is_gone()
             && self
                 .outage
-                .is_some_and(|outage| now.since(outage.last) > FORGOTTEN_AFTER)
+                .is_some_and(|outage| now.since(outage.last) > OUTAGE_EXPIRY)
     }
 
     /// Returns `true` if membership reported the peer as down or left, and so will report
@@ -92,7 +92,7 @@ impl Peer {
     }
 
     /// Returns `true` if any contact from the peer ends its outage.
-    fn ends_when_heard_of(&self) -> bool {
+    fn ends_on_contact(&self) -> bool {
         self.outage.is_some() && !self.is_gone()
     }
 }
@@ -121,20 +121,20 @@ impl Peers {
         self.change(node, |peer| {
             // A node that has left is expected to be unreachable.
             let is_known = peer.presence.is_up() || matches!(peer.presence, Presence::Left(_));
-            let told = (!is_known).then_some(now);
-            let is_old = peer.is_forgotten(now);
+            let logged = (!is_known).then_some(now);
+            let is_old = peer.is_expired(now);
             let Some(outage) = peer.outage.as_mut().filter(|_| !is_old) else {
-                let before = peer.outage.replace(Outage::new(now, told));
+                let before = peer.outage.replace(Outage::new(now, logged));
                 let suppressed = before.map_or(0, |before| before.suppressed);
-                return told.map(|_| suppressed);
+                return logged.map(|_| suppressed);
             };
             outage.last = now;
-            let is_due = match outage.told {
-                Some(told) => now.since(told) >= REMINDED_AFTER,
-                None => peer.presence.is_up() && now.since(outage.began) >= LEFT_TO_MEMBERSHIP,
+            let is_due = match outage.logged {
+                Some(logged) => now.since(logged) >= REMINDER_INTERVAL,
+                None => peer.presence.is_up() && now.since(outage.began) >= MEMBERSHIP_GRACE,
             };
             if is_due {
-                outage.told = Some(now);
+                outage.logged = Some(now);
                 return Some(std::mem::take(&mut outage.suppressed));
             }
             outage.suppressed += 1;
@@ -148,19 +148,23 @@ impl Peers {
         &self,
         node: NodeId,
         now: impl FnOnce() -> Timestamp,
-    ) -> Option<(Away, bool)> {
+    ) -> Option<(EndedOutage, bool)> {
         if !self.any.load(Ordering::Relaxed) {
             return None;
         }
         let ended = self.change(node, |peer| {
-            let ends = peer.ends_when_heard_of();
+            let ends = peer.ends_on_contact();
             if ends { peer.outage.take() } else { None }
         })?;
-        Some((away(ended, now()), ended.told.is_some()))
+        Some((end_outage(ended, now()), ended.logged.is_some()))
     }
 
     /// Applies a membership event, and returns the outage that it ends, if any.
-    pub(super) fn membership(&self, event: &MembershipEvent, now: Timestamp) -> Option<Away> {
+    pub(super) fn membership(
+        &self,
+        event: &MembershipEvent,
+        now: Timestamp,
+    ) -> Option<EndedOutage> {
         use MembershipEvent as M;
         let (member, presence) = match event {
             M::MemberUp { member } | M::MemberRefuted { member } => {
@@ -179,11 +183,11 @@ impl Peers {
         self.change(member.node, |peer| {
             peer.presence = presence;
             match event {
-                M::MemberUp { .. } => peer.outage.take().map(|outage| away(outage, now)),
+                M::MemberUp { .. } => peer.outage.take().map(|outage| end_outage(outage, now)),
                 M::MemberDown { .. } => {
                     let outage = peer.outage.get_or_insert(Outage::new(now, None));
                     // `member.down` logs the outage.
-                    outage.told = Some(now);
+                    outage.logged = Some(now);
                     None
                 }
                 M::MemberLeft { .. } => {
@@ -203,7 +207,7 @@ impl Peers {
     pub(super) fn view(&self, now: Timestamp) -> Vec<PeerView> {
         let known = self.known.lock();
         let view = known.iter().map(|(node, peer)| {
-            let outage = peer.outage.filter(|_| !peer.is_forgotten(now));
+            let outage = peer.outage.filter(|_| !peer.is_expired(now));
             PeerView {
                 node: *node,
                 presence: peer.presence,
@@ -219,16 +223,16 @@ impl Peers {
             presence: Presence::Unknown,
             outage: None,
         });
-        let answer = change(peer);
-        let any = known.values().any(Peer::ends_when_heard_of);
+        let result = change(peer);
+        let any = known.values().any(Peer::ends_on_contact);
         self.any.store(any, Ordering::Relaxed);
-        answer
+        result
     }
 }
 
-fn away(outage: Outage, now: Timestamp) -> Away {
-    Away {
-        lasted: now.since(outage.began),
+fn end_outage(outage: Outage, now: Timestamp) -> EndedOutage {
+    EndedOutage {
+        duration: now.since(outage.began),
         suppressed: outage.suppressed,
     }
 }
@@ -263,9 +267,9 @@ mod tests {
             .filter_map(|second| peers.unreachable(PEER, at(second)))
             .collect();
         assert_eq!(reminded, [599, 599]);
-        let (away, told) = peers.heard_of(PEER, || at(1_400)).unwrap();
-        assert!(told);
-        assert_eq!(away.lasted, Duration::from_secs(1_278));
+        let (ended, logged) = peers.heard_of(PEER, || at(1_400)).unwrap();
+        assert!(logged);
+        assert_eq!(ended.duration, Duration::from_secs(1_278));
         assert_eq!(peers.heard_of(PEER, || at(1_401)), None);
         assert_eq!(peers.unreachable(PEER, at(1_402)), Some(0));
     }
@@ -286,11 +290,11 @@ mod tests {
         let view = peers.view(at(17));
         assert_eq!(view[0].presence, Presence::Down(Incarnation(1)));
         assert_eq!(view[0].unreachable_since, Some(at(10)));
-        let away = Away {
-            lasted: Duration::from_secs(20),
+        let ended = EndedOutage {
+            duration: Duration::from_secs(20),
             suppressed: 1,
         };
-        assert_eq!(peers.membership(&up, at(30)), Some(away));
+        assert_eq!(peers.membership(&up, at(30)), Some(ended));
         assert_eq!(peers.view(at(30))[0].unreachable_since, None);
     }
 
@@ -311,10 +315,10 @@ mod tests {
         let peers = Peers::default();
         let up = MembershipEvent::MemberUp { member: MEMBER };
         peers.membership(&up, at(0));
-        let told: Vec<_> = (10..30)
+        let logged: Vec<_> = (10..30)
             .filter(|second| peers.unreachable(PEER, at(*second)).is_some())
             .collect();
-        assert_eq!(told, [25]);
+        assert_eq!(logged, [25]);
         assert!(peers.heard_of(PEER, || at(30)).unwrap().1);
     }
 }

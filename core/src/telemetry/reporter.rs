@@ -8,26 +8,26 @@ use super::events;
 use super::incidents::{Incident, Incidents, describe};
 #[cfg(feature = "http")]
 use super::metrics::Metrics;
-use super::peers::{Away, PeerView, Peers};
+use super::peers::{EndedOutage, PeerView, Peers};
 use crate::event::{Event, FailureEvent, MembershipEvent, ProcessEvent};
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Clock as _, Identity as _, NodeId};
 use crate::types::{ExitReason, ProcessId};
 
 /// The shortest unreported outage whose end is logged at `info`.
-const NOTABLE: Duration = Duration::from_secs(1);
+const INFO_OUTAGE_MIN: Duration = Duration::from_secs(1);
 
 /// Forwards a node's events to `tracing`. Retention for operators costs one comparison
 /// until it is enabled.
 #[derive(Default)]
 pub(crate) struct Reporter {
     peers: Peers,
-    kept: OnceLock<Kept>,
+    retained: OnceLock<Retained>,
 }
 
 /// The data retained for operators.
 #[derive(Default)]
-struct Kept {
+struct Retained {
     incidents: Incidents,
     #[cfg(feature = "http")]
     metrics: OnceLock<Metrics>,
@@ -36,26 +36,26 @@ struct Kept {
 impl Reporter {
     /// Enables the incident history.
     pub(crate) fn keep_incidents(&self) {
-        self.kept.get_or_init(Kept::default);
+        self.retained.get_or_init(Retained::default);
     }
 
     /// Enables metrics.
     #[cfg(feature = "http")]
     pub(crate) fn count_events(&self) {
-        let kept = self.kept.get_or_init(Kept::default);
-        kept.metrics.get_or_init(Metrics::new);
+        let retained = self.retained.get_or_init(Retained::default);
+        retained.metrics.get_or_init(Metrics::new);
     }
 
     /// Returns the metrics, if enabled.
     #[cfg(feature = "http")]
     pub(crate) fn metrics(&self) -> Option<&Metrics> {
-        self.kept.get()?.metrics.get()
+        self.retained.get()?.metrics.get()
     }
 
     /// Returns the most recent incidents, oldest first.
     pub(crate) fn incidents(&self) -> Vec<Incident> {
-        let kept = self.kept.get();
-        kept.map_or_else(Vec::new, |kept| kept.incidents.list())
+        let retained = self.retained.get();
+        retained.map_or_else(Vec::new, |retained| retained.incidents.list())
     }
 
     /// Returns all known peers.
@@ -68,39 +68,39 @@ impl Reporter {
         if let Event::Membership(event) = event {
             self.membership(runtime, event);
         } else {
-            super::emit(runtime.node(), runtime.incarnation(), event);
+            events::log_event(runtime.node(), runtime.incarnation(), event);
         }
-        self.keep(runtime, event);
+        self.retain(runtime, event);
     }
 
-    /// Logs a process exit. `place` is the source location of the panic, if known.
+    /// Logs a process exit. `location` is the source location of the panic, if known.
     pub(crate) fn log_exit(
         &self,
         runtime: &AnyRuntime,
         process: ProcessId,
         path: impl FnOnce() -> Option<Label>,
         reason: &ExitReason,
-        place: Option<&str>,
+        location: Option<&str>,
     ) {
-        if !super::is_heard() {
+        if !super::is_enabled() {
             return;
         }
         let event = ProcessEvent::Exited {
             process,
             reason: reason.clone(),
         };
-        events::process(Source::of(runtime), &event, path().as_ref(), place);
+        events::process(Source::of(runtime), &event, path().as_ref(), location);
     }
 
     /// Logs that a peer is unreachable, unless that would be a repeat.
     pub(crate) fn log_unreachable(&self, runtime: &AnyRuntime, incident: &Event, peer: NodeId) {
-        if self.kept.get().is_none() && !super::is_heard() {
+        if self.retained.get().is_none() && !super::is_enabled() {
             return;
         }
         let Some(suppressed) = self.peers.unreachable(peer, runtime.now()) else {
             return;
         };
-        self.keep(runtime, incident);
+        self.retain(runtime, incident);
         let Event::Failure(FailureEvent::Incident { failure, what, .. }) = incident else {
             return;
         };
@@ -112,12 +112,15 @@ impl Reporter {
 
     /// Records contact from a peer. Called for every message.
     pub(crate) fn heard_of(&self, runtime: &AnyRuntime, peer: NodeId) {
-        let Some((away, told)) = self.peers.heard_of(peer, || runtime.now()) else {
+        let Some((ended, logged)) = self.peers.heard_of(peer, || runtime.now()) else {
             return;
         };
-        let Away { lasted, suppressed } = away;
-        let (source, away_ms) = (Source::of(runtime), milliseconds(lasted));
-        if told || lasted >= NOTABLE {
+        let EndedOutage {
+            duration,
+            suppressed,
+        } = ended;
+        let (source, away_ms) = (Source::of(runtime), milliseconds(duration));
+        if logged || duration >= INFO_OUTAGE_MIN {
             emit!(source info "peer.back" %peer, away_ms, suppressed);
         } else {
             emit!(source debug "peer.back" %peer, away_ms, suppressed);
@@ -136,15 +139,17 @@ impl Reporter {
     }
 
     fn membership(&self, runtime: &AnyRuntime, event: &MembershipEvent) {
-        let away = self.peers.membership(event, runtime.now());
-        events::membership(Source::of(runtime), event, away);
+        let ended = self.peers.membership(event, runtime.now());
+        events::membership(Source::of(runtime), event, ended);
     }
 
-    fn keep(&self, runtime: &AnyRuntime, event: &Event) {
-        let Some(kept) = self.kept.get() else { return };
+    fn retain(&self, runtime: &AnyRuntime, event: &Event) {
+        let Some(retained) = self.retained.get() else {
+            return;
+        };
         let incident = describe(event);
         #[cfg(feature = "http")]
-        if let Some(metrics) = kept.metrics.get() {
+        if let Some(metrics) = retained.metrics.get() {
             metrics.count(event);
             if let Some((severity, ..)) = &incident {
                 metrics.incident(*severity);
@@ -152,7 +157,7 @@ impl Reporter {
         }
         if let Some((severity, event, what)) = incident {
             let at = runtime.now();
-            kept.incidents.add(Incident {
+            retained.incidents.add(Incident {
                 at,
                 severity,
                 event,

@@ -12,11 +12,11 @@ use crate::types::{FencingToken, LeaseId, ProcessId};
 
 /// Returns a span for the lifetime of a process. A process that works on behalf of a caller
 /// joins the caller's trace. Any other starts a new trace.
-pub(crate) fn process(process: ProcessId, path: &str, on_behalf: bool) -> Option<Span> {
+pub(crate) fn process(process: ProcessId, path: &str, has_callers: bool) -> Option<Span> {
     if !is_heard_in_detail() {
         return None;
     }
-    let span = if on_behalf {
+    let span = if has_callers {
         debug_span!(target: "steadfast::span", "process", otel.name = path.escaped(),
             steadfast.process = %process)
     } else {

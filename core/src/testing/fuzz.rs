@@ -24,8 +24,8 @@ pub(crate) fn read_damaged(valid: &[Vec<u8>], mut read: impl FnMut(&[u8])) {
 
 fn damage(entropy: &mut EntropyStream, bytes: &mut Vec<u8>, valid: &[Vec<u8>]) {
     let len = bytes.len() as u64;
-    let mut place = || usize::try_from(entropy.below(len + 1)).unwrap_or_default();
-    let (from, to) = (place(), place());
+    let mut position = || usize::try_from(entropy.below(len + 1)).unwrap_or_default();
+    let (from, to) = (position(), position());
     let (from, to) = (from.min(to), from.max(to));
     match entropy.below(6) {
         0 => bytes.truncate(from),
@@ -52,7 +52,7 @@ fn damage(entropy: &mut EntropyStream, bytes: &mut Vec<u8>, valid: &[Vec<u8>]) {
     }
 }
 
-fn pick<'a, T>(entropy: &mut EntropyStream, among: &'a [T]) -> &'a T {
-    let chosen = entropy.below(among.len() as u64);
-    &among[usize::try_from(chosen).unwrap_or_default()]
+fn pick<'a, T>(entropy: &mut EntropyStream, choices: &'a [T]) -> &'a T {
+    let chosen = entropy.below(choices.len() as u64);
+    &choices[usize::try_from(chosen).unwrap_or_default()]
 }

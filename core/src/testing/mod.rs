@@ -29,17 +29,17 @@ pub(crate) use fuzz::read_damaged;
 /// The maximum number of steps in a run. Exceeding it indicates a busy loop.
 const STEPS_MAX: u64 = 10_000_000;
 
-/// The job number of the future passed to `run`.
+/// The task number of the future passed to `run`.
 const MAIN: u64 = 0;
 
-type Job = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 #[derive(Default)]
 struct Shared {
     now: Timestamp,
     ready: BTreeSet<u64>,
-    jobs: BTreeMap<u64, Option<Job>>,
-    jobs_started: u64,
+    tasks: BTreeMap<u64, Option<Task>>,
+    tasks_started: u64,
     timers: BTreeMap<(Timestamp, u64), Waker>,
     timers_started: u64,
     events: Vec<Event>,
@@ -54,14 +54,14 @@ pub(crate) struct TestRuntime {
     shared: Arc<Mutex<Shared>>,
 }
 
-struct JobWaker {
-    job: u64,
+struct TaskWaker {
+    task: u64,
     shared: Arc<Mutex<Shared>>,
 }
 
-impl Wake for JobWaker {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
-        self.shared.lock().ready.insert(self.job);
+        self.shared.lock().ready.insert(self.task);
     }
 }
 
@@ -81,13 +81,13 @@ where
             body(node).await;
             assert!(again.stop(limit).await, "seed {seed}: killed");
             again.runtime().assert_books_balance();
-            exits_are_seen_once(&again.runtime().events());
+            assert_exits_reported_once(&again.runtime().events());
         });
     }
 }
 
 /// Asserts that no child exit is reported twice.
-pub(crate) fn exits_are_seen_once(events: &[Event]) {
+pub(crate) fn assert_exits_reported_once(events: &[Event]) {
     let mut seen = BTreeMap::new();
     for event in events {
         if let Event::Supervision(SupervisionEvent::ChildExited { process, .. }) = event {
@@ -113,20 +113,20 @@ where
     let waker = runtime.waker(MAIN);
     runtime.shared.lock().ready.insert(MAIN);
     for _ in 0..STEPS_MAX {
-        let Some(job) = runtime.next_ready(&mut order) else {
+        let Some(task) = runtime.next_ready(&mut order) else {
             runtime.advance();
             continue;
         };
-        if job == MAIN {
-            if let Poll::Ready(answer) = main.as_mut().poll(&mut Context::from_waker(&waker)) {
-                runtime.drop_jobs();
-                return answer;
+        if task == MAIN {
+            if let Poll::Ready(output) = main.as_mut().poll(&mut Context::from_waker(&waker)) {
+                runtime.drop_tasks();
+                return output;
             }
         } else {
-            runtime.poll_job(job);
+            runtime.poll_task(task);
         }
     }
-    panic!("seed {seed}: {STEPS_MAX} steps without an end");
+    panic!("seed {seed}: {STEPS_MAX} steps without finishing");
 }
 
 /// Asserts that every process has exited and every failure was settled exactly once.
@@ -144,7 +144,7 @@ pub(crate) fn assert_books_balance(events: Vec<Event>) {
                 assert!(alive.insert(process), "{process} was started twice");
             }
             Event::Process(ProcessEvent::Exited { process, .. }) => {
-                assert!(alive.remove(&process), "{process} ended twice");
+                assert!(alive.remove(&process), "{process} exited twice");
             }
             Event::Failure(FailureEvent::Delivered { failure, what, .. }) => {
                 open.insert(failure, what);
@@ -166,7 +166,7 @@ pub(crate) fn assert_books_balance(events: Vec<Event>) {
         }
     }
     assert!(open.is_empty(), "failures never settled: {open:?}");
-    assert!(alive.is_empty(), "processes that never ended: {alive:?}");
+    assert!(alive.is_empty(), "processes that never exited: {alive:?}");
 }
 
 impl TestRuntime {
@@ -198,42 +198,42 @@ impl TestRuntime {
         assert_books_balance(self.events());
     }
 
-    fn waker(&self, job: u64) -> Waker {
+    fn waker(&self, task: u64) -> Waker {
         let shared = self.shared.clone();
-        Waker::from(Arc::new(JobWaker { job, shared }))
+        Waker::from(Arc::new(TaskWaker { task, shared }))
     }
 
     fn next_ready(&self, order: &mut EntropyStream) -> Option<u64> {
         let mut shared = self.shared.lock();
         let chosen = order.below(shared.ready.len() as u64);
-        let job = shared
+        let task = shared
             .ready
             .iter()
             .nth(usize::try_from(chosen).ok()?)
             .copied()?;
-        shared.ready.remove(&job);
-        Some(job)
+        shared.ready.remove(&task);
+        Some(task)
     }
 
-    fn poll_job(&self, number: u64) {
-        let Some(mut job) = self
+    fn poll_task(&self, number: u64) {
+        let Some(mut task) = self
             .shared
             .lock()
-            .jobs
+            .tasks
             .get_mut(&number)
             .and_then(Option::take)
         else {
             return;
         };
         let waker = self.waker(number);
-        let polled = job.as_mut().poll(&mut Context::from_waker(&waker));
+        let polled = task.as_mut().poll(&mut Context::from_waker(&waker));
         let mut shared = self.shared.lock();
         if polled.is_ready() {
-            shared.jobs.remove(&number);
+            shared.tasks.remove(&number);
             drop(shared);
-            drop(job);
-        } else if let Some(place) = shared.jobs.get_mut(&number) {
-            *place = Some(job);
+            drop(task);
+        } else if let Some(slot) = shared.tasks.get_mut(&number) {
+            *slot = Some(task);
         }
     }
 
@@ -242,7 +242,10 @@ impl TestRuntime {
             let mut shared = self.shared.lock();
             let Some(((due, _), waker)) = shared.timers.pop_first() else {
                 drop(shared);
-                panic!("seed {}: nothing can make progress any more", self.seed);
+                panic!(
+                    "seed {}: deadlock: no task is ready and no timer is set",
+                    self.seed
+                );
             };
             shared.now = shared.now.max(due);
             waker
@@ -250,11 +253,11 @@ impl TestRuntime {
         waker.wake();
     }
 
-    fn drop_jobs(&self) {
-        // Drop jobs one at a time, because dropping one can abort others.
+    fn drop_tasks(&self) {
+        // Drop tasks one at a time, because dropping one can abort others.
         loop {
-            let job = self.shared.lock().jobs.pop_first();
-            if job.is_none() {
+            let task = self.shared.lock().tasks.pop_first();
+            if task.is_none() {
                 return;
             }
         }
@@ -284,10 +287,10 @@ impl Spawner for TestRuntime {
     {
         let (task, handle) = supervised_task(task);
         let mut shared = self.shared.lock();
-        shared.jobs_started += 1;
-        let number = shared.jobs_started;
-        let job: Job = Box::pin(async move { drop(task.await) });
-        shared.jobs.insert(number, Some(job));
+        shared.tasks_started += 1;
+        let number = shared.tasks_started;
+        let task: Task = Box::pin(async move { drop(task.await) });
+        shared.tasks.insert(number, Some(task));
         shared.ready.insert(number);
         handle
     }

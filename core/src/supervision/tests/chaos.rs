@@ -12,7 +12,7 @@ use crate::supervision::{
     Backoff, ChildSpec, ChildStatus, Restart, ShutdownPolicy, Strategy, SupervisorRef,
     SupervisorSpec,
 };
-use crate::testing::{exits_are_seen_once, run};
+use crate::testing::{assert_exits_reported_once, run};
 
 const IDS: [&str; 6] = ["a", "b", "c", "d", "e", "f"];
 
@@ -151,7 +151,7 @@ fn random_failures_and_calls_preserve_order_and_limits() {
             assert_eq!(node.process_count(), 0);
             node.runtime().assert_books_balance();
             let events = node.runtime().events();
-            exits_are_seen_once(&events);
+            assert_exits_reported_once(&events);
             stops_go_in_reverse(seed, &events);
             restarts_stay_within_the_limit(seed, &events);
         });

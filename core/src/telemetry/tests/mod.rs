@@ -11,6 +11,7 @@ use std::time::Duration;
 use tracing::Level;
 
 use super::emit;
+use super::events::log_event;
 use crate::event::{BootEvent, Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::failure::{FailureId, Severity};
 use crate::process::{ExitReason, ProcessId};
@@ -26,7 +27,7 @@ const PROCESS: ProcessId = ProcessId {
 fn collect(level_max: Level, events: &[Event]) -> Vec<LogLine> {
     Log::capture(level_max, "", |_| {
         for event in events {
-            emit(NodeId(1), Incarnation(2), event);
+            log_event(NodeId(1), Incarnation(2), event);
         }
     })
 }
@@ -178,7 +179,7 @@ fn control_characters_are_escaped_in_every_kind_of_field() {
     let seen = Log::capture(Level::TRACE, "", |_| {
         let source = emit::Source(NodeId(1), Incarnation(2));
         super::events::process(source, &exited, Some(&TEXT.into()), Some(TEXT));
-        emit(NodeId(1), Incarnation(2), &planned);
+        log_event(NodeId(1), Incarnation(2), &planned);
     });
     for (event, field) in [(0, "reason"), (0, "path"), (0, "place"), (1, "order")] {
         let value = &seen[event].fields[field];

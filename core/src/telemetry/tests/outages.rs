@@ -33,13 +33,13 @@ fn logged(level: Level, program: impl AsyncFnOnce(&dyn Fn() -> Vec<String>)) {
 }
 
 /// A node with a replicated store and a replicated registry.
-struct Site {
+struct TestNode {
     node: Node<TokioRuntime>,
     store: Store,
     registry: Registry<TokioRuntime>,
 }
 
-impl Site {
+impl TestNode {
     async fn start(files: &TempDir, node: NodeId, network: TcpNetwork) -> Self {
         let runtime = TokioRuntime::builder(node)
             .storage(files.path().join(node.to_string()))
@@ -78,7 +78,7 @@ impl Site {
 }
 
 /// Returns the lines of `node` that contain `what`.
-fn said<'a>(lines: &'a [String], node: &str, what: &str) -> Vec<&'a String> {
+fn lines_of<'a>(lines: &'a [String], node: &str, what: &str) -> Vec<&'a String> {
     let of = format!("node={node} ");
     let lines = lines.iter();
     lines
@@ -95,30 +95,30 @@ fn a_dead_member_is_one_line_of_each_node_until_it_is_back() {
             networks.push(TcpNetwork::bind(ANY).await.unwrap());
         }
         let addresses: Vec<_> = networks.iter().map(TcpNetwork::local_address).collect();
-        let know = |network: TcpNetwork| {
+        let add_peers = |network: TcpNetwork| {
             let peers = NODES.into_iter().zip(&addresses);
             peers.fold(network, |network, (peer, address)| {
                 network.peer(peer, *address)
             })
         };
-        let mut sites = Vec::new();
+        let mut members = Vec::new();
         for (node, network) in NODES.into_iter().zip(networks) {
-            sites.push(Site::start(&files, node, know(network)).await);
+            members.push(TestNode::start(&files, node, add_peers(network)).await);
         }
-        sites[0].work(10).await;
+        members[0].work(10).await;
         let start = take();
-        sites.pop().unwrap().crash().await;
-        sites[0].work(30).await;
+        members.pop().unwrap().crash().await;
+        members[0].work(30).await;
         let down = take();
         let network = TcpNetwork::bind(addresses[2]).await.unwrap();
-        sites.push(Site::start(&files, NODES[2], know(network)).await);
-        sites[0].work(15).await;
+        members.push(TestNode::start(&files, NODES[2], add_peers(network)).await);
+        members[0].work(15).await;
         let back = take();
         for node in ["n1", "n2"] {
-            let gone = said(&down, node, "=n3");
+            let gone = lines_of(&down, node, "=n3");
             assert_eq!(gone.len(), 1, "{gone:#?}");
             assert!(gone[0].contains("member.down"), "{gone:#?}");
-            let returned = said(&back, node, "=n3");
+            let returned = lines_of(&back, node, "=n3");
             assert_eq!(returned.len(), 1, "{returned:#?}");
             let away = returned[0].contains("member.up") && returned[0].contains(" suppressed=");
             assert!(away, "{returned:#?}");
@@ -130,8 +130,8 @@ fn a_dead_member_is_one_line_of_each_node_until_it_is_back() {
             let engine = lines.iter().find(|line| line.starts_with("openraft"));
             assert_eq!(engine, None);
         }
-        for site in sites {
-            site.crash().await;
+        for member in members {
+            member.crash().await;
         }
     });
 }
@@ -141,11 +141,15 @@ fn whoever_wants_to_read_what_the_consensus_engine_logs_can() {
     logged(Level::DEBUG, async |take| {
         let files = tempfile::tempdir().unwrap();
         let network = TcpNetwork::bind(ANY).await.unwrap();
-        let site = Site::start(&files, NODES[0], network).await;
-        site.node.runtime().sleep(Duration::from_millis(100)).await;
+        let member = TestNode::start(&files, NODES[0], network).await;
+        member
+            .node
+            .runtime()
+            .sleep(Duration::from_millis(100))
+            .await;
         let lines = take();
         assert!(lines.iter().any(|line| line.starts_with("openraft")));
         assert!(lines.iter().any(|line| line.starts_with("steadfast")));
-        site.crash().await;
+        member.crash().await;
     });
 }
