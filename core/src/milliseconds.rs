@@ -35,7 +35,7 @@ mod tests {
     struct Wait(#[serde(with = "super")] Duration);
 
     #[test]
-    fn what_a_file_cannot_say_is_refused_and_not_rounded() {
+    fn fractional_milliseconds_are_rejected_instead_of_rounded() {
         let wait = serde_json::to_string(&Wait(Duration::from_secs(2))).unwrap();
         assert_eq!(wait, "2000");
         let read: Wait = serde_json::from_str(&wait).unwrap();

@@ -38,7 +38,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_place_of_a_panic_is_known_to_whoever_caught_it() {
+    fn location_of_a_caught_panic_is_returned_once() {
         remember();
         let line = line!() + 1;
         let caught = std::panic::catch_unwind(|| panic!("no tea")).unwrap_err();

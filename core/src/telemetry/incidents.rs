@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn the_last_incidents_are_kept() {
+    fn only_the_most_recent_incidents_are_retained() {
         let incidents = Incidents::default();
         for number in 0..250 {
             incidents.add(incident(number));

@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_is_news_once_until_it_is_back_and_after_a_long_time() {
+    fn outage_is_logged_once_with_periodic_reminders() {
         let peers = Peers::default();
         assert_eq!(peers.unreachable(PEER, at(1)), Some(0));
         assert_eq!(
@@ -275,7 +275,7 @@ mod tests {
     }
 
     #[test]
-    fn membership_says_that_a_member_is_gone_and_that_it_is_back() {
+    fn outage_of_a_member_is_logged_by_membership_events() {
         let peers = Peers::default();
         let (up, down) = (
             MembershipEvent::MemberUp { member: MEMBER },
@@ -299,7 +299,7 @@ mod tests {
     }
 
     #[test]
-    fn that_a_node_which_has_left_does_not_answer_is_no_news() {
+    fn outage_of_a_node_that_left_is_not_logged() {
         let peers = Peers::default();
         for event in [
             MembershipEvent::MemberUp { member: MEMBER },
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn a_member_that_stays_out_of_reach_of_one_node_alone_is_told() {
+    fn unreachable_member_that_stays_up_is_logged_after_the_grace_period() {
         let peers = Peers::default();
         let up = MembershipEvent::MemberUp { member: MEMBER };
         peers.membership(&up, at(0));

@@ -232,7 +232,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_bounds_are_checked_and_named() {
+    fn oversized_or_too_deep_metadata_is_rejected() {
         assert_eq!(Metadata::new().check(), Ok(()));
         let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
         let error = heavy.check().map_err(|error| error.to_string());
@@ -243,7 +243,7 @@ mod tests {
     }
 
     #[test]
-    fn an_absent_field_is_not_a_null_field() {
+    fn absent_field_differs_from_a_null_field() {
         let metadata = Metadata::new().with("known", Value::Null);
         assert_eq!(metadata.get("known"), Some(&Value::Null));
         assert_eq!(metadata.get("unknown"), None);
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn it_reads_like_what_it_says() {
+    fn display_lists_fields_in_name_order() {
         let metadata = Metadata::new()
             .with("tier", 2)
             .with("roles", vec!["a", "b"]);

@@ -33,7 +33,7 @@ fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
 }
 
 #[test]
-fn c51_stop_goes_before_supervision_and_supervision_before_messages() {
+fn next_prefers_exit_requests_then_signals_then_messages() {
     on_node(|node| async move {
         let (order, receiver) = reply::reply();
         let owner = node.clone();
@@ -63,7 +63,7 @@ fn c51_stop_goes_before_supervision_and_supervision_before_messages() {
 }
 
 #[test]
-fn c51_a_kill_ends_a_process_whose_mailbox_never_runs_dry() {
+fn kill_terminates_a_process_whose_mailbox_is_never_empty() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("busy"), async |context| {
             let (address, mut mailbox) = context.mailbox(1, FullPolicy::Reject);
@@ -82,7 +82,7 @@ fn c51_a_kill_ends_a_process_whose_mailbox_never_runs_dry() {
 }
 
 #[test]
-fn next_says_that_no_message_can_come_any_more() {
+fn next_returns_closed_after_a_closed_mailbox_is_drained() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("worker"), async |context| {
             let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
@@ -96,7 +96,7 @@ fn next_says_that_no_message_can_come_any_more() {
 }
 
 #[test]
-fn discards_are_announced_with_their_running_count() {
+fn discards_are_emitted_with_their_running_count() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("worker"), async |context| {
             let (address, _mailbox) = context.mailbox(1, FullPolicy::DropNewest);
@@ -109,7 +109,7 @@ fn discards_are_announced_with_their_running_count() {
 }
 
 #[test]
-fn a_send_that_finds_no_room_in_time_gives_the_message_back() {
+fn timed_out_send_returns_the_message() {
     on_node(|node| async move {
         let (address, mut mailbox) = mailbox(1, FullPolicy::Wait);
         let clock = node.runtime();
@@ -122,7 +122,7 @@ fn a_send_that_finds_no_room_in_time_gives_the_message_back() {
 }
 
 #[test]
-fn a_call_is_answered_or_says_why_not() {
+fn call_returns_the_reply_or_the_reason_for_its_absence() {
     enum Request {
         Double(u32, Reply<u32>),
         Forget(Reply<u32>),
@@ -153,7 +153,7 @@ fn a_call_is_answered_or_says_why_not() {
 }
 
 #[test]
-fn a_call_to_a_process_that_is_gone_is_refused() {
+fn call_to_a_dropped_mailbox_fails_with_closed() {
     on_node(|node| async move {
         let (address, mailbox) = mailbox::<Reply<u32>>(4, FullPolicy::Wait);
         drop(mailbox);
@@ -194,7 +194,7 @@ fn start_worker(
 }
 
 #[test]
-fn c56_messages_survive_a_restart_except_the_one_that_killed_the_receiver() {
+fn queued_messages_survive_a_restart_but_the_poison_message_does_not() {
     on_node(|node| async move {
         let durable = Arc::new(DurableMailbox::new(8, FullPolicy::Reject));
         let handled = Arc::default();
@@ -216,7 +216,7 @@ fn c56_messages_survive_a_restart_except_the_one_that_killed_the_receiver() {
 }
 
 #[test]
-fn c57_what_is_left_goes_to_the_hook_once_and_not_at_a_restart() {
+fn undelivered_hook_runs_on_drop_but_not_on_restart() {
     on_node(|node| async move {
         let (durable, undelivered) = durable_with_hook();
         let handled = Arc::default();
@@ -237,7 +237,7 @@ fn c57_what_is_left_goes_to_the_hook_once_and_not_at_a_restart() {
 }
 
 #[test]
-fn c57_a_loan_that_outlives_its_owner_hands_the_rest_over_when_it_ends() {
+fn undelivered_hook_waits_until_the_borrower_exits() {
     on_node(|node| async move {
         let (durable, undelivered) = durable_with_hook();
         for message in [1, 13, 2] {
@@ -253,7 +253,7 @@ fn c57_a_loan_that_outlives_its_owner_hands_the_rest_over_when_it_ends() {
 }
 
 #[test]
-fn a_durable_mailbox_is_lent_to_one_process_at_a_time() {
+fn durable_mailbox_is_lent_to_one_process_at_a_time() {
     on_node(|node| async move {
         let durable = DurableMailbox::<u32>::new(1, FullPolicy::DropNewest);
         let address = durable.address();

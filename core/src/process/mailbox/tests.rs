@@ -22,7 +22,7 @@ fn full(policy: FullPolicy) -> (Address<u32>, Mailbox<u32>) {
 }
 
 #[test]
-fn messages_arrive_in_the_order_in_which_they_were_sent() {
+fn messages_arrive_in_send_order() {
     let (address, mut mailbox) = full(FullPolicy::Reject);
     assert_eq!(mailbox.len(), 2);
     assert_eq!(drain(&mut mailbox), [1, 2]);
@@ -30,7 +30,7 @@ fn messages_arrive_in_the_order_in_which_they_were_sent() {
 }
 
 #[test]
-fn reject_gives_the_message_back() {
+fn reject_policy_returns_the_message() {
     let (address, mut mailbox) = full(FullPolicy::Reject);
     assert_eq!(address.try_send(3), Err(DeliveryError::Full(3)));
     let send = pin!(address.send(4));
@@ -40,7 +40,7 @@ fn reject_gives_the_message_back() {
 }
 
 #[test]
-fn drop_oldest_makes_room_and_counts() {
+fn drop_oldest_policy_evicts_and_counts_the_oldest_message() {
     let (address, mut mailbox) = full(FullPolicy::DropOldest);
     assert_eq!(address.try_send(3), Ok(()));
     assert_eq!(mailbox.discarded(), 1);
@@ -48,7 +48,7 @@ fn drop_oldest_makes_room_and_counts() {
 }
 
 #[test]
-fn drop_newest_keeps_the_queue_and_counts() {
+fn drop_newest_policy_discards_and_counts_the_new_message() {
     let (address, mut mailbox) = full(FullPolicy::DropNewest);
     assert_eq!(address.try_send(3), Ok(()));
     assert_eq!(mailbox.discarded(), 1);
@@ -56,7 +56,7 @@ fn drop_newest_keeps_the_queue_and_counts() {
 }
 
 #[test]
-fn wait_serves_senders_in_the_order_in_which_they_began() {
+fn wait_policy_serves_senders_in_fifo_order() {
     let (address, mut mailbox) = full(FullPolicy::Wait);
     assert_eq!(address.try_send(9), Err(DeliveryError::Full(9)));
     let mut first = pin!(address.send(3));
@@ -75,7 +75,7 @@ fn wait_serves_senders_in_the_order_in_which_they_began() {
 }
 
 #[test]
-fn a_dropped_send_withdraws_its_message_and_holds_up_nobody() {
+fn dropped_send_is_cancelled_and_blocks_no_other_sender() {
     let (address, mut mailbox) = full(FullPolicy::Wait);
     {
         let mut cancelled = Box::pin(address.send(3));
@@ -90,7 +90,7 @@ fn a_dropped_send_withdraws_its_message_and_holds_up_nobody() {
 }
 
 #[test]
-fn c52_a_closed_mailbox_is_drained_and_refuses_later_sends() {
+fn closed_mailbox_drains_and_rejects_later_sends() {
     let (address, mut mailbox) = full(FullPolicy::Wait);
     let mut waiting = pin!(address.send(3));
     assert!(poll(waiting.as_mut()).is_pending());
@@ -104,7 +104,7 @@ fn c52_a_closed_mailbox_is_drained_and_refuses_later_sends() {
 }
 
 #[test]
-fn dropping_the_mailbox_refuses_later_sends_and_frees_what_is_queued() {
+fn dropped_mailbox_rejects_sends_and_drops_queued_messages() {
     let (address, mailbox) = mailbox(2, FullPolicy::Reject);
     let token = Arc::new(());
     address.try_send(token.clone()).unwrap();
@@ -117,7 +117,7 @@ fn dropping_the_mailbox_refuses_later_sends_and_frees_what_is_queued() {
 }
 
 #[test]
-fn the_receiver_learns_that_the_last_address_is_gone() {
+fn receive_returns_none_after_the_last_address_is_dropped() {
     let (address, mut mailbox) = mailbox::<u32>(2, FullPolicy::Reject);
     let other = address.clone();
     other.try_send(1).unwrap();
@@ -127,7 +127,7 @@ fn the_receiver_learns_that_the_last_address_is_gone() {
 }
 
 #[test]
-fn a_receiver_that_never_runs_dry_still_lets_others_run() {
+fn busy_receiver_yields_to_other_tasks() {
     let (address, mut mailbox) = mailbox(1, FullPolicy::Reject);
     let yielded = (0..1_000).any(|number| {
         address.try_send(number).unwrap();
@@ -139,7 +139,7 @@ fn a_receiver_that_never_runs_dry_still_lets_others_run() {
 }
 
 #[test]
-fn a_message_may_hold_an_address_of_its_own_mailbox() {
+fn message_holding_its_own_address_is_dropped_without_deadlock() {
     struct Looped(#[expect(dead_code, reason = "held for its destructor")] Address<Self>);
     let (address, mailbox) = mailbox(1, FullPolicy::DropOldest);
     address.try_send(Looped(address.clone())).unwrap();
@@ -149,7 +149,7 @@ fn a_message_may_hold_an_address_of_its_own_mailbox() {
 }
 
 #[test]
-fn a_durable_mailbox_that_was_never_lent_hands_over_what_is_left_once() {
+fn never_lent_durable_mailbox_passes_its_messages_to_the_hook() {
     let left = Arc::new(Mutex::new(Vec::new()));
     let seen = left.clone();
     let durable = DurableMailbox::new(4, FullPolicy::Reject)
@@ -163,7 +163,7 @@ fn a_durable_mailbox_that_was_never_lent_hands_over_what_is_left_once() {
 }
 
 #[test]
-fn a_durable_mailbox_with_nothing_left_does_not_call_its_hook() {
+fn empty_durable_mailbox_does_not_call_its_hook() {
     let calls = Arc::new(Mutex::new(0));
     let seen = calls.clone();
     let durable = DurableMailbox::<u32>::new(4, FullPolicy::Reject)

@@ -116,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_decodes_to_itself(
+        fn header_round_trips(
             kind in kinds(),
             port: u16,
             incarnation: u32,
@@ -135,7 +135,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_refused_or_a_message_but_never_a_panic(
+        fn arbitrary_bytes_are_rejected_or_round_trip(
             start in prop::option::of(kinds()),
             garbage: Vec<u8>,
         ) {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_refused() {
+    fn unknown_version_is_rejected() {
         let correlation = Correlation {
             port: Port(1),
             incarnation: Incarnation(1),

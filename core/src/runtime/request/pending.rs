@@ -146,7 +146,7 @@ mod tests {
     }
 
     #[test]
-    fn only_the_answer_of_the_asked_peer_to_this_incarnation_counts() {
+    fn response_from_another_peer_or_incarnation_is_dropped() {
         let mut pending = Pending::new(Incarnation(2), 100);
         let number = pending.begin(NodeId(1)).unwrap();
         for stray in [
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_answer_counts() {
+    fn second_response_is_counted_as_late() {
         let mut pending = Pending::new(Incarnation(1), 0);
         let number = pending.begin(NodeId(1)).unwrap();
         pending.dispatch(message(1, Kind::Declined, 1, number));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_answer_is_garbage() {
+    fn message_that_is_not_a_response_is_counted_as_garbage() {
         let mut pending = Pending::new(Incarnation(1), 0);
         let number = pending.begin(NodeId(1)).unwrap();
         pending.dispatch(message(1, Kind::Request, 1, number));
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn closing_ends_what_waits_and_refuses_the_next() {
+    fn close_fails_pending_requests_and_rejects_new_ones() {
         let mut pending = Pending::new(Incarnation(1), 0);
         let number = pending.begin(NodeId(1)).unwrap();
         assert_eq!(outcome(&mut pending, number), None);

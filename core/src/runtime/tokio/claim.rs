@@ -254,7 +254,7 @@ mod tests {
     const HELD: &str = "STEADFAST_TEST_HELD_DIRECTORY";
 
     #[test]
-    fn another_process_is_refused_until_the_holder_has_crashed() {
+    fn other_process_is_rejected_until_the_holder_crashes() {
         if let Some(root) = std::env::var_os(HELD) {
             let claim = Claim::take(Path::new(&root), 1);
             assert!(claim.is_ok());
@@ -264,7 +264,7 @@ mod tests {
             return;
         }
         let root = tempfile::tempdir().unwrap();
-        let name = "another_process_is_refused_until_the_holder_has_crashed";
+        let name = "other_process_is_rejected_until_the_holder_crashes";
         let mut holder = Command::new(std::env::current_exe().unwrap())
             .args(["--exact", &format!("runtime::tokio::claim::tests::{name}")])
             .env(HELD, root.path())
@@ -283,7 +283,7 @@ mod tests {
     }
 
     #[test]
-    fn an_operation_that_runs_keeps_the_directory() {
+    fn running_operation_keeps_the_lock_after_close() {
         let root = tempfile::tempdir().unwrap();
         let claim = Claim::take(root.path(), 1).ok().unwrap();
         let other = File::open(root.path().join(FILE)).unwrap();
@@ -295,7 +295,7 @@ mod tests {
     }
 
     #[test]
-    fn the_directory_is_held_again_once_something_is_at_work_again() {
+    fn lock_is_reacquired_when_activity_resumes() {
         let root = tempfile::tempdir().unwrap();
         let claim = Claim::take(root.path(), 1).ok().unwrap();
         let other = File::open(root.path().join(FILE)).unwrap();

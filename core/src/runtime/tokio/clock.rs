@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn time_in_which_the_machine_slept_has_passed_at_the_next_look() {
+    fn clock_includes_time_spent_suspended() {
         let executor = Builder::new_current_thread().enable_time().build().unwrap();
         let handle = executor.handle();
         for dedicated in [None, Some(handle.clone())] {
@@ -231,7 +231,7 @@ mod tests {
     }
 
     #[test]
-    fn a_system_task_notices_soon_that_the_machine_slept() {
+    fn sleep_of_a_system_task_completes_soon_after_resume() {
         let executor = Builder::new_current_thread().enable_time().build().unwrap();
         executor.block_on(async {
             let clock = TokioClock::new(Handle::current(), Some(Handle::current()));

@@ -48,7 +48,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_directory_counts_starts() {
+    fn persisted_incarnation_increases_with_each_start() {
         let root = tempfile::tempdir().unwrap();
         let next = |earliest| {
             next_persisted(root.path(), Incarnation(earliest))
@@ -62,7 +62,7 @@ mod tests {
     }
 
     #[test]
-    fn the_clock_gives_later_starts_greater_numbers() {
+    fn incarnation_from_the_clock_increases_with_time() {
         let at = |millis| from_clock(EPOCH + Duration::from_millis(millis)).0;
         assert_eq!([at(0), at(499), at(500), at(60_000)], [1, 1, 2, 240]);
         assert_eq!(from_clock(Duration::ZERO), Incarnation(1));

@@ -376,7 +376,7 @@ mod tests {
     }
 
     #[test]
-    fn the_parent_of_every_created_directory_is_synced() {
+    fn parent_of_every_created_directory_is_synced() {
         let temporary = tempfile::tempdir().unwrap();
         let top = temporary.path().canonicalize().unwrap();
         let synced = || {

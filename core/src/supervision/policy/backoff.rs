@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn waits_grow_by_the_factor_up_to_the_cap() {
+    fn delays_grow_by_the_factor_up_to_the_cap() {
         let waits = ceilings(&backoff(100, 2.0, 1000, 0.0));
         assert_eq!(waits, [100, 200, 400, 800, 1000, 1000]);
     }
@@ -112,12 +112,12 @@ mod tests {
     }
 
     #[test]
-    fn a_base_above_the_cap_waits_for_the_cap() {
+    fn base_above_the_cap_is_capped() {
         assert_eq!(ceilings(&backoff(500, 2.0, 300, 0.0)), [300; 6]);
     }
 
     #[test]
-    fn numbers_that_make_no_sense_are_seen() {
+    fn out_of_range_factor_or_jitter_is_invalid() {
         assert!(backoff(1, 2.0, 2, 1.0).is_valid());
         for (factor, jitter) in [
             (-1.0, 0.0),

@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn the_restart_after_the_last_allowed_one_is_refused() {
+    fn restart_above_the_intensity_is_rejected() {
         let mut window = Window::default();
         let limit = limit(2, 5);
         assert!(restart(&mut window, limit, seconds(0)).allowed);
@@ -111,7 +111,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_exactly_one_period_old_still_counts() {
+    fn restart_exactly_one_period_old_still_counts() {
         let mut window = Window::default();
         let limit = limit(1, 5);
         assert!(restart(&mut window, limit, seconds(0)).allowed);
@@ -121,7 +121,7 @@ mod tests {
     }
 
     #[test]
-    fn the_window_slides_and_does_not_reset() {
+    fn window_slides_instead_of_resetting() {
         let mut window = Window::default();
         let limit = limit(2, 10);
         for second in [0, 9] {

@@ -306,7 +306,7 @@ mod tests {
     const TWENTY: ShutdownPolicy = ShutdownPolicy::Timeout(Duration::from_nanos(20));
 
     #[test]
-    fn a_reserved_place_counts_until_it_is_given_back() {
+    fn reserved_slot_counts_until_it_is_released() {
         let mut table: TaskTable<()> = TaskTable::new(process(0), 1);
         table.reserve(&"one".into()).unwrap();
         let full = StartTaskError::MaxChildren { limit: 1 };
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn an_end_that_comes_before_the_task_is_on_record_is_not_lost() {
+    fn exit_before_the_task_is_added_is_not_lost() {
         let mut table = TaskTable::new(process(0), 10);
         let child = table.reserve(&"work".into()).unwrap();
         assert!(table.exited(process(1), &ExitReason::Killed).is_none());
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_added_while_the_supervisor_stops_is_stopped_too() {
+    fn task_added_during_shutdown_is_stopped() {
         let mut table = TaskTable::new(process(0), 10);
         let child = table.reserve(&"work".into()).unwrap();
         table.begin_stop();
@@ -341,7 +341,7 @@ mod tests {
     }
 
     #[test]
-    fn a_second_stop_can_only_shorten_the_limit_of_the_first() {
+    fn second_stop_can_only_shorten_the_deadline() {
         let mut table = with_one(TWENTY);
         let signalled = table.stop(process(1), None, Timestamp(0)).unwrap();
         assert!(!signalled.kills);
@@ -359,7 +359,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_is_late_at_its_deadline_and_not_before() {
+    fn task_is_killed_at_its_deadline_and_not_before() {
         let mut table = with_one(TEN);
         table.stop(process(1), None, Timestamp(0));
         assert!(table.kill_overdue(Timestamp(9)).is_empty());
@@ -373,7 +373,7 @@ mod tests {
     }
 
     #[test]
-    fn only_an_end_that_was_not_asked_for_is_a_failure() {
+    fn only_an_unrequested_abnormal_exit_is_a_failure() {
         let panic = ExitReason::Panic("broken".into());
         for (stop, reason, failed) in [
             (None, ExitReason::Normal, false),

@@ -77,7 +77,7 @@ fn names<'a>(source: &'a str, start: &str, end: char) -> BTreeSet<&'a str> {
 }
 
 #[test]
-fn the_documented_table_names_every_event_and_no_other() {
+fn documented_table_matches_the_logged_events() {
     let table = include_str!("../mod.rs");
     let sources = [
         include_str!("../events.rs"),
@@ -105,7 +105,7 @@ fn the_documented_table_names_every_event_and_no_other() {
 }
 
 #[test]
-fn a_fact_is_one_event_with_flat_stable_fields() {
+fn event_is_logged_once_with_flat_fields() {
     let seen = collect(Level::TRACE, &[restart()]);
     let [seen] = &seen[..] else {
         panic!("{seen:?}");
@@ -121,7 +121,7 @@ fn a_fact_is_one_event_with_flat_stable_fields() {
 }
 
 #[test]
-fn a_field_without_a_value_is_left_out() {
+fn field_without_a_value_is_omitted() {
     let seen = collect(Level::TRACE, &[spawned(None), spawned(Some(PROCESS))]);
     assert_eq!(
         fields(&seen[0]),
@@ -131,7 +131,7 @@ fn a_field_without_a_value_is_left_out() {
 }
 
 #[test]
-fn levels_follow_how_bad_a_fact_is() {
+fn level_follows_the_severity_of_the_event() {
     let exited = |reason| {
         Event::Process(ProcessEvent::Exited {
             process: PROCESS,
@@ -160,7 +160,7 @@ fn levels_follow_how_bad_a_fact_is() {
 }
 
 #[test]
-fn facts_below_the_level_of_the_subscriber_are_not_recorded() {
+fn events_below_the_subscribers_level_are_not_recorded() {
     let seen = collect(Level::WARN, &[spawned(None), restart()]);
     assert_eq!(seen.len(), 1);
     assert_eq!(seen[0].fields["event"], "child.restart_scheduled");

@@ -87,7 +87,7 @@ fn lines_of<'a>(lines: &'a [String], node: &str, what: &str) -> Vec<&'a String> 
 }
 
 #[test]
-fn a_dead_member_is_one_line_of_each_node_until_it_is_back() {
+fn dead_member_is_logged_once_per_node_until_it_returns() {
     logged(Level::INFO, async |take| {
         let files = tempfile::tempdir().unwrap();
         let mut networks = Vec::new();
@@ -137,7 +137,7 @@ fn a_dead_member_is_one_line_of_each_node_until_it_is_back() {
 }
 
 #[test]
-fn whoever_wants_to_read_what_the_consensus_engine_logs_can() {
+fn consensus_engine_logs_when_enabled_at_debug() {
     logged(Level::DEBUG, async |take| {
         let files = tempfile::tempdir().unwrap();
         let network = TcpNetwork::bind(ANY).await.unwrap();

@@ -63,7 +63,7 @@ impl Subscriber for Spans {
 }
 
 #[test]
-fn processes_requests_and_locks_are_spans_while_they_last() {
+fn processes_requests_and_locks_have_spans_for_their_lifetime() {
     let spans = Spans::default();
     let seen = spans.clone();
     let has = |ended: bool, name: &str| {

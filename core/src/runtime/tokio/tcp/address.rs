@@ -140,7 +140,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_address_is_a_host_and_a_port() {
+    fn only_host_and_port_addresses_parse() {
         for good in [
             "n1:7100",
             "node-1.shop.example:1",
@@ -172,7 +172,7 @@ mod tests {
     }
 
     #[test]
-    fn what_leads_to_this_machine_only_is_known() {
+    fn loopback_addresses_are_recognized() {
         let loopback = |text| Address::parse(text).unwrap().is_loopback();
         assert!(loopback("127.0.0.1:1") && loopback("[::1]:1") && loopback("localhost:1"));
         assert!(!loopback("10.0.0.1:1") && !loopback("localhost.example:1"));

@@ -81,7 +81,7 @@ mod tests {
     }
 
     #[test]
-    fn those_are_let_in_who_mean_this_node_of_this_cluster() {
+    fn only_peers_that_address_this_node_and_cluster_are_admitted() {
         let own = node(1, 10, Some("shop"));
         let admit = |other: &NodeIdentity, to| match other.introduction(NodeId(to)) {
             Control::Introduction(it) => own.admit(other.node, Some(&it)),

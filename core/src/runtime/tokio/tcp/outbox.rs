@@ -242,7 +242,7 @@ mod tests {
     }
 
     #[test]
-    fn messages_and_bytes_that_wait_are_bounded() {
+    fn queue_is_bounded_in_messages_and_bytes() {
         let outbox = Outbox::default();
         assert!((0..QUEUE_MAX).all(|_| enqueue(&outbox, NOW, 1) == Enqueue::Queued));
         assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Full);
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_down_is_tried_again_on_demand_after_the_pause() {
+    fn unreachable_peer_is_retried_on_demand_after_the_delay() {
         let outbox = Outbox::default();
         assert!(!is_wanted(&outbox));
         assert_eq!(enqueue(&outbox, NOW, 1), Enqueue::Queued);
@@ -271,7 +271,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_heard_of_is_up_whatever_an_earlier_attempt_comes_to() {
+    fn contact_from_a_peer_overrides_an_earlier_failed_attempt() {
         let outbox = Outbox::default();
         enqueue(&outbox, NOW, 1);
         assert!(is_wanted(&outbox));
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_batch_keeps_the_order_and_stops_when_it_is_long() {
+    fn batch_preserves_order_and_ends_at_its_size_limit() {
         let outbox = Outbox::default();
         for len in [1, BATCH_LEN, 2] {
             enqueue(&outbox, NOW, len);
@@ -300,7 +300,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_is_made_anew_on_demand_and_none_after_the_end() {
+    fn renewal_reconnects_on_demand_and_close_does_not() {
         let outbox = Outbox::default();
         enqueue(&outbox, NOW, 1);
         outbox.renew();
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_refuses_this_node_is_left_alone_for_longer() {
+    fn rejection_delays_the_retry_longer_than_a_failed_attempt() {
         let outbox = Outbox::default();
         enqueue(&outbox, NOW, 1);
         outbox.record_contact();

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn the_address_of_the_latest_start_is_believed_after_that_which_was_set() {
+    fn configured_address_precedes_that_of_the_latest_incarnation() {
         let peers = Peers::new(NodeId(1), BTreeMap::new());
         assert!(peers.outbox(TWO).is_none());
         peers.learn(&known(2, 5, "b:1"));
@@ -241,7 +241,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_was_removed_comes_back_when_it_starts_again() {
+    fn removed_peer_returns_only_with_a_new_incarnation() {
         let peers = Peers::new(NodeId(1), BTreeMap::new());
         peers.learn(&known(2, 5, "b:1"));
         assert!(peers.remove(TWO) && !peers.remove(TWO));
@@ -253,7 +253,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_learned_is_news_once_and_bounded() {
+    fn learned_addresses_are_gossiped_once_and_bounded() {
         let peers = Peers::new(NodeId(1), BTreeMap::new());
         assert_eq!(peers.changes_since(0), None);
         for node in 2..2 * ADDRESSES_MAX as u32 {

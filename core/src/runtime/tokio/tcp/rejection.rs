@@ -105,7 +105,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_refusal_is_news_once_until_it_stays_away_and_the_memory_is_bounded() {
+    fn rejection_is_logged_once_per_quiet_period_in_bounded_memory() {
         let rejections = RejectionLog::default();
         let from = |last| IpAddr::V4(Ipv4Addr::new(10, 0, 0, last));
         let at = |seconds| Timestamp::ZERO + Duration::from_secs(seconds);

@@ -71,7 +71,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn answers_are_read_one_after_the_other() {
+    fn responses_are_decoded_in_order() {
         let mut bytes = vec![ALIVE, WAITING, RENEW, 99];
         bytes.extend(rejection("no\nnode"));
         bytes.extend(rejection(&"x".repeat(2 * TEXT_LEN_MAX)));

@@ -183,26 +183,26 @@ pub(in crate::runtime::tokio) async fn bind_again(address: SocketAddr) -> TcpNet
 }
 
 #[test]
-fn the_promises_are_kept_over_the_local_network() {
+fn contract_holds_over_the_local_network() {
     let report = on_current_thread(contract::run_all(async || TokioHarness::local()));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
 
 #[test]
-fn the_promises_are_kept_over_tcp() {
+fn contract_holds_over_tcp() {
     let report = on_current_thread(contract::run_all(TokioHarness::tcp));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
 
 #[cfg(feature = "tls")]
 #[test]
-fn the_promises_are_kept_over_tls() {
+fn contract_holds_over_tls() {
     let report = on_current_thread(contract::run_all(TokioHarness::tls));
     assert_eq!(report.broken().count(), 0, "\n{report}");
 }
 
 #[test]
-fn every_promise_has_a_name_of_its_own_and_a_sentence() {
+fn every_case_has_a_unique_id_and_a_claim() {
     let cases = contract::cases::<TokioHarness>();
     assert!(cases.len() >= 25, "{} cases", cases.len());
     let names: std::collections::BTreeSet<&str> = cases.iter().map(contract::Case::id).collect();

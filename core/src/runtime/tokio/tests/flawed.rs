@@ -77,7 +77,7 @@ const PLANTED: &[(Flaw, &str)] = &[
 ];
 
 #[test]
-fn every_planted_flaw_is_noticed() {
+fn every_planted_flaw_is_detected() {
     for (flaw, id) in PLANTED {
         let verdict = check(*flaw, id);
         assert!(verdict.is_err(), "{id} did not notice {flaw:?}");
@@ -85,7 +85,7 @@ fn every_planted_flaw_is_noticed() {
 }
 
 #[test]
-fn the_wrapper_without_a_flaw_keeps_the_promises() {
+fn wrapper_without_a_flaw_passes_the_cases() {
     for (_, id) in PLANTED {
         assert_eq!(check(Flaw::Nothing, id), Ok(()), "{id}");
     }

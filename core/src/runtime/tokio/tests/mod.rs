@@ -36,13 +36,13 @@ fn file(name: &str) -> FileName {
 }
 
 #[test]
-fn a_runtime_is_built_inside_tokio_only() {
+fn build_outside_tokio_fails() {
     let built = TokioRuntime::builder(NodeId(1)).build();
     assert!(matches!(built, Err(BuildError::NoExecutor)));
 }
 
 #[test]
-fn one_open_node_holds_its_place_on_the_local_network() {
+fn node_id_on_a_local_network_is_exclusive_until_closed() {
     on_tokio(async {
         let network = LocalNetwork::new();
         let build = || {
@@ -62,7 +62,7 @@ fn one_open_node_holds_its_place_on_the_local_network() {
 }
 
 #[test]
-fn an_inbox_ends_with_its_runtime() {
+fn inbox_closes_when_its_runtime_is_dropped() {
     on_tokio(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         let mut inbox = runtime.bind(Port(1), 4).unwrap();
@@ -93,7 +93,7 @@ fn lost_messages_are_counted_by_cause() {
 }
 
 #[test]
-fn names_that_are_prefixes_of_others_live_side_by_side() {
+fn file_names_that_are_prefixes_of_each_other_coexist() {
     let directory = tempfile::tempdir().unwrap();
     on_tokio(async {
         let runtime = TokioRuntime::builder(NodeId(1))
@@ -112,7 +112,7 @@ fn names_that_are_prefixes_of_others_live_side_by_side() {
 }
 
 #[test]
-fn a_directory_belongs_to_one_runtime_until_its_node_has_stopped() {
+fn directory_is_exclusive_until_its_node_stops() {
     let directory = tempfile::tempdir().unwrap();
     let build = || {
         let builder = TokioRuntime::builder(NodeId(1));
@@ -151,7 +151,7 @@ fn a_directory_belongs_to_one_runtime_until_its_node_has_stopped() {
 }
 
 #[test]
-fn system_processes_run_beside_the_executor_and_so_do_their_children() {
+fn system_processes_and_their_children_run_on_the_dedicated_thread() {
     on_tokio(async {
         let node = Node::new(TokioRuntime::builder(NodeId(1)).build().unwrap());
         let (here, there) = mpsc::sync_channel(8);
@@ -185,7 +185,7 @@ fn system_processes_run_beside_the_executor_and_so_do_their_children() {
 }
 
 #[test]
-fn what_runs_beside_an_executor_ends_with_it() {
+fn system_tasks_are_aborted_when_the_executor_shuts_down() {
     let executor = Builder::new_multi_thread()
         .worker_threads(1)
         .enable_all()
@@ -203,7 +203,7 @@ fn what_runs_beside_an_executor_ends_with_it() {
 }
 
 #[test]
-fn a_task_beside_the_executor_outlives_the_value_that_started_it() {
+fn system_task_outlives_the_runtime_handle() {
     on_tokio(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         let clock = runtime.clone();
@@ -218,7 +218,7 @@ fn a_task_beside_the_executor_outlives_the_value_that_started_it() {
 }
 
 #[test]
-fn appends_that_are_dropped_while_they_run_are_whole_or_absent() {
+fn cancelled_appends_are_complete_or_absent() {
     let directory = tempfile::tempdir().unwrap();
     on_tokio(async {
         let runtime = TokioRuntime::builder(NodeId(1))
@@ -248,7 +248,7 @@ fn appends_that_are_dropped_while_they_run_are_whole_or_absent() {
 }
 
 #[test]
-fn storage_without_a_directory_says_so() {
+fn storage_without_a_directory_fails_with_the_reason() {
     on_tokio(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();
         let error = runtime.read(&file("log")).await.unwrap_err();
@@ -261,7 +261,7 @@ fn storage_without_a_directory_says_so() {
 }
 
 #[test]
-fn tasks_of_an_executor_that_goes_away_are_reported_as_aborted() {
+fn tasks_are_aborted_when_their_executor_is_dropped() {
     let executor = Builder::new_current_thread().enable_all().build().unwrap();
     let handle = executor.block_on(async {
         let runtime = TokioRuntime::builder(NodeId(1)).build().unwrap();

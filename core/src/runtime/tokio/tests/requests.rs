@@ -70,7 +70,7 @@ fn on<F: Future<Output = ()>>(mut executor: Builder, body: impl FnOnce(Nodes) ->
 }
 
 #[test]
-fn each_request_gets_its_own_answer() {
+fn concurrent_requests_receive_their_own_responses() {
     on(Builder::new_multi_thread(), async |nodes| {
         let _echo = nodes.echo();
         let requester = nodes.requester();
@@ -99,7 +99,7 @@ fn each_request_gets_its_own_answer() {
 }
 
 #[test]
-fn d04_a_late_answer_is_dropped_and_counted_and_leaves_nothing_behind() {
+fn late_response_is_dropped_and_counted() {
     with_nodes(async |nodes| {
         let mut responder = nodes.responder();
         let requester = nodes.requester();
@@ -117,7 +117,7 @@ fn d04_a_late_answer_is_dropped_and_counted_and_leaves_nothing_behind() {
 }
 
 #[test]
-fn d15_a_peer_that_goes_away_ends_the_wait_before_its_limit() {
+fn request_to_a_peer_that_closes_fails_before_its_timeout() {
     with_nodes(async |nodes| {
         let mut responder = nodes.responder();
         let requester = nodes.requester();
@@ -133,7 +133,7 @@ fn d15_a_peer_that_goes_away_ends_the_wait_before_its_limit() {
 }
 
 #[test]
-fn a_peer_that_was_never_there_is_refused_at_once() {
+fn request_to_an_unknown_peer_fails_immediately() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
         let result = requester
@@ -146,7 +146,7 @@ fn a_peer_that_was_never_there_is_refused_at_once() {
 }
 
 #[test]
-fn a_declined_request_ends_at_once() {
+fn declined_request_fails_immediately() {
     with_nodes(async |nodes| {
         let mut responder = nodes.responder();
         let _task = nodes.server.spawn(Label::from("server"), async move {
@@ -161,7 +161,7 @@ fn a_declined_request_ends_at_once() {
 }
 
 #[test]
-fn a_request_over_the_bound_is_refused_until_one_has_ended() {
+fn request_above_the_in_flight_limit_is_rejected_until_a_slot_is_free() {
     with_nodes(async |nodes| {
         let _echo = nodes.echo();
         let requester =
@@ -183,7 +183,7 @@ fn a_request_over_the_bound_is_refused_until_one_has_ended() {
 }
 
 #[test]
-fn a_request_that_is_held_without_being_polled_holds_up_no_other() {
+fn unpolled_request_does_not_block_others() {
     with_nodes(async |nodes| {
         let _echo = nodes.echo();
         let requester = nodes.requester();
@@ -197,7 +197,7 @@ fn a_request_that_is_held_without_being_polled_holds_up_no_other() {
 }
 
 #[test]
-fn closing_the_runtime_ends_what_waits() {
+fn closing_the_runtime_fails_pending_requests() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
         let mut context = Context::from_waker(Waker::noop());
@@ -215,7 +215,7 @@ fn closing_the_runtime_ends_what_waits() {
 const HEADER_LEN: usize = 16;
 
 #[test]
-fn the_limit_of_a_payload_is_told_without_the_header() {
+fn too_long_error_excludes_the_header() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
         let len_max = nodes.client.payload_len_max() - HEADER_LEN;
@@ -227,7 +227,7 @@ fn the_limit_of_a_payload_is_told_without_the_header() {
 }
 
 #[test]
-fn garbage_on_either_port_is_counted_and_harms_nothing() {
+fn garbage_on_either_port_is_counted_and_ignored() {
     with_nodes(async |nodes| {
         let mut responder = nodes.responder();
         let requester = nodes.requester();
@@ -255,7 +255,7 @@ fn garbage_on_either_port_is_counted_and_harms_nothing() {
 }
 
 #[test]
-fn the_port_is_free_again_once_the_requester_is_gone() {
+fn port_is_released_when_the_last_requester_is_dropped() {
     with_nodes(async |nodes| {
         let requester = nodes.requester();
         let second = Requester::open(&nodes.client, CLIENT_PORT, limits()).map(drop);

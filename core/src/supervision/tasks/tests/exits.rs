@@ -13,7 +13,7 @@ use crate::supervision::{ShutdownPolicy, Strategy, Supervisor, SupervisorSpec};
 use crate::testing;
 
 #[test]
-fn a_failure_that_nobody_waits_for_is_reported_once() {
+fn unawaited_failure_is_reported_once() {
     settles(&[Settlement::Reported], |context, tasks| async move {
         tasks
             .start_child(&context, "bad", |_| async {
@@ -25,7 +25,7 @@ fn a_failure_that_nobody_waits_for_is_reported_once() {
 }
 
 #[test]
-fn a_dropped_handle_shuts_its_task_down() {
+fn dropped_handle_stops_its_task() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -40,7 +40,7 @@ fn a_dropped_handle_shuts_its_task_down() {
 }
 
 #[test]
-fn a_caller_that_ends_takes_its_tasks_along_but_not_its_children() {
+fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
     testing::story(SEEDS, LONG, |node| async move {
         let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
         let tasks = tasks.unwrap();
@@ -65,7 +65,7 @@ fn a_caller_that_ends_takes_its_tasks_along_but_not_its_children() {
 }
 
 #[test]
-fn no_more_tasks_exist_than_allowed() {
+fn start_above_max_children_is_rejected() {
     each_seed(
         TaskSupervisorOptions::default().max_children(2),
         |context, tasks| async move {
@@ -85,7 +85,7 @@ fn no_more_tasks_exist_than_allowed() {
 }
 
 #[test]
-fn a_stopping_supervisor_refuses_tasks_and_ends_all_of_them() {
+fn stopping_supervisor_rejects_new_tasks_and_stops_all_concurrently() {
     testing::story(SEEDS, LONG, |node| async move {
         let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(LONG));
         let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
@@ -120,7 +120,7 @@ fn a_stopping_supervisor_refuses_tasks_and_ends_all_of_them() {
 }
 
 #[test]
-fn a_task_knows_on_whose_behalf_it_works() {
+fn nested_task_sees_its_callers_and_path() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -150,7 +150,7 @@ impl Drop for PanicsWhenDropped {
 }
 
 #[test]
-fn a_value_whose_destructor_panics_does_not_take_the_supervisor() {
+fn panic_in_the_destructor_of_a_value_does_not_crash_the_supervisor() {
     settles(&[Settlement::Reported], |context, tasks| async move {
         let task = tasks.spawn_async(&context, "trap", |own| async move {
             own.runtime().sleep(SHORT).await;
@@ -164,7 +164,7 @@ fn a_value_whose_destructor_panics_does_not_take_the_supervisor() {
 }
 
 #[test]
-fn each_end_is_seen_by_the_supervisor_once() {
+fn supervisor_observes_each_exit_once() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -197,7 +197,7 @@ fn each_end_is_seen_by_the_supervisor_once() {
 }
 
 #[test]
-fn a_value_given_at_the_very_end_of_its_supervisor_is_not_lost() {
+fn value_returned_as_the_supervisor_is_killed_is_delivered() {
     testing::story(SEEDS, LONG, |node| async move {
         let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
         let tasks = tasks.unwrap();
@@ -218,7 +218,7 @@ fn a_value_given_at_the_very_end_of_its_supervisor_is_not_lost() {
 }
 
 #[test]
-fn a_failure_in_a_handle_that_is_dropped_unread_is_still_settled() {
+fn failure_in_a_dropped_handle_is_settled() {
     for (linked, settled) in [(true, Settlement::Escalated), (false, Settlement::Reported)] {
         settles(&[settled], move |context, tasks| async move {
             context.trap_exit(true);
@@ -235,7 +235,7 @@ fn a_failure_in_a_handle_that_is_dropped_unread_is_still_settled() {
 }
 
 #[test]
-fn a_handle_stays_good_over_restarts_of_its_supervisor() {
+fn handle_stays_valid_across_supervisor_restarts() {
     testing::story(SEEDS, LONG, |node| async move {
         let (child, tasks) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);

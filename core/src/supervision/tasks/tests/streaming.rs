@@ -27,7 +27,7 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 }
 
 #[test]
-fn no_more_tasks_run_than_allowed_even_while_late_ones_are_killed() {
+fn max_concurrency_holds_while_timed_out_tasks_are_killed() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -83,7 +83,7 @@ impl Drop for RunningGuard {
 }
 
 #[test]
-fn a_consumer_that_stops_early_ends_the_rest() {
+fn dropped_stream_stops_its_tasks_without_failures() {
     settles(&[], |context, tasks| async move {
         let mut stream = tasks.stream(&context, 1.., options(8), pause).unwrap();
         assert_eq!(stream.next().await, Some(Ok(1)));
@@ -95,7 +95,7 @@ fn a_consumer_that_stops_early_ends_the_rest() {
 }
 
 #[test]
-fn a_late_task_is_killed_and_its_place_says_so_with_its_input() {
+fn timed_out_task_yields_an_error_with_its_input() {
     settles(&[Settlement::Returned], |context, tasks| async move {
         let options = options(2).timeout(SHORT * 2, OnTimeout::Kill).keep_inputs();
         let mut stream = tasks.stream(&context, [1, 9, 1], options, pause).unwrap();
@@ -109,7 +109,7 @@ fn a_late_task_is_killed_and_its_place_says_so_with_its_input() {
 }
 
 #[test]
-fn a_timeout_under_exit_ends_the_caller_and_all_tasks() {
+fn timeout_under_exit_policy_terminates_the_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -129,7 +129,7 @@ fn a_timeout_under_exit_ends_the_caller_and_all_tasks() {
 }
 
 #[test]
-fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
+fn failed_task_of_a_linked_stream_fails_the_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -147,7 +147,7 @@ fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
 }
 
 #[test]
-fn a_stream_that_its_supervisor_refuses_says_so_for_each_input() {
+fn input_rejected_by_the_supervisor_yields_not_started() {
     each_seed(
         TaskSupervisorOptions::default().max_children(1),
         |context, tasks| async move {

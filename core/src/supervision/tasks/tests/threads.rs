@@ -60,7 +60,7 @@ async fn run_stream(context: &TaskContext, tasks: &TaskSupervisorRef<TokioRuntim
 }
 
 #[test]
-fn nothing_is_lost_or_left_when_many_callers_work_at_once() {
+fn concurrent_callers_leak_no_task_and_lose_no_failure() {
     let executor = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(4)
         .enable_all()

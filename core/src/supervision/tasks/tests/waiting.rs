@@ -9,7 +9,7 @@ use crate::supervision::ShutdownPolicy;
 use crate::supervision::tasks::*;
 
 #[test]
-fn a_linked_task_that_panics_fails_its_caller_with_the_reason() {
+fn panic_of_a_linked_task_is_escalated_to_its_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -25,7 +25,7 @@ fn a_linked_task_that_panics_fails_its_caller_with_the_reason() {
 }
 
 #[test]
-fn an_unlinked_task_that_panics_is_an_error_for_who_waits_and_nothing_else() {
+fn panic_of_an_unlinked_task_is_returned_to_its_waiter() {
     settles(&[Settlement::Returned], |context, tasks| async move {
         let task = tasks
             .spawn_async_nolink(&context, "bad", |_| async { panic!("broken") })
@@ -45,7 +45,7 @@ fn an_unlinked_task_that_panics_is_an_error_for_who_waits_and_nothing_else() {
 }
 
 #[test]
-fn shutting_down_gives_a_value_that_is_there_or_comes_meanwhile() {
+fn shutdown_returns_a_value_produced_before_or_during_it() {
     settles(&[], |context, tasks| async move {
         let ready = tasks.spawn_async(&context, "ready", |_| async { 1 });
         let obliging = tasks.spawn_async(&context, "obliging", |own| async move {
@@ -63,7 +63,7 @@ fn shutting_down_gives_a_value_that_is_there_or_comes_meanwhile() {
 }
 
 #[test]
-fn a_task_that_does_not_stop_is_killed_at_its_deadline_and_not_before() {
+fn task_that_ignores_shutdown_is_killed_once_at_its_deadline() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -100,7 +100,7 @@ fn a_task_that_does_not_stop_is_killed_at_its_deadline_and_not_before() {
 }
 
 #[test]
-fn killing_is_no_failure() {
+fn requested_kill_is_not_a_failure() {
     settles(&[], |context, tasks| async move {
         let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
         assert_eq!(task.kill().await, Ok(None));
@@ -108,7 +108,7 @@ fn killing_is_no_failure() {
 }
 
 #[test]
-fn an_ignored_task_runs_on_and_its_failure_is_reported() {
+fn ignored_task_keeps_running_and_its_failure_is_reported() {
     settles(&[Settlement::Reported], |context, tasks| async move {
         let task: Task<_, ()> = tasks
             .spawn_async(&context, "late", |own| async move {

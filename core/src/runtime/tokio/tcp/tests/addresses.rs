@@ -9,7 +9,7 @@ async fn advertised() -> TcpNetwork {
 }
 
 #[test]
-fn a_name_is_looked_up_and_all_its_addresses_are_tried() {
+fn every_resolved_address_of_a_host_name_is_tried() {
     on_tokio(async {
         let two = TcpNetwork::bind(ANY).await.unwrap();
         // `localhost` may also resolve to `::1`, which has no listener.
@@ -56,7 +56,7 @@ fn peers_are_added_moved_and_removed_while_a_node_runs() {
 }
 
 #[test]
-fn nodes_that_know_one_other_learn_of_the_rest() {
+fn nodes_discover_each_other_through_a_seed() {
     on_tokio(async {
         let seed = advertised().await;
         let address = seed.local_address();

@@ -54,7 +54,7 @@ fn controls() -> [Control; 2] {
 }
 
 #[test]
-fn hellos() {
+fn corrupted_hellos_do_not_panic() {
     let valid = [frame::hello(ONE)];
     damaged(&valid, |mut input| {
         now(frame::read_hello(&mut input)).is_ok()
@@ -62,7 +62,7 @@ fn hellos() {
 }
 
 #[test]
-fn frames() {
+fn corrupted_frames_are_decoded_in_bounded_memory() {
     let mut valid = vec![Vec::new(); 3];
     frame::write(&mut valid[0], PORT, b"a message");
     frame::write_heartbeat(&mut valid[1]);
@@ -84,7 +84,7 @@ fn frames() {
 }
 
 #[test]
-fn notes_of_nodes() {
+fn control_messages_round_trip_and_tolerate_corruption() {
     for control in controls() {
         let valid = control.encode();
         assert_eq!(Control::decode(&valid), Ok(Some(control)));
@@ -100,7 +100,7 @@ fn notes_of_nodes() {
 }
 
 #[test]
-fn answers_to_signs_of_life() {
+fn corrupted_responses_yield_no_control_characters() {
     let valid = [vec![1, 2, 3, 1], response::rejection("another cluster")];
     damaged(&valid, |input| {
         let mut responses = ResponseDecoder::default();
@@ -114,7 +114,7 @@ fn answers_to_signs_of_life() {
 }
 
 #[test]
-fn addresses() {
+fn corrupted_addresses_do_not_panic() {
     let valid = ["n1.example:7100", "[::1]:7100", "10.0.0.1:7100"];
     damaged(&valid.map(|it| it.as_bytes().to_vec()), |input| {
         Address::parse(&String::from_utf8_lossy(input)).is_ok()
@@ -143,7 +143,7 @@ impl AsyncRead for Trickle {
 }
 
 #[test]
-fn a_long_payload_takes_memory_as_it_arrives() {
+fn payload_buffer_grows_only_as_data_arrives() {
     let mut stream = Trickle {
         rest: 20_000,
         capacity: 0,

@@ -144,7 +144,7 @@ impl Relay {
 const SILENCE: Duration = Duration::from_millis(400);
 
 #[test]
-fn a_path_that_is_cut_is_noticed_and_used_again_once_it_is_back() {
+fn cut_path_is_detected_and_reconnected_after_it_heals() {
     on_tokio(async {
         let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
         let two = TcpNetwork::bind(ANY).await.unwrap();
@@ -167,7 +167,7 @@ fn a_path_that_is_cut_is_noticed_and_used_again_once_it_is_back() {
 }
 
 #[test]
-fn silent_connections_make_room_for_new_ones_and_end() {
+fn silent_connections_are_evicted_and_closed() {
     on_tokio(async {
         let two = TcpNetwork::bind(ANY).await.unwrap();
         let two = two.silence_limit(Duration::from_millis(40));
@@ -193,7 +193,7 @@ fn silent_connections_make_room_for_new_ones_and_end() {
 }
 
 #[test]
-fn nobody_else_passes_for_the_node_itself() {
+fn peer_that_claims_the_listeners_id_is_rejected() {
     on_tokio(async {
         let (one, _two, addresses) = pair().await;
         let mut inbox = one.bind(PORT, 64).unwrap();
@@ -224,7 +224,7 @@ fn messages_of_one_connection_arrive_in_order_with_their_sender() {
 }
 
 #[test]
-fn the_longest_payload_passes_and_a_longer_one_is_refused() {
+fn maximum_payload_is_delivered_and_a_longer_one_is_rejected() {
     on_tokio(async {
         let (one, two, _) = pair().await;
         let mut inbox = two.bind(PORT, 1).unwrap();
@@ -238,7 +238,7 @@ fn the_longest_payload_passes_and_a_longer_one_is_refused() {
 }
 
 #[test]
-fn a_node_reaches_itself_without_an_address() {
+fn node_sends_to_itself_without_an_address() {
     on_tokio(async {
         let network = TcpNetwork::bind(ANY).await.unwrap();
         let one = build(ONE, network);
@@ -251,7 +251,7 @@ fn a_node_reaches_itself_without_an_address() {
 }
 
 #[test]
-fn a_peer_that_went_away_becomes_unreachable_and_reachable_again_once_it_is_back() {
+fn stopped_peer_is_unreachable_until_it_restarts() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -268,7 +268,7 @@ fn a_peer_that_went_away_becomes_unreachable_and_reachable_again_once_it_is_back
 }
 
 #[test]
-fn a_peer_that_is_heard_of_again_can_be_answered_at_once() {
+fn restarted_peer_is_reachable_as_soon_as_it_sends() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut at_one = one.bind(PORT, 4).unwrap();
@@ -286,7 +286,7 @@ fn a_peer_that_is_heard_of_again_can_be_answered_at_once() {
 }
 
 #[test]
-fn the_queue_towards_a_peer_that_reads_nothing_is_bounded() {
+fn queue_to_a_peer_that_does_not_read_is_bounded() {
     on_tokio(async {
         let silent = TcpListener::bind(ANY).await.unwrap();
         let network = TcpNetwork::bind(ANY).await.unwrap();
@@ -301,7 +301,7 @@ fn the_queue_towards_a_peer_that_reads_nothing_is_bounded() {
 }
 
 #[test]
-fn dropping_the_runtime_ends_its_tasks() {
+fn dropping_the_runtime_stops_its_tasks() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -320,7 +320,7 @@ async fn drain(inbox: &mut Inbox) -> Option<Message> {
 }
 
 #[test]
-fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
+fn invalid_bytes_close_only_their_own_connection() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -338,7 +338,7 @@ fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
 }
 
 #[test]
-fn a_frame_that_is_cut_short_is_not_delivered() {
+fn truncated_frame_is_not_delivered() {
     on_tokio(async {
         let (_one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();

@@ -104,7 +104,7 @@ fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
 }
 
 #[test]
-fn whoever_says_something_wrong_is_refused_with_a_reason() {
+fn invalid_input_is_rejected_and_logged_once() {
     logged(async |log| {
         let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
         for (bytes, reason) in wrong_bytes() {
@@ -155,7 +155,7 @@ pub(super) async fn rejected_on_both_sides(
 }
 
 #[test]
-fn nodes_that_are_wrong_here_are_told_why() {
+fn misconfigured_nodes_receive_the_rejection_reason() {
     logged(async |log| {
         let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
         // The second node must be known before another peer claims its ID.
@@ -201,7 +201,7 @@ fn nodes_that_are_wrong_here_are_told_why() {
 }
 
 #[test]
-fn a_node_takes_the_place_of_one_that_has_gone() {
+fn node_id_is_reusable_after_its_holder_closes() {
     on_tokio(async {
         let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
         let address = one.local_address();
@@ -233,7 +233,7 @@ async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
 }
 
 #[test]
-fn long_messages_that_arrive_at_the_same_time_are_bounded() {
+fn concurrent_large_messages_are_bounded() {
     on_tokio(async {
         let one = TcpNetwork::bind(ANY).await.unwrap();
         // The connections must not time out during the test.
@@ -257,7 +257,7 @@ fn long_messages_that_arrive_at_the_same_time_are_bounded() {
 }
 
 #[test]
-fn messages_that_never_end_are_bounded_in_time() {
+fn incomplete_large_messages_time_out() {
     on_tokio(async {
         let one = TcpNetwork::bind(ANY).await.unwrap();
         let one = one.silence_limit(Duration::from_millis(100));
@@ -277,7 +277,7 @@ fn messages_that_never_end_are_bounded_in_time() {
 }
 
 #[test]
-fn a_node_that_others_reach_without_tls_warns_of_it_unless_that_is_meant() {
+fn plaintext_beyond_loopback_warns_unless_tls_is_disabled_explicitly() {
     logged(async |log| {
         let everywhere = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
         let meant = TcpNetwork::bind(everywhere).await.unwrap().without_tls();

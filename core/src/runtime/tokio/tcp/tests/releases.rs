@@ -7,7 +7,7 @@
 use super::*;
 
 #[test]
-fn an_older_release_that_connects_hears_nothing_which_would_end_its_connection() {
+fn release_without_heartbeats_is_sent_no_responses() {
     on_tokio(async {
         let (_one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -26,7 +26,7 @@ fn an_older_release_that_connects_hears_nothing_which_would_end_its_connection()
 }
 
 #[test]
-fn an_older_release_that_never_answers_receives_everything_over_one_connection() {
+fn release_without_heartbeats_keeps_one_connection() {
     on_tokio(async {
         let old = TcpListener::bind(ANY).await.unwrap();
         let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
@@ -64,7 +64,7 @@ fn an_older_release_that_never_answers_receives_everything_over_one_connection()
 const HEARTBEAT: &[u8] = b"\x00\x00\x00\x0c\xff\xffstdfst alive";
 
 #[test]
-fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
+fn release_with_plain_heartbeats_gets_one_byte_per_heartbeat() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -89,7 +89,7 @@ fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
 }
 
 #[test]
-fn the_release_before_takes_every_note_for_a_sign_of_life() {
+fn release_with_plain_heartbeats_accepts_control_messages() {
     on_tokio(async {
         let old = TcpListener::bind(ANY).await.unwrap();
         let one = TcpNetwork::bind(ANY).await.unwrap().cluster("shop");

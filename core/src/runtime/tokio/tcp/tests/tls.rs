@@ -55,7 +55,7 @@ async fn connect(cluster: &Exchange, client: ClientConfig) {
 }
 
 #[test]
-fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
+fn client_without_a_valid_certificate_is_rejected_with_a_reason() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
@@ -106,7 +106,7 @@ async fn foreign_node(files: &TempDir, own: &Authority, known: &Authority) -> Tc
 }
 
 #[test]
-fn nodes_that_use_tls_in_another_way_are_told_why() {
+fn nodes_with_mismatched_tls_settings_receive_the_reason() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
@@ -144,7 +144,7 @@ async fn send_until_logged(cluster: &mut Exchange, log: &Log, node: &TokioRuntim
 }
 
 #[test]
-fn files_that_do_not_go_together_are_refused_at_the_start() {
+fn mismatched_tls_files_fail_the_build() {
     on_tokio(async {
         let files = tempfile::tempdir().unwrap();
         let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
@@ -233,7 +233,7 @@ fn certificates_are_replaced_while_the_nodes_run() {
 }
 
 #[test]
-fn a_certificate_that_expires_soon_is_warned_of() {
+fn certificate_that_expires_soon_logs_a_warning() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let authority = Authority::new("ours");
@@ -257,7 +257,7 @@ fn a_certificate_that_expires_soon_is_warned_of() {
 }
 
 #[test]
-fn a_cluster_changes_over_to_tls_node_by_node() {
+fn cluster_migrates_to_tls_node_by_node() {
     on_tokio(async {
         let files = tempfile::tempdir().unwrap();
         let authority = Authority::new("ours");
