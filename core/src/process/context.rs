@@ -2,9 +2,7 @@
 
 use std::error::Error;
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
-use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::control::{Control, Start, StartInfo};
@@ -16,8 +14,7 @@ use crate::event::Event;
 use crate::failure::Failure;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, NodeId, Port, Runtime, SendError};
-use crate::types::ProcessId;
-use crate::types::{ExitReason, IntoExit};
+use crate::types::{ExitReason, IntoExit, ProcessId};
 
 /// Options for spawning a process.
 #[derive(Debug, Clone)]
@@ -107,20 +104,8 @@ impl<R: Runtime> Context<R> {
 
     /// Casts to another runtime type. See [`Node::cast`].
     pub(crate) fn cast<S: Runtime>(self) -> Context<S> {
-        let Self {
-            node,
-            process,
-            path,
-            callers,
-            control,
-        } = self;
-        Context {
-            node: node.cast(),
-            process,
-            path,
-            callers,
-            control,
-        }
+        let node = self.node.cast();
+        Context::new(node, self.process, self.path, self.callers, self.control)
     }
 
     pub(super) const fn control(&self) -> &Arc<Control> {
@@ -165,19 +150,19 @@ impl<R: Runtime> Context<R> {
     /// Notifies the supervisor that startup is complete. Required only if the child's spec
     /// requests an acknowledgement. Only the first acknowledgement has an effect.
     pub fn ready(&self) {
-        self.control.answer_start(Start::Ready(None));
+        self.control.acknowledge_start(Start::Ready(None));
     }
 
     /// Like [`ready`](Self::ready), but passes `info` to the caller that started the child.
     pub fn ready_with(&self, info: StartInfo) {
-        self.control.answer_start(Start::Ready(Some(info)));
+        self.control.acknowledge_start(Start::Ready(Some(info)));
     }
 
     /// Notifies the supervisor that this process declines to start. The body should return
     /// the resulting exit reason.
     #[must_use]
     pub fn ignore(&self) -> ExitReason {
-        self.control.answer_start(Start::Ignored);
+        self.control.acknowledge_start(Start::Ignored);
         ExitReason::Normal
     }
 
@@ -223,13 +208,8 @@ impl<R: Runtime> Context<R> {
     pub fn link(&self, other: ProcessId) {
         self.node.with_table(|table, wakers| {
             if !table.link(self.process, other) {
-                table.exit(
-                    self.process,
-                    Some(other),
-                    &ExitReason::NoProcess,
-                    true,
-                    wakers,
-                );
+                let reason = ExitReason::NoProcess;
+                table.exit(self.process, Some(other), &reason, true, wakers);
             }
         });
     }
@@ -243,8 +223,8 @@ impl<R: Runtime> Context<R> {
     /// exited, the signal is delivered immediately with [`ExitReason::NoProcess`].
     pub fn monitor(&self, target: ProcessId) -> MonitorRef {
         self.node.with_table(|table, wakers| {
-            let (monitor, refused) = table.watch(target, Watcher::Process(self.process));
-            if refused.is_some() {
+            let (monitor, rejected) = table.watch(target, Watcher::Process(self.process));
+            if rejected.is_some() {
                 let reason = ExitReason::NoProcess;
                 let signal = Signal::Down {
                     monitor,
@@ -259,7 +239,7 @@ impl<R: Runtime> Context<R> {
 
     /// Removes a monitor, and discards its signal if that is already queued.
     pub fn demonitor(&self, monitor: MonitorRef) {
-        self.node.lock().unwatch(self.process, monitor);
+        self.node.table().unwatch(self.process, monitor);
     }
 
     /// Sends an exit signal to another process. See [`Node::exit`].
@@ -287,10 +267,10 @@ impl<R: Runtime> Context<R> {
     {
         result.map_err(|error| {
             Failure::deliver(
-                self.node.next_failure(),
+                self.node.next_failure_id(),
                 Some(self.process),
-                Some(self.control.ended.clone()),
-                self.node.book(),
+                Some(self.control.interrupted.clone()),
+                self.node.sink(),
                 error,
             )
         })
@@ -312,16 +292,6 @@ impl<R: Runtime> Context<R> {
     /// Emits an event.
     pub(crate) fn announce(&self, event: &Event) {
         self.node.announce(event);
-    }
-
-    /// Returns `true` if this process is about to be terminated, regardless of its body.
-    pub(super) fn is_ending(&self) -> bool {
-        self.control.is_ending()
-    }
-
-    /// Polls for the next signal, giving priority to exit requests.
-    pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
-        self.control.poll_urgent_signal(waker)
     }
 
     /// Spawns a child of this process. Intended for custom supervisors; other code should

@@ -5,16 +5,16 @@ use std::any::Any;
 use std::collections::VecDeque;
 use std::fmt;
 use std::sync::atomic::AtomicBool;
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::task::{Poll, Waker};
 
 use super::reply::ReplySender;
 use super::signal::{MonitorRef, Signal};
-use crate::failure::EndedFlag;
+use crate::failure::InterruptFlag;
 use crate::runtime::AnyRuntime;
 use crate::runtime::audit::FailureEvidence;
-use crate::types::ExitReason;
-use crate::types::ProcessId;
+use crate::sync::{Mutex, register_waker};
+use crate::types::{ExitReason, ProcessId};
 
 /// A value that a child passes to its starter with the start acknowledgement.
 #[derive(Clone)]
@@ -64,15 +64,9 @@ struct State {
 pub(crate) struct Control {
     state: Mutex<State>,
     /// Set while the body is dropped externally. See `failure`.
-    pub(crate) ended: EndedFlag,
+    pub(crate) interrupted: InterruptFlag,
     /// The runtime and this process, if the runtime is audited.
     pub(super) audited: OnceLock<Box<(AnyRuntime, ProcessId)>>,
-}
-
-/// Whether a process may continue or must exit.
-pub(super) enum Verdict {
-    Run,
-    End(ExitReason),
 }
 
 impl Control {
@@ -87,7 +81,7 @@ impl Control {
                 receiver: None,
                 task: None,
             }),
-            ended: Arc::new(AtomicBool::new(false)),
+            interrupted: Arc::new(AtomicBool::new(false)),
             audited: OnceLock::new(),
         }
     }
@@ -106,28 +100,20 @@ impl Control {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    /// Returns whether the process may continue, and registers `waker` for changes. A kill
+    /// Returns the reason if the process must exit, and registers `waker` for changes. A kill
     /// takes precedence over any other exit reason.
-    pub(super) fn verdict(&self, waker: &Waker) -> Verdict {
-        let mut state = self.lock();
-        match &state.task {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.task = Some(waker.clone()),
-        }
+    pub(super) fn pending_exit(&self, waker: &Waker) -> Option<ExitReason> {
+        let mut state = self.state.lock();
+        register_waker(&mut state.task, waker);
         if state.kill {
-            Verdict::End(ExitReason::Killed)
+            Some(ExitReason::Killed)
         } else {
-            state.exit.clone().map_or(Verdict::Run, Verdict::End)
+            state.exit.clone()
         }
     }
 
     pub(super) fn kill(&self) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.kill = true;
         state.task.take()
     }
@@ -138,7 +124,7 @@ impl Control {
         reason: &ExitReason,
         linked: bool,
     ) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if state.trap {
             let signal = Signal::Exit {
                 from,
@@ -167,52 +153,45 @@ impl Control {
         if let Signal::ChildExited { process, reason } = &signal {
             self.attest(Some(*process), true, reason);
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.signals.push_back(signal);
         state.receiver.take()
     }
 
-    pub(super) fn forget_monitor(&self, gone: MonitorRef) {
-        self.lock()
-            .signals
-            .retain(|signal| !matches!(signal, Signal::Down { monitor, .. } if *monitor == gone));
+    pub(super) fn discard_down_signal(&self, removed: MonitorRef) {
+        self.state.lock().signals.retain(
+            |signal| !matches!(signal, Signal::Down { monitor, .. } if *monitor == removed),
+        );
     }
 
     /// Removes the queued signal for the normal exit of a linked process.
-    pub(super) fn forget_normal_end(&self, of: ProcessId) {
-        self.lock().signals.retain(|signal| {
-            let Signal::Exit {
-                from,
-                reason,
-                linked,
-            } = signal
-            else {
-                return true;
-            };
-            !(*linked && *from == Some(of) && *reason == ExitReason::Normal)
-        });
+    pub(super) fn discard_normal_exit(&self, of: ProcessId) {
+        let normal_exit = Signal::Exit {
+            from: Some(of),
+            reason: ExitReason::Normal,
+            linked: true,
+        };
+        let mut state = self.state.lock();
+        state.signals.retain(|signal| *signal != normal_exit);
     }
 
     pub(super) fn set_trap(&self, trap: bool) -> bool {
-        std::mem::replace(&mut self.lock().trap, trap)
+        std::mem::replace(&mut self.state.lock().trap, trap)
     }
 
     pub(super) fn poll_signal(&self, waker: &Waker) -> Poll<Signal> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         if let Some(signal) = state.signals.pop_front() {
             return Poll::Ready(signal);
         }
-        match &state.receiver {
-            Some(known) if known.will_wake(waker) => {}
-            _ => state.receiver = Some(waker.clone()),
-        }
+        register_waker(&mut state.receiver, waker);
         Poll::Pending
     }
 
     /// Like `poll_signal`, but gives priority to exit requests.
-    pub(super) fn poll_urgent_signal(&self, waker: &Waker) -> Poll<Signal> {
+    pub(super) fn poll_priority_signal(&self, waker: &Waker) -> Poll<Signal> {
         let request = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let is_request = |signal: &Signal| matches!(signal, Signal::Exit { linked: false, .. });
             let position = state.signals.iter().position(is_request);
             position.and_then(|position| state.signals.remove(position))
@@ -221,29 +200,29 @@ impl Control {
     }
 
     /// Returns `true` if the process is about to be terminated, regardless of its body.
-    pub(super) fn is_ending(&self) -> bool {
-        let state = self.lock();
+    pub(super) fn is_terminating(&self) -> bool {
+        let state = self.state.lock();
         state.kill || state.exit.is_some()
     }
 
     pub(super) fn try_signal(&self) -> Option<Signal> {
-        self.lock().signals.pop_front()
+        self.state.lock().signals.pop_front()
     }
 
     /// Returns `true` if a start acknowledgement is expected and has not been sent.
     pub(super) fn is_start_awaited(&self) -> bool {
-        self.lock().start.is_some()
+        self.state.lock().start.is_some()
     }
 
     /// Returns `true` if exit signals are delivered as [`Signal`]s.
     pub(super) fn traps_exits(&self) -> bool {
-        self.lock().trap
+        self.state.lock().trap
     }
 
     /// Sends the start acknowledgement, unless one was already sent. Returns `true` if it
     /// was delivered; the supervisor may have stopped waiting.
-    pub(super) fn answer_start(&self, start: Start) -> bool {
-        let reply = self.lock().start.take();
+    pub(super) fn acknowledge_start(&self, start: Start) -> bool {
+        let reply = self.state.lock().start.take();
         reply.is_some_and(|reply| reply.send(start).is_ok())
     }
 }

@@ -1,26 +1,29 @@
 //! A oneshot channel for replies, exit reasons and acknowledgements.
 
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::failure::Unread;
+use crate::sync::{Mutex, register_waker};
 
 enum State<T> {
     Waiting(Option<Waker>),
     Sent(Unread<T>),
-    Over,
+    Closed,
 }
 
-struct Shared<T>(Mutex<State<T>>);
-
-impl<T> Shared<T> {
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl<T> State<T> {
+    /// Closes the channel, and returns the value if one was sent.
+    fn close(&mut self) -> Option<T> {
+        match std::mem::replace(self, Self::Closed) {
+            Self::Sent(value) => Some(value.read()),
+            Self::Waiting(_) | Self::Closed => None,
+        }
     }
 }
+
+type Shared<T> = Mutex<State<T>>;
 
 /// The sending half. Dropping it resolves the receiver with `None`.
 pub(crate) struct ReplySender<T>(Option<Arc<Shared<T>>>);
@@ -30,7 +33,7 @@ pub(crate) struct ReplyReceiver<T>(Arc<Shared<T>>);
 
 /// Creates a oneshot channel.
 pub(crate) fn reply<T>() -> (ReplySender<T>, ReplyReceiver<T>) {
-    let shared = Arc::new(Shared(Mutex::new(State::Waiting(None))));
+    let shared = Arc::new(Mutex::new(State::Waiting(None)));
     (ReplySender(Some(shared.clone())), ReplyReceiver(shared))
 }
 
@@ -49,23 +52,23 @@ impl<T> ReplySender<T> {
     /// Like [`send`](Self::send), for a value that may carry a failure.
     pub(crate) fn send_unread(mut self, value: Unread<T>) -> Result<(), Unread<T>> {
         match self.0.take() {
-            Some(shared) => conclude(&shared, Some(value)),
+            Some(shared) => complete(&shared, Some(value)),
             None => Err(value),
         }
     }
 }
 
-fn conclude<T>(shared: &Shared<T>, value: Option<Unread<T>>) -> Result<(), Unread<T>> {
+fn complete<T>(shared: &Shared<T>, value: Option<Unread<T>>) -> Result<(), Unread<T>> {
     let waker = {
         let mut state = shared.lock();
         match (&mut *state, value) {
             (State::Waiting(waker), value) => {
                 let waker = waker.take();
-                *state = value.map_or(State::Over, State::Sent);
+                *state = value.map_or(State::Closed, State::Sent);
                 waker
             }
-            (State::Sent(_) | State::Over, Some(value)) => return Err(value),
-            (State::Sent(_) | State::Over, None) => None,
+            (State::Sent(_) | State::Closed, Some(value)) => return Err(value),
+            (State::Sent(_) | State::Closed, None) => None,
         }
     };
     if let Some(waker) = waker {
@@ -78,7 +81,7 @@ impl<T> Drop for ReplySender<T> {
     fn drop(&mut self) {
         if let Some(shared) = self.0.take() {
             // Cannot fail, because there is no value to return.
-            conclude(&shared, None).unwrap_or(());
+            complete(&shared, None).unwrap_or(());
         }
     }
 }
@@ -87,22 +90,16 @@ impl<T> ReplyReceiver<T> {
     /// Takes the value, if it has been sent.
     pub(crate) fn try_take(&mut self) -> Option<T> {
         let mut state = self.0.lock();
-        if matches!(&*state, State::Sent(_)) {
-            match std::mem::replace(&mut *state, State::Over) {
-                State::Sent(value) => return Some(value.read()),
-                State::Waiting(_) | State::Over => {}
-            }
+        match &*state {
+            State::Waiting(_) => None,
+            State::Sent(_) | State::Closed => state.close(),
         }
-        None
     }
 
     /// Atomically takes the value, if any, and closes the channel. A value is either taken
     /// here or returned to its sender, and never lost.
     pub(crate) fn close(&mut self) -> Option<T> {
-        match std::mem::replace(&mut *self.0.lock(), State::Over) {
-            State::Sent(value) => Some(value.read()),
-            State::Waiting(_) | State::Over => None,
-        }
+        self.0.lock().close()
     }
 }
 
@@ -114,23 +111,17 @@ impl<T> Future for ReplyReceiver<T> {
         let mut state = self.0.lock();
         match &mut *state {
             State::Waiting(waker) => {
-                match waker {
-                    Some(known) if known.will_wake(context.waker()) => {}
-                    _ => *waker = Some(context.waker().clone()),
-                }
+                register_waker(waker, context.waker());
                 Poll::Pending
             }
-            State::Sent(_) | State::Over => match std::mem::replace(&mut *state, State::Over) {
-                State::Sent(value) => Poll::Ready(Some(value.read())),
-                State::Waiting(_) | State::Over => Poll::Ready(None),
-            },
+            State::Sent(_) | State::Closed => Poll::Ready(state.close()),
         }
     }
 }
 
 impl<T> Drop for ReplyReceiver<T> {
     fn drop(&mut self) {
-        let unread = std::mem::replace(&mut *self.0.lock(), State::Over);
+        let unread = std::mem::replace(&mut *self.0.lock(), State::Closed);
         // The value may hold locks or replies of its own; drop it outside the lock.
         drop(unread);
     }

@@ -1,22 +1,20 @@
 //! The future of a process, which runs the body and then publishes the exit.
 
 use std::any::Any;
-use std::future::Future;
 use std::panic::AssertUnwindSafe;
 use std::pin::Pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::task::{Context, Poll, Waker};
 
-use super::control::{Control, Verdict};
-use super::current::Polled;
+use super::control::Control;
+use super::current::PollGuard;
 use super::node::Node;
-use super::panic_place;
+use super::panic_location;
 use crate::failure::FailureBook as _;
 use crate::runtime::BoxFuture;
 use crate::runtime::audit::FailureEvidence;
-use crate::types::ExitReason;
-use crate::types::ProcessId;
+use crate::types::{ExitReason, ProcessId};
 
 /// A boxed body.
 pub(super) type Body = BoxFuture<'static, ExitReason>;
@@ -30,7 +28,7 @@ pub(super) struct ProcessTask {
     body: Option<Body>,
     reason: Option<ExitReason>,
     /// The source location of the panic, if known.
-    place: Option<Box<str>>,
+    location: Option<Box<str>>,
     published: bool,
 }
 
@@ -42,13 +40,13 @@ impl ProcessTask {
             control,
             body: Some(body),
             reason: None,
-            place: None,
+            location: None,
             published: false,
         }
     }
 
     fn run(&mut self, context: &mut Context<'_>) -> Poll<ExitReason> {
-        if let Verdict::End(reason) = self.control.verdict(context.waker()) {
+        if let Some(reason) = self.control.pending_exit(context.waker()) {
             return Poll::Ready(self.drop_body(reason));
         }
         let Some(body) = self.body.as_mut() else {
@@ -56,7 +54,7 @@ impl ProcessTask {
         };
         let (process, table) = (self.process, self.node.table_address());
         let poll = AssertUnwindSafe(|| {
-            let _polled = Polled::begin(process, table);
+            let _guard = PollGuard::begin(process, table);
             body.as_mut().poll(context)
         });
         match std::panic::catch_unwind(poll) {
@@ -76,7 +74,7 @@ impl ProcessTask {
     /// Drops an unfinished body. A panic in a destructor replaces the exit reason.
     fn drop_body(&mut self, reason: ExitReason) -> ExitReason {
         self.node.attest(FailureEvidence::Interrupted(self.process));
-        self.control.ended.store(true, Ordering::Release);
+        self.control.interrupted.store(true, Ordering::Release);
         let body = self.body.take();
         match std::panic::catch_unwind(AssertUnwindSafe(|| drop(body))) {
             Ok(()) => reason,
@@ -86,7 +84,7 @@ impl ProcessTask {
 
     fn panicked(&mut self, payload: &(dyn Any + Send)) -> ExitReason {
         let text = crate::runtime::panic_text(payload);
-        self.place = panic_place::of(&text);
+        self.location = panic_location::take(&text);
         ExitReason::Panic(text.into())
     }
 }
@@ -113,9 +111,9 @@ impl Future for ProcessTask {
         }
         if let (Some(reason), false) = (&this.reason, this.published) {
             this.published = true;
-            let place = this.place.as_deref();
+            let location = this.location.as_deref();
             this.node
-                .publish(this.process, &this.control, reason, place);
+                .publish(this.process, &this.control, reason, location);
         }
         Poll::Ready(())
     }
@@ -129,9 +127,9 @@ impl Drop for ProcessTask {
             let reason = self.drop_body(ExitReason::Killed);
             let reason = self.reason.take().unwrap_or(reason);
             self.node.begin_exit(self.process, Waker::noop());
-            let place = self.place.as_deref();
+            let location = self.location.as_deref();
             self.node
-                .publish(self.process, &self.control, &reason, place);
+                .publish(self.process, &self.control, &reason, location);
         }
     }
 }

@@ -1,13 +1,13 @@
 //! The set of start acknowledgements that a supervisor is waiting for.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 
 use crate::process::reply::ReplyReceiver;
 use crate::process::{ProcessId, Start};
+use crate::sync::Mutex;
 
 #[derive(Default)]
 struct Woken {
@@ -15,24 +15,14 @@ struct Woken {
     supervisor: Option<Waker>,
 }
 
-#[derive(Default)]
-struct Shared(Mutex<Woken>);
-
-impl Shared {
-    fn lock(&self) -> MutexGuard<'_, Woken> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// A waker that records which child responded and wakes the supervisor, so that the cost of
 /// an acknowledgement is independent of the number outstanding.
-struct Mark {
+struct ChildWaker {
     process: ProcessId,
-    shared: Arc<Shared>,
+    shared: Arc<Mutex<Woken>>,
 }
 
-impl Wake for Mark {
+impl Wake for ChildWaker {
     fn wake(self: Arc<Self>) {
         let waker = {
             let mut woken = self.shared.lock();
@@ -51,15 +41,15 @@ pub(super) struct Acknowledgements {
     receivers: BTreeMap<ProcessId, ReplyReceiver<Start>>,
     /// Acknowledgements that arrived before [`expect`](Self::expect).
     early: VecDeque<(ProcessId, Start)>,
-    shared: Arc<Shared>,
+    shared: Arc<Mutex<Woken>>,
 }
 
 impl Acknowledgements {
     /// Registers `process` as awaiting acknowledgement.
     pub(super) fn expect(&mut self, process: ProcessId, mut receiver: ReplyReceiver<Start>) {
         let shared = self.shared.clone();
-        let mark = Waker::from(Arc::new(Mark { process, shared }));
-        match Pin::new(&mut receiver).poll(&mut Context::from_waker(&mark)) {
+        let waker = Waker::from(Arc::new(ChildWaker { process, shared }));
+        match Pin::new(&mut receiver).poll(&mut Context::from_waker(&waker)) {
             Poll::Pending => {
                 self.receivers.insert(process, receiver);
             }
@@ -69,8 +59,8 @@ impl Acknowledgements {
 
     /// Removes an exited process and returns its acknowledgement, if it sent one.
     pub(super) fn close(&mut self, process: ProcessId) -> Option<Start> {
-        if let Some(place) = self.early.iter().position(|(early, _)| *early == process) {
-            return self.early.remove(place).map(|(_, start)| start);
+        if let Some(index) = self.early.iter().position(|(early, _)| *early == process) {
+            return self.early.remove(index).map(|(_, start)| start);
         }
         self.receivers.remove(&process)?.try_take()
     }

@@ -2,28 +2,20 @@
 
 use std::time::Duration;
 
-use super::child_info::{ChildCount, ChildInfo, StartedChild};
-use super::child_spec::{ChildSpec, Factory};
-use super::dynamic_spec::DynamicSupervisorFlags;
-use super::error::{
-    CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
-    StartChildError, StopError, TerminateChildError, WhichChildError,
-};
-use super::group_call::{GroupCall, GroupRequest};
-use super::machine::Reply;
-use super::pool::{ChildName, PoolCall};
-use super::request::{CAPACITY, Refused, RequestSender};
-use super::supervisor_spec::{SupervisorFlags, SupervisorSpec};
+use super::child_spec::Factory;
+use super::error::{CallError, StopError};
+use super::machine::{CAPACITY, Reply, StaticCall, StaticRequest};
+use super::request::{RequestSender, SendError};
 use crate::label::Label;
 use crate::process::reply::reply;
-use crate::process::{ExitReason, Node, ProcessId, StartInfo};
+use crate::process::{ExitReason, Node, ProcessId};
 use crate::runtime::{BoxFuture, Elapsed, timeout};
 
 /// The default call timeout. Longer than a worker's default shutdown timeout of 5 s.
 const CALL_LIMIT: Duration = Duration::from_secs(30);
 
 /// The future of a response.
-pub(super) type Answered<'a, T> = BoxFuture<'a, Result<T, CallError>>;
+pub(super) type ResponseFuture<'a, T> = BoxFuture<'a, Result<T, CallError>>;
 
 /// Sends requests of type `Q` to one supervisor.
 pub(super) struct Client<Q> {
@@ -61,19 +53,19 @@ impl<Q: Send> Client<Q> {
     ///
     /// Dropping the future cancels the request, unless the supervisor has begun processing
     /// it.
-    pub(super) fn ask<T: Send + 'static>(
+    pub(super) fn request<T: Send + 'static>(
         &self,
         request: impl FnOnce(Reply<T>) -> Q,
-    ) -> Answered<'_, T> {
+    ) -> ResponseFuture<'_, T> {
         let (sender, receiver) = reply();
         let sent = self.requests.send(request(sender));
         Box::pin(async move {
-            sent.map_err(|refused| match refused {
-                Refused::Closed => CallError::Gone,
-                Refused::Full => CallError::Overloaded { limit: CAPACITY },
+            sent.map_err(|rejected| match rejected {
+                SendError::Closed => CallError::Gone,
+                SendError::Full => CallError::Overloaded { limit: CAPACITY },
             })?;
             match timeout(self.node.runtime(), self.limit, receiver).await {
-                Ok(answer) => answer.ok_or(CallError::Gone),
+                Ok(response) => response.ok_or(CallError::Gone),
                 Err(Elapsed { limit }) => Err(CallError::TimedOut { limit }),
             }
         })
@@ -84,23 +76,23 @@ impl<Q: Send> Client<Q> {
     pub(super) fn stop(&self, limit: Duration) -> BoxFuture<'_, Result<ExitReason, StopError>> {
         let (node, process) = (&self.node, self.process);
         Box::pin(async move {
-            let ended = node.watch_exit(process);
+            let exited = node.watch_exit(process);
             node.exit(process, &ExitReason::SHUTDOWN);
-            let caller = node.caller_below(process);
+            let caller = node.calling_descendant(process);
             if caller.is_some_and(|caller| caller.traps_exits) {
                 // The caller would wait for its own exit. A caller that does not trap exits
                 // is terminated while it waits.
                 return Err(StopError::WouldDeadlock);
             }
-            match timeout(node.runtime(), limit, ended).await {
+            match timeout(node.runtime(), limit, exited).await {
                 Ok(Some(reason)) => Ok(reason),
                 Ok(None) => Err(StopError::Gone),
                 Err(_) => {
-                    let ended = node.watch_exit(process);
+                    let exited = node.watch_exit(process);
                     node.kill(process);
                     // `None` means that the supervisor exited between the timeout and the
                     // kill.
-                    drop(ended.await);
+                    drop(exited.await);
                     Err(StopError::Killed { limit })
                 }
             }
@@ -112,130 +104,26 @@ impl<Q: Send> Client<Q> {
     pub(super) fn ended(&self) -> BoxFuture<'_, ExitReason> {
         Box::pin(async move {
             let reason = self.node.watch_exit(self.process).await;
-            self.requests.end_reason(reason)
+            self.requests.exit_reason(reason)
         })
     }
 
     /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
-        self.requests.gave_up()
+    pub(super) fn limit_exceeded(&self) -> Option<Label> {
+        self.requests.limit_exceeded()
     }
 }
 
-/// The calls to a static supervisor.
-impl Client<GroupRequest<Factory>> {
-    fn call<T: Send + 'static>(
+impl Client<StaticRequest<Factory>> {
+    /// Sends a call to a static supervisor, with the caller's position in the tree.
+    pub(super) fn call<T: Send + 'static>(
         &self,
-        call: impl FnOnce(Reply<T>) -> GroupCall<Factory>,
-    ) -> Answered<'_, T> {
-        let caller = self.node.caller_below(self.process);
-        self.ask(|reply| GroupRequest {
+        call: impl FnOnce(Reply<T>) -> StaticCall<Factory>,
+    ) -> ResponseFuture<'_, T> {
+        let caller = self.node.calling_descendant(self.process);
+        self.request(|reply| StaticRequest {
             call: call(reply),
             caller,
         })
-    }
-
-    pub(super) fn start_child(
-        &self,
-        spec: ChildSpec,
-    ) -> Answered<'_, Result<StartedChild, StartChildError>> {
-        let policy = Box::new(spec.policy);
-        self.call(|reply| GroupCall::Start(policy, spec.factory, reply))
-    }
-
-    pub(super) fn restart_child(
-        &self,
-        id: Label,
-    ) -> Answered<'_, Result<StartedChild, RestartChildError>> {
-        self.call(|reply| GroupCall::Restart(id, reply))
-    }
-
-    pub(super) fn restart_group(&self, id: Label) -> Answered<'_, Result<(), RestartGroupError>> {
-        self.call(|reply| GroupCall::RestartGroup(id, reply))
-    }
-
-    pub(super) fn terminate_child(
-        &self,
-        id: Label,
-    ) -> Answered<'_, Result<(), TerminateChildError>> {
-        self.call(|reply| GroupCall::Terminate(id, reply))
-    }
-
-    pub(super) fn delete_child(&self, id: Label) -> Answered<'_, Result<(), DeleteChildError>> {
-        self.call(|reply| GroupCall::Delete(id, reply))
-    }
-
-    pub(super) fn which_children(&self) -> Answered<'_, Vec<ChildInfo>> {
-        self.call(GroupCall::WhichAll)
-    }
-
-    pub(super) fn which_child(
-        &self,
-        id: Label,
-    ) -> Answered<'_, Result<ChildInfo, WhichChildError>> {
-        self.call(|reply| GroupCall::Which(id, reply))
-    }
-
-    pub(super) fn count_children(&self) -> Answered<'_, ChildCount> {
-        self.call(GroupCall::Count)
-    }
-
-    pub(super) fn reconfigure(
-        &self,
-        flags: SupervisorFlags,
-    ) -> Answered<'_, Result<(), ReconfigureError>> {
-        self.call(|reply| GroupCall::Reconfigure(flags, reply))
-    }
-
-    pub(super) fn upgrade(
-        &self,
-        spec: SupervisorSpec,
-    ) -> Answered<'_, Result<(), ReconfigureError>> {
-        let children = spec.children.into_iter();
-        let children = children.map(|child| (child.policy, child.factory));
-        let children = children.collect();
-        self.call(|reply| GroupCall::Upgrade(spec.flags, children, reply))
-    }
-
-    pub(super) fn child_info(&self, id: Label) -> Answered<'_, Option<StartInfo>> {
-        self.call(|reply| GroupCall::Handle(id, reply))
-    }
-}
-
-/// The calls to a dynamic supervisor.
-impl Client<PoolCall<Factory>> {
-    pub(super) fn start_child(
-        &self,
-        spec: ChildSpec,
-    ) -> Answered<'_, Result<StartedChild, StartChildError>> {
-        let policy = Box::new(spec.policy);
-        self.ask(|reply| PoolCall::Start(policy, spec.factory, reply))
-    }
-
-    pub(super) fn terminate_child(
-        &self,
-        child: ChildName,
-    ) -> Answered<'_, Result<(), TerminateChildError>> {
-        let caller = self.node.caller_below(self.process);
-        self.ask(|reply| PoolCall::Terminate {
-            child,
-            caller: caller.map(|below| below.child),
-            reply,
-        })
-    }
-
-    pub(super) fn which_children(&self) -> Answered<'_, Vec<ChildInfo>> {
-        self.ask(PoolCall::WhichAll)
-    }
-
-    pub(super) fn count_children(&self) -> Answered<'_, ChildCount> {
-        self.ask(PoolCall::Count)
-    }
-
-    pub(super) fn reconfigure(
-        &self,
-        flags: DynamicSupervisorFlags,
-    ) -> Answered<'_, Result<(), ReconfigureError>> {
-        self.ask(|reply| PoolCall::Reconfigure(flags, reply))
     }
 }

@@ -1,22 +1,22 @@
-//! The handle of a static supervisor.
+//! The handles of static and dynamic supervisors.
 
 use std::fmt;
 use std::marker::PhantomData;
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::child_info::{ChildCount, ChildInfo, StartedChild};
-use super::child_spec::{ChildSpec, Factory};
-use super::client::{Answered, Client};
-use super::dynamic_handle::DynamicSupervisorRef;
+use super::child_spec::{ChildSpec, Factory, child_parts};
+use super::client::{Client, ResponseFuture};
 use super::error::{
     CallError, DeleteChildError, ReconfigureError, RestartChildError, RestartGroupError,
     StartChildError, StopError, TerminateChildError, WhichChildError,
 };
-use super::group_call::GroupRequest;
-use super::nested_ref::NestedRef;
-use super::supervisor_spec::{SupervisorFlags, SupervisorSpec};
+use super::machine::{ChildSelector, DynamicCall, StaticCall, StaticRequest};
+use super::policy::{DynamicSupervisorFlags, SupervisorFlags};
+use super::supervisor_spec::SupervisorSpec;
+use super::tasks::TaskSupervisorRef;
 use super::tree::Tree;
-use super::validation;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId, StartInfo};
 use crate::runtime::{AnyRuntime, Runtime};
@@ -48,12 +48,12 @@ use crate::runtime::{AnyRuntime, Runtime};
 /// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
 #[derive(Clone)]
 pub struct SupervisorRef<R: Runtime = AnyRuntime> {
-    client: Client<GroupRequest<Factory>>,
+    client: Client<StaticRequest<Factory>>,
     runtime: PhantomData<fn() -> R>,
 }
 
 impl<R: Runtime> SupervisorRef<R> {
-    pub(super) const fn new(client: Client<GroupRequest<Factory>>) -> Self {
+    pub(super) const fn new(client: Client<StaticRequest<Factory>>) -> Self {
         Self {
             client,
             runtime: PhantomData,
@@ -90,10 +90,12 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`StartChildError`].
     pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
-        let spec = spec.cast();
-        validation::nested(&spec)?;
-        let started = self.client.start_child(spec).await??;
-        Ok(started.typed::<R>())
+        spec.validate_nested()?;
+        let (policy, factory) = (Box::new(spec.policy), spec.factory);
+        let started = self
+            .client
+            .call(|reply| StaticCall::Start(policy, factory, reply));
+        Ok(started.await??.typed::<R>())
     }
 
     /// Starts a child that has no process.
@@ -102,8 +104,10 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`RestartChildError`].
     pub async fn restart_child(&self, id: &str) -> Result<StartedChild, RestartChildError> {
-        let started = self.client.restart_child(id.into()).await??;
-        Ok(started.typed::<R>())
+        let started = self
+            .client
+            .call(|reply| StaticCall::Restart(id.into(), reply));
+        Ok(started.await??.typed::<R>())
     }
 
     /// Restarts a child together with the siblings that its failure would restart.
@@ -117,7 +121,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`RestartGroupError`].
     pub async fn restart_group(&self, id: &str) -> Result<(), RestartGroupError> {
-        self.client.restart_group(id.into()).await?
+        let call = |reply| StaticCall::RestartGroup(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Stops a child according to its shutdown policy.
@@ -130,7 +135,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`TerminateChildError`].
     pub async fn terminate_child(&self, id: &str) -> Result<(), TerminateChildError> {
-        self.client.terminate_child(id.into()).await?
+        let call = |reply| StaticCall::Terminate(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Removes the spec of a child that has no process.
@@ -139,7 +145,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`DeleteChildError`].
     pub async fn delete_child(&self, id: &str) -> Result<(), DeleteChildError> {
-        self.client.delete_child(id.into()).await?
+        let call = |reply| StaticCall::Delete(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Returns the children, newest first.
@@ -148,7 +155,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
-        self.client.which_children().await
+        self.client.call(StaticCall::List).await
     }
 
     /// Returns the state of one child. Once the start event of its new process has been
@@ -158,7 +165,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`WhichChildError`].
     pub async fn which_child(&self, id: &str) -> Result<ChildInfo, WhichChildError> {
-        self.client.which_child(id.into()).await?
+        let call = |reply| StaticCall::Which(id.into(), reply);
+        self.client.call(call).await?
     }
 
     /// Returns the child counts.
@@ -167,7 +175,7 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`CallError`].
     pub async fn count_children(&self) -> Result<ChildCount, CallError> {
-        self.client.count_children().await
+        self.client.call(StaticCall::Count).await
     }
 
     /// Returns a printable snapshot of the tree rooted at this supervisor. Supervisors are
@@ -188,7 +196,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn reconfigure(&self, flags: SupervisorFlags) -> Result<(), ReconfigureError> {
-        self.client.reconfigure(flags).await?
+        let call = |reply| StaticCall::Reconfigure(flags, reply);
+        self.client.call(call).await?
     }
 
     /// Replaces the settings and child specs, like OTP's `code_change`.
@@ -202,8 +211,11 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`ReconfigureError`].
     pub async fn upgrade(&self, spec: SupervisorSpec<R>) -> Result<(), ReconfigureError> {
-        spec.children.iter().try_for_each(validation::nested)?;
-        self.client.upgrade(spec.cast()).await?
+        spec.children
+            .iter()
+            .try_for_each(ChildSpec::validate_nested)?;
+        let call = |reply| StaticCall::Upgrade(spec.flags, child_parts(spec.children), reply);
+        self.client.call(call).await?
     }
 
     /// Returns a handle to the nested static supervisor running under `id`.
@@ -212,11 +224,8 @@ impl<R: Runtime> SupervisorRef<R> {
     ///
     /// See [`WhichChildError`].
     pub async fn child_supervisor(&self, id: &str) -> Result<Self, WhichChildError> {
-        let info = self.client.child_info(id.into()).await?;
-        let info = info.map(NestedRef::typed::<R>);
-        let handle = info.and_then(|info| info.downcast::<Self>());
-        let handle = handle.ok_or(WhichChildError::NotFound)?;
-        Ok((*handle).clone().with_limit(self.client.limit))
+        let handle: Self = self.child_handle(id).await?;
+        Ok(handle.with_limit(self.client.limit))
     }
 
     /// Returns a handle to the nested dynamic supervisor running under `id`.
@@ -228,11 +237,8 @@ impl<R: Runtime> SupervisorRef<R> {
         &self,
         id: &str,
     ) -> Result<DynamicSupervisorRef<R>, WhichChildError> {
-        let info = self.client.child_info(id.into()).await?;
-        let info = info.map(NestedRef::typed::<R>);
-        let handle = info.and_then(|info| info.downcast::<DynamicSupervisorRef<R>>());
-        let handle = handle.ok_or(WhichChildError::NotFound)?;
-        Ok((*handle).clone().with_limit(self.client.limit))
+        let handle: DynamicSupervisorRef<R> = self.child_handle(id).await?;
+        Ok(handle.with_limit(self.client.limit))
     }
 
     /// Shuts down the supervisor, waits until it and all its descendants have exited, and
@@ -267,24 +273,251 @@ impl<R: Runtime> SupervisorRef<R> {
         self.client.ended().await
     }
 
-    /// Returns the details if the supervisor exceeded its restart limit.
-    pub(super) fn gave_up(&self) -> Option<Label> {
-        self.client.gave_up()
-    }
-
     /// Returns the path of the supervisor's process, or `None` if it has exited.
     pub(crate) fn path(&self) -> Option<Label> {
         self.client.node.path(self.client.process)
     }
 
     /// Returns the start info of the child `id`, if it is a supervisor.
-    pub(crate) fn child_info(&self, id: Label) -> Answered<'_, Option<StartInfo>> {
-        self.client.child_info(id)
+    pub(crate) fn child_info(&self, id: Label) -> ResponseFuture<'_, Option<StartInfo>> {
+        self.client.call(|reply| StaticCall::Handle(id, reply))
+    }
+
+    /// Returns the handle of the nested supervisor `id`, if it has the type `H`.
+    async fn child_handle<H>(&self, id: &str) -> Result<H, WhichChildError>
+    where
+        H: Clone + Send + Sync + 'static,
+    {
+        let info = self.child_info(id.into()).await?;
+        let handle = info.and_then(|info| NestedRef::typed::<R>(info).downcast::<H>());
+        handle
+            .map(Arc::unwrap_or_clone)
+            .ok_or(WhichChildError::NotFound)
     }
 }
 
 impl<R: Runtime> fmt::Debug for SupervisorRef<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_tuple("SupervisorRef").field(&self.id()).finish()
+    }
+}
+
+/// A handle to a running dynamic supervisor. Cheap to clone. Dropping it does not stop the
+/// supervisor.
+///
+/// Children start and stop concurrently, so a slow child does not delay other calls. Calls
+/// time out after 30 s by default; see [`with_limit`](Self::with_limit).
+///
+/// # Cancel safety
+///
+/// Dropping the future of a call cancels it, unless the supervisor has begun processing it.
+#[derive(Clone)]
+pub struct DynamicSupervisorRef<R: Runtime = AnyRuntime> {
+    client: Client<DynamicCall<Factory>>,
+    runtime: PhantomData<fn() -> R>,
+}
+
+impl<R: Runtime> DynamicSupervisorRef<R> {
+    pub(super) const fn new(client: Client<DynamicCall<Factory>>) -> Self {
+        Self {
+            client,
+            runtime: PhantomData,
+        }
+    }
+
+    /// Returns a handle with the runtime type erased.
+    #[must_use]
+    pub fn erased(&self) -> DynamicSupervisorRef {
+        self.cast()
+    }
+
+    /// Casts to another runtime type. See [`Node::cast`](crate::process::Node).
+    pub(crate) fn cast<S: Runtime>(&self) -> DynamicSupervisorRef<S> {
+        DynamicSupervisorRef::new(self.client.clone())
+    }
+
+    /// Returns the supervisor's process id.
+    #[must_use]
+    pub const fn id(&self) -> ProcessId {
+        self.client.process
+    }
+
+    /// Sets the timeout of calls made through this handle.
+    #[must_use]
+    pub fn with_limit(mut self, limit: Duration) -> Self {
+        self.client.limit = limit;
+        self
+    }
+
+    /// Starts a child.
+    ///
+    /// Ids need not be unique: listings and events append a number to the id. The values
+    /// captured by a temporary child's spec are dropped once it has started.
+    ///
+    /// # Errors
+    ///
+    /// See [`StartChildError`].
+    pub async fn start_child(&self, spec: ChildSpec<R>) -> Result<StartedChild, StartChildError> {
+        spec.validate_nested()?;
+        let (policy, factory) = (Box::new(spec.policy), spec.factory);
+        let started = self
+            .client
+            .request(|reply| DynamicCall::Start(policy, factory, reply));
+        Ok(started.await??.typed::<R>())
+    }
+
+    /// Stops a child according to its shutdown policy and removes its spec.
+    ///
+    /// A restarting child is identified by its previous process, or by the one that
+    /// [`start_child`](Self::start_child) returned. A child that runs again has a new
+    /// process; [`terminate_child_by_id`](Self::terminate_child_by_id) does not depend on
+    /// it. A child that stops itself receives [`CallError::WouldDeadlock`] immediately, and
+    /// is still stopped.
+    ///
+    /// # Errors
+    ///
+    /// See [`TerminateChildError`].
+    pub async fn terminate_child(&self, process: ProcessId) -> Result<(), TerminateChildError> {
+        self.terminate(ChildSelector::Process(process)).await?
+    }
+
+    /// Like [`terminate_child`](Self::terminate_child), for the child that is listed with
+    /// this [`id`](ChildInfo::id). The id stays the same across restarts and is never reused
+    /// by this supervisor.
+    ///
+    /// # Errors
+    ///
+    /// See [`TerminateChildError`].
+    pub async fn terminate_child_by_id(
+        &self,
+        id: impl Into<Label>,
+    ) -> Result<(), TerminateChildError> {
+        self.terminate(ChildSelector::Id(id.into())).await?
+    }
+
+    fn terminate(
+        &self,
+        child: ChildSelector,
+    ) -> ResponseFuture<'_, Result<(), TerminateChildError>> {
+        let caller = self.client.node.calling_descendant(self.id());
+        let caller = caller.map(|caller| caller.child);
+        self.client.request(|reply| DynamicCall::Terminate {
+            child,
+            caller,
+            reply,
+        })
+    }
+
+    /// Returns the children, newest first.
+    ///
+    /// # Errors
+    ///
+    /// See [`CallError`].
+    pub async fn which_children(&self) -> Result<Vec<ChildInfo>, CallError> {
+        self.client.request(DynamicCall::List).await
+    }
+
+    /// Returns the child counts.
+    ///
+    /// # Errors
+    ///
+    /// See [`CallError`].
+    pub async fn count_children(&self) -> Result<ChildCount, CallError> {
+        self.client.request(DynamicCall::Count).await
+    }
+
+    /// Replaces the supervisor's settings. Lowering the maximum number of children does not
+    /// stop any child.
+    ///
+    /// # Errors
+    ///
+    /// See [`ReconfigureError`].
+    pub async fn reconfigure(&self, flags: DynamicSupervisorFlags) -> Result<(), ReconfigureError> {
+        let call = |reply| DynamicCall::Reconfigure(flags, reply);
+        self.client.request(call).await?
+    }
+
+    /// Shuts down the supervisor, waits until it and all its descendants have exited, and
+    /// returns its exit reason.
+    ///
+    /// Children stop concurrently. The supervisor is killed after `limit`.
+    ///
+    /// # Errors
+    ///
+    /// See [`StopError`].
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the shutdown continues without a timeout.
+    pub async fn stop(&self, limit: Duration) -> Result<ExitReason, StopError> {
+        self.client.stop(limit).await
+    }
+
+    /// Waits for the supervisor to exit and returns its exit reason, even if it has already
+    /// exited. See [`SupervisorRef::ended`].
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub async fn ended(&self) -> ExitReason {
+        self.client.ended().await
+    }
+}
+
+impl<R: Runtime> fmt::Debug for DynamicSupervisorRef<R> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_tuple("DynamicSupervisorRef")
+            .field(&self.id())
+            .finish()
+    }
+}
+
+/// The handle in a nested supervisor's start acknowledgement.
+pub(crate) enum NestedRef {
+    Static(SupervisorRef),
+    Dynamic(DynamicSupervisorRef),
+    Tasks(TaskSupervisorRef),
+}
+
+impl NestedRef {
+    /// Extracts the handle from `info`. Returns `None` if `info` holds another type.
+    pub(crate) fn find(info: &StartInfo) -> Option<Self> {
+        if let Some(handle) = info.downcast::<SupervisorRef>() {
+            return Some(Self::Static((*handle).clone()));
+        }
+        if let Some(handle) = info.downcast::<DynamicSupervisorRef>() {
+            return Some(Self::Dynamic((*handle).clone()));
+        }
+        let handle = info.downcast::<TaskSupervisorRef>()?;
+        Some(Self::Tasks((*handle).clone()))
+    }
+
+    /// Returns the details if the supervisor exceeded its restart limit.
+    pub(super) fn limit_exceeded(&self) -> Option<Label> {
+        match self {
+            Self::Static(supervisor) => supervisor.client.limit_exceeded(),
+            Self::Dynamic(supervisor) => supervisor.client.limit_exceeded(),
+            Self::Tasks(_) => None,
+        }
+    }
+
+    /// Casts a handle in `info` to the runtime type `R`. Any other value is returned
+    /// unchanged.
+    pub(super) fn typed<R: Runtime>(info: StartInfo) -> StartInfo {
+        match Self::find(&info) {
+            Some(Self::Static(supervisor)) => StartInfo::new(supervisor.cast::<R>()),
+            Some(Self::Dynamic(supervisor)) => StartInfo::new(supervisor.cast::<R>()),
+            Some(Self::Tasks(tasks)) => StartInfo::new(tasks.cast::<R>()),
+            None => info,
+        }
+    }
+}
+
+impl StartedChild {
+    /// Casts a nested supervisor's handle in `info` to the runtime type `R`.
+    fn typed<R: Runtime>(self) -> Self {
+        let Self { process, info } = self;
+        let info = info.map(NestedRef::typed::<R>);
+        Self { process, info }
     }
 }

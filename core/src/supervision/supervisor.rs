@@ -1,20 +1,23 @@
-//! Starting static supervisors.
+//! Starting static and dynamic supervisors.
 
-use std::sync::PoisonError;
+use std::sync::Arc;
 
+use super::child_spec::child_parts;
 use super::client::Client;
 use super::driver::{Driver, StartErrorSlot};
 use super::error::StartError;
-use super::group::Group;
-use super::handle::SupervisorRef;
+use super::handle::{DynamicSupervisorRef, SupervisorRef};
+use super::machine::{DynamicMachine, StaticMachine};
+use super::policy::DynamicSupervisorFlags;
 use super::request::requests;
-use super::supervisor_spec::{SupervisorInit, SupervisorSpec};
+use super::supervisor_spec::{DynamicSupervisorSpec, SupervisorInit, SupervisorSpec};
 use crate::event::{Event, SupervisionEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Start, StartInfo};
 use crate::runtime::audit::Owner;
 use crate::runtime::{BoxFuture, Runtime};
+use crate::types::{AutoShutdown, Strategy};
 
 /// The entry point for starting top-level static supervisors.
 ///
@@ -44,7 +47,7 @@ impl Supervisor {
         spec.validate()?;
         let spec = spec.cast();
         let init = Box::new(move || SupervisorInit::Run(spec));
-        let supervisor = start(node.erased(), name.into(), init).await?;
+        let supervisor = start_static(node.erased(), name.into(), init).await?;
         Ok(supervisor.cast())
     }
 
@@ -69,7 +72,7 @@ impl Supervisor {
         I: FnOnce() -> SupervisorInit<R> + Send + 'static,
     {
         let init = Box::new(move || init().cast());
-        let supervisor = start(node.erased(), name.into(), init).await?;
+        let supervisor = start_static(node.erased(), name.into(), init).await?;
         Ok(supervisor.cast())
     }
 }
@@ -77,20 +80,21 @@ impl Supervisor {
 /// Builds a supervisor's spec inside its process.
 pub(super) type Init = Box<dyn FnOnce() -> SupervisorInit + Send>;
 
-fn start(
+fn start_static(
     node: Node,
     name: Label,
     init: Init,
 ) -> BoxFuture<'static, Result<SupervisorRef, StartError>> {
-    let body = |context, error| run(context, init, Some(error));
-    Box::pin(async move {
-        let info = start_root(&node, name, body).await?;
-        handle_of(&info)
-    })
+    let body = |context, error| run_static(context, init, Some(error));
+    Box::pin(async move { start_root(&node, name, body).await })
 }
 
 /// The body of a static supervisor.
-pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSlot>) -> ExitReason {
+pub(super) async fn run_static(
+    context: Context,
+    init: Init,
+    error: Option<StartErrorSlot>,
+) -> ExitReason {
     let spec = match init() {
         SupervisorInit::Run(spec) => spec,
         SupervisorInit::Ignore => return context.ignore(),
@@ -99,8 +103,7 @@ pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSl
         let invalid = StartError::Invalid(invalid);
         let reason = ExitReason::error(&invalid);
         if let Some(error) = error {
-            // Nothing that can panic runs under this lock.
-            *error.lock().unwrap_or_else(PoisonError::into_inner) = Some(invalid);
+            *error.lock() = Some(invalid);
         }
         return reason;
     }
@@ -113,11 +116,7 @@ pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSl
         auto_shutdown: flags.auto_shutdown,
         dynamic: false,
     }));
-    let children = spec.children.into_iter();
-    let children = children
-        .map(|child| (child.policy, child.factory))
-        .collect();
-    let machine = Group::new(supervisor, flags, children);
+    let machine = StaticMachine::new(supervisor, flags, child_parts(spec.children));
     let (sender, receiver) = requests();
     let client = Client::new(context.node().clone(), supervisor, sender);
     let handle = SupervisorRef::new(client);
@@ -128,14 +127,11 @@ pub(super) async fn run(context: Context, init: Init, error: Option<StartErrorSl
     Box::pin(driver.listener(spec.listener).run()).await
 }
 
-/// Spawns a top-level supervisor and waits until it has started. `body` is called inside
-/// the new process, so that a panic is contained there.
-pub(super) async fn start_root<B, F>(
-    node: &Node,
-    name: Label,
-    body: B,
-) -> Result<StartInfo, StartError>
+/// Spawns a top-level supervisor and returns its handle once it has started. `body` is
+/// called inside the new process, so that a panic is contained there.
+async fn start_root<H, B, F>(node: &Node, name: Label, body: B) -> Result<H, StartError>
 where
+    H: Clone + Send + Sync + 'static,
     B: FnOnce(Context, StartErrorSlot) -> F + Send + 'static,
     F: Future<Output = ExitReason> + Send + 'static,
 {
@@ -145,7 +141,7 @@ where
     let spec = ProcessSpec::new(name).trap_exit(true);
     let body = |context| async move { body(context, inside).await };
     let (process, _) = node.spawn(None, spec, Some(sender), body)?;
-    let mut guard = Unfinished {
+    let mut guard = StopOnDrop {
         node,
         process: Some(process),
     };
@@ -153,44 +149,95 @@ where
     let start = receiver.await;
     owner.release();
     guard.process = None;
+    // Not expected: a supervisor always acknowledges with its handle, and a process always
+    // replies.
+    let no_handle = StartError::Exited(ExitReason::NoProcess);
     match start {
-        Some(Start::Ready(Some(info))) => Ok(info),
+        Some(Start::Ready(Some(info))) => {
+            info.downcast().map(Arc::unwrap_or_clone).ok_or(no_handle)
+        }
         Some(Start::Ignored) => {
             node.exited(process).await;
             Err(StartError::Ignored)
         }
         Some(Start::Exited(reason)) => {
-            let error = error.lock().unwrap_or_else(PoisonError::into_inner).take();
+            let error = error.lock().take();
             Err(error.unwrap_or(StartError::Exited(reason)))
         }
-        // Not expected: a supervisor always acknowledges with its handle, and a process
-        // always replies.
-        Some(Start::Ready(None)) | None => Err(StartError::Exited(ExitReason::NoProcess)),
+        Some(Start::Ready(None)) | None => Err(no_handle),
     }
 }
 
-/// Extracts the handle from a supervisor's start acknowledgement.
-pub(super) fn handle_of<T>(info: &StartInfo) -> Result<T, StartError>
-where
-    T: Clone + Send + Sync + 'static,
-{
-    let handle = info.downcast::<T>();
-    // Supervisors always acknowledge with their handle.
-    handle
-        .map(|handle| (*handle).clone())
-        .ok_or(StartError::Exited(ExitReason::NoProcess))
-}
-
 /// Stops the supervisor if the future that starts it is dropped.
-struct Unfinished<'a> {
+struct StopOnDrop<'a> {
     node: &'a Node,
     process: Option<ProcessId>,
 }
 
-impl Drop for Unfinished<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         if let Some(process) = self.process {
             self.node.exit(process, &ExitReason::SHUTDOWN);
         }
     }
+}
+
+/// The entry point for starting top-level dynamic supervisors.
+///
+/// To nest one under another supervisor, use
+/// [`ChildSpec::dynamic_supervisor`](super::ChildSpec::dynamic_supervisor).
+#[derive(Debug)]
+pub enum DynamicSupervisor {}
+
+impl DynamicSupervisor {
+    /// Starts a dynamic supervisor with no children.
+    ///
+    /// # Errors
+    ///
+    /// See [`StartError`]. On error, no process is left running.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future stops the supervisor.
+    pub async fn start<R: Runtime>(
+        node: &Node<R>,
+        name: impl Into<Label>,
+        spec: DynamicSupervisorSpec<R>,
+    ) -> Result<DynamicSupervisorRef<R>, StartError> {
+        spec.validate()?;
+        let supervisor = start_dynamic(node.erased(), name.into(), spec.flags()).await?;
+        Ok(supervisor.cast())
+    }
+}
+
+fn start_dynamic(
+    node: Node,
+    name: Label,
+    flags: DynamicSupervisorFlags,
+) -> BoxFuture<'static, Result<DynamicSupervisorRef, StartError>> {
+    let body = move |context, error| run_dynamic(context, flags, Some(error));
+    Box::pin(async move { start_root(&node, name, body).await })
+}
+
+/// The body of a dynamic supervisor.
+pub(super) async fn run_dynamic(
+    context: Context,
+    flags: DynamicSupervisorFlags,
+    error: Option<StartErrorSlot>,
+) -> ExitReason {
+    let supervisor = context.id();
+    context.announce(&Event::Supervision(SupervisionEvent::SupervisorStarted {
+        supervisor,
+        strategy: Strategy::OneForOne,
+        intensity: flags.limit.intensity,
+        period: flags.limit.period,
+        auto_shutdown: AutoShutdown::Never,
+        dynamic: true,
+    }));
+    let machine = DynamicMachine::new(supervisor, flags);
+    let (sender, receiver) = requests();
+    let client = Client::new(context.node().clone(), supervisor, sender);
+    let handle: DynamicSupervisorRef = DynamicSupervisorRef::new(client);
+    let driver = Driver::new(context, machine, receiver, StartInfo::new(handle), error);
+    Box::pin(driver.run()).await
 }

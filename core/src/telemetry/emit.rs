@@ -1,15 +1,22 @@
 //! Macros that convert events into `tracing` events.
 
 use std::fmt::Display;
+use std::time::Duration;
 
 use tracing::Value;
 use tracing::field::{DisplayValue, display};
 
-use crate::runtime::{Incarnation, NodeId, OneLine};
+use crate::runtime::{AnyRuntime, Identity as _, Incarnation, NodeId, OneLine};
 
 /// The node and incarnation that emitted an event.
 #[derive(Clone, Copy)]
 pub(super) struct Source(pub(super) NodeId, pub(super) Incarnation);
+
+impl Source {
+    pub(super) fn of(runtime: &AnyRuntime) -> Self {
+        Self(runtime.node(), runtime.incarnation())
+    }
+}
 
 /// A value that can be logged as a field. Text has its control characters escaped.
 pub(super) trait Field {
@@ -83,10 +90,14 @@ macro_rules! emit {
 }
 
 /// Defines an exhaustive mapping from events to `tracing` events.
-macro_rules! facts {
-    ($source:ident, $event:expr; $($fact:pat => $level:ident $name:literal ($($fields:tt)*);)*) => {
-        match $event { $($fact => emit!($source $level $name $($fields)*),)* }
+macro_rules! log_events {
+    ($source:ident, $event:expr; $($pattern:pat => $level:ident $name:literal ($($fields:tt)*);)*) => {
+        match $event { $($pattern => emit!($source $level $name $($fields)*),)* }
     };
 }
 
-pub(super) use {emit, facts};
+pub(super) use {emit, log_events};
+
+pub(super) fn milliseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_millis()).unwrap_or(u64::MAX)
+}

@@ -1,7 +1,6 @@
 //! A history of recent incidents for operators.
 
 use std::collections::VecDeque;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 
 use crate::event::{
     BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, HealthStatus, LockEvent,
@@ -10,9 +9,10 @@ use crate::event::{
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::runtime::Timestamp;
+use crate::sync::Mutex;
 
 /// The number of incidents retained.
-const KEPT: usize = 100;
+const HISTORY_LEN: usize = 100;
 
 /// An event that needs an operator's attention.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -30,20 +30,15 @@ pub(super) struct Incidents(Mutex<VecDeque<Incident>>);
 
 impl Incidents {
     pub(super) fn add(&self, incident: Incident) {
-        let mut kept = self.lock();
-        if kept.len() == KEPT {
-            kept.pop_front();
+        let mut retained = self.0.lock();
+        if retained.len() == HISTORY_LEN {
+            retained.pop_front();
         }
-        kept.push_back(incident);
+        retained.push_back(incident);
     }
 
     pub(super) fn list(&self) -> Vec<Incident> {
-        self.lock().iter().cloned().collect()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, VecDeque<Incident>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().iter().cloned().collect()
     }
 }
 
@@ -178,13 +173,16 @@ mod tests {
     }
 
     #[test]
-    fn the_last_incidents_are_kept() {
+    fn only_the_most_recent_incidents_are_retained() {
         let incidents = Incidents::default();
         for number in 0..250 {
             incidents.add(incident(number));
         }
-        let kept = incidents.list();
-        assert_eq!(kept.len(), KEPT);
-        assert_eq!((kept[0].at.0, kept[KEPT - 1].at.0), (150, 249));
+        let retained = incidents.list();
+        assert_eq!(retained.len(), HISTORY_LEN);
+        assert_eq!(
+            (retained[0].at.0, retained[HISTORY_LEN - 1].at.0),
+            (150, 249)
+        );
     }
 }

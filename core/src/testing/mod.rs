@@ -5,39 +5,41 @@
 //! randomly from the ready ones, so different seeds give different interleavings.
 
 mod fuzz;
+mod log;
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
 use std::pin::{Pin, pin};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Wake, Waker};
 use std::time::Duration;
 
 use crate::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use crate::label::Label;
 use crate::process::{Node, ProcessId};
-use crate::runtime::FileName;
 use crate::runtime::{
-    BindError, Clock, Entropy, EntropyStream, Identity, Inbox, InboxSender, Incarnation, Message,
-    Network, NodeId, Observer, Offer, Port, SendError, Spawner, Storage, StorageError, TaskHandle,
-    Timestamp, supervised_task,
+    BindError, Clock, Entropy, EntropyStream, FileName, Identity, Inbox, InboxSender, Incarnation,
+    Message, Network, NodeId, Observer, Offer, Port, SendError, Spawner, Storage, StorageError,
+    TaskHandle, Timestamp, supervised_task,
 };
+use crate::sync::Mutex;
 
+pub(crate) use self::log::{Log, LogLine};
 pub(crate) use fuzz::read_damaged;
 
 /// The maximum number of steps in a run. Exceeding it indicates a busy loop.
 const STEPS_MAX: u64 = 10_000_000;
 
-/// The job number of the future passed to `run`.
+/// The task number of the future passed to `run`.
 const MAIN: u64 = 0;
 
-type Job = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Task = Pin<Box<dyn Future<Output = ()> + Send>>;
 
+#[derive(Default)]
 struct Shared {
     now: Timestamp,
     ready: BTreeSet<u64>,
-    jobs: BTreeMap<u64, Option<Job>>,
-    jobs_started: u64,
+    tasks: BTreeMap<u64, Option<Task>>,
+    tasks_started: u64,
     timers: BTreeMap<(Timestamp, u64), Waker>,
     timers_started: u64,
     events: Vec<Event>,
@@ -52,19 +54,15 @@ pub(crate) struct TestRuntime {
     shared: Arc<Mutex<Shared>>,
 }
 
-struct JobWaker {
-    job: u64,
+struct TaskWaker {
+    task: u64,
     shared: Arc<Mutex<Shared>>,
 }
 
-impl Wake for JobWaker {
+impl Wake for TaskWaker {
     fn wake(self: Arc<Self>) {
-        lock(&self.shared).ready.insert(self.job);
+        self.shared.lock().ready.insert(self.task);
     }
-}
-
-fn lock(shared: &Mutex<Shared>) -> MutexGuard<'_, Shared> {
-    shared.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 /// Runs `body` on a fresh node for each seed, stops the node within `limit`, and checks the
@@ -83,13 +81,13 @@ where
             body(node).await;
             assert!(again.stop(limit).await, "seed {seed}: killed");
             again.runtime().assert_books_balance();
-            exits_are_seen_once(&again.runtime().events());
+            assert_exits_reported_once(&again.runtime().events());
         });
     }
 }
 
 /// Asserts that no child exit is reported twice.
-pub(crate) fn exits_are_seen_once(events: &[Event]) {
+pub(crate) fn assert_exits_reported_once(events: &[Event]) {
     let mut seen = BTreeMap::new();
     for event in events {
         if let Event::Supervision(SupervisionEvent::ChildExited { process, .. }) = event {
@@ -113,22 +111,22 @@ where
     let mut order = runtime.stream("order of tasks");
     let mut main = pin!(body(Node::new(runtime.clone())));
     let waker = runtime.waker(MAIN);
-    lock(&runtime.shared).ready.insert(MAIN);
+    runtime.shared.lock().ready.insert(MAIN);
     for _ in 0..STEPS_MAX {
-        let Some(job) = runtime.next_ready(&mut order) else {
+        let Some(task) = runtime.next_ready(&mut order) else {
             runtime.advance();
             continue;
         };
-        if job == MAIN {
-            if let Poll::Ready(answer) = main.as_mut().poll(&mut Context::from_waker(&waker)) {
-                runtime.drop_jobs();
-                return answer;
+        if task == MAIN {
+            if let Poll::Ready(output) = main.as_mut().poll(&mut Context::from_waker(&waker)) {
+                runtime.drop_tasks();
+                return output;
             }
         } else {
-            runtime.poll_job(job);
+            runtime.poll_task(task);
         }
     }
-    panic!("seed {seed}: {STEPS_MAX} steps without an end");
+    panic!("seed {seed}: {STEPS_MAX} steps without finishing");
 }
 
 /// Asserts that every process has exited and every failure was settled exactly once.
@@ -146,7 +144,7 @@ pub(crate) fn assert_books_balance(events: Vec<Event>) {
                 assert!(alive.insert(process), "{process} was started twice");
             }
             Event::Process(ProcessEvent::Exited { process, .. }) => {
-                assert!(alive.remove(&process), "{process} ended twice");
+                assert!(alive.remove(&process), "{process} exited twice");
             }
             Event::Failure(FailureEvent::Delivered { failure, what, .. }) => {
                 open.insert(failure, what);
@@ -168,36 +166,26 @@ pub(crate) fn assert_books_balance(events: Vec<Event>) {
         }
     }
     assert!(open.is_empty(), "failures never settled: {open:?}");
-    assert!(alive.is_empty(), "processes that never ended: {alive:?}");
+    assert!(alive.is_empty(), "processes that never exited: {alive:?}");
 }
 
 impl TestRuntime {
     fn new(seed: u64) -> Self {
         Self {
             seed,
-            shared: Arc::new(Mutex::new(Shared {
-                now: Timestamp::ZERO,
-                ready: BTreeSet::new(),
-                jobs: BTreeMap::new(),
-                jobs_started: 0,
-                timers: BTreeMap::new(),
-                timers_started: 0,
-                events: Vec::new(),
-                ports: BTreeMap::new(),
-                files: BTreeMap::new(),
-            })),
+            shared: Arc::default(),
         }
     }
 
     /// Advances time without running other tasks, as code that blocks its thread does.
     pub(crate) fn block(&self, time: Duration) {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.now = shared.now + time;
     }
 
     /// Returns the events emitted so far.
     pub(crate) fn events(&self) -> Vec<Event> {
-        lock(&self.shared).events.clone()
+        self.shared.lock().events.clone()
     }
 
     /// Calls [`assert_books_balance`] on the events emitted so far.
@@ -210,49 +198,54 @@ impl TestRuntime {
         assert_books_balance(self.events());
     }
 
-    fn waker(&self, job: u64) -> Waker {
+    fn waker(&self, task: u64) -> Waker {
         let shared = self.shared.clone();
-        Waker::from(Arc::new(JobWaker { job, shared }))
+        Waker::from(Arc::new(TaskWaker { task, shared }))
     }
 
     fn next_ready(&self, order: &mut EntropyStream) -> Option<u64> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let chosen = order.below(shared.ready.len() as u64);
-        let job = shared
+        let task = shared
             .ready
             .iter()
             .nth(usize::try_from(chosen).ok()?)
             .copied()?;
-        shared.ready.remove(&job);
-        Some(job)
+        shared.ready.remove(&task);
+        Some(task)
     }
 
-    fn poll_job(&self, number: u64) {
-        let Some(mut job) = lock(&self.shared)
-            .jobs
+    fn poll_task(&self, number: u64) {
+        let Some(mut task) = self
+            .shared
+            .lock()
+            .tasks
             .get_mut(&number)
             .and_then(Option::take)
         else {
             return;
         };
         let waker = self.waker(number);
-        let polled = job.as_mut().poll(&mut Context::from_waker(&waker));
-        let mut shared = lock(&self.shared);
+        let polled = task.as_mut().poll(&mut Context::from_waker(&waker));
+        let mut shared = self.shared.lock();
         if polled.is_ready() {
-            shared.jobs.remove(&number);
+            shared.tasks.remove(&number);
             drop(shared);
-            drop(job);
-        } else if let Some(place) = shared.jobs.get_mut(&number) {
-            *place = Some(job);
+            drop(task);
+        } else if let Some(slot) = shared.tasks.get_mut(&number) {
+            *slot = Some(task);
         }
     }
 
     fn advance(&self) {
         let waker = {
-            let mut shared = lock(&self.shared);
+            let mut shared = self.shared.lock();
             let Some(((due, _), waker)) = shared.timers.pop_first() else {
                 drop(shared);
-                panic!("seed {}: nothing can make progress any more", self.seed);
+                panic!(
+                    "seed {}: deadlock: no task is ready and no timer is set",
+                    self.seed
+                );
             };
             shared.now = shared.now.max(due);
             waker
@@ -260,11 +253,11 @@ impl TestRuntime {
         waker.wake();
     }
 
-    fn drop_jobs(&self) {
-        // Drop jobs one at a time, because dropping one can abort others.
+    fn drop_tasks(&self) {
+        // Drop tasks one at a time, because dropping one can abort others.
         loop {
-            let job = lock(&self.shared).jobs.pop_first();
-            if job.is_none() {
+            let task = self.shared.lock().tasks.pop_first();
+            if task.is_none() {
                 return;
             }
         }
@@ -283,7 +276,7 @@ impl Identity for TestRuntime {
 
 impl Observer for TestRuntime {
     fn observe(&self, event: &Event) {
-        lock(&self.shared).events.push(event.clone());
+        self.shared.lock().events.push(event.clone());
     }
 }
 
@@ -293,11 +286,11 @@ impl Spawner for TestRuntime {
         F: Future<Output = ()> + Send + 'static,
     {
         let (task, handle) = supervised_task(task);
-        let mut shared = lock(&self.shared);
-        shared.jobs_started += 1;
-        let number = shared.jobs_started;
-        let job: Job = Box::pin(async move { drop(task.await) });
-        shared.jobs.insert(number, Some(job));
+        let mut shared = self.shared.lock();
+        shared.tasks_started += 1;
+        let number = shared.tasks_started;
+        let task: Task = Box::pin(async move { drop(task.await) });
+        shared.tasks.insert(number, Some(task));
         shared.ready.insert(number);
         handle
     }
@@ -314,7 +307,7 @@ impl Future for Sleep {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let mut shared = lock(&this.shared);
+        let mut shared = this.shared.lock();
         if shared.now >= this.deadline {
             return Poll::Ready(());
         }
@@ -332,7 +325,7 @@ impl Future for Sleep {
 impl Drop for Sleep {
     fn drop(&mut self) {
         if let Some(timer) = self.timer {
-            let waker = lock(&self.shared).timers.remove(&(self.deadline, timer));
+            let waker = self.shared.lock().timers.remove(&(self.deadline, timer));
             drop(waker);
         }
     }
@@ -340,7 +333,7 @@ impl Drop for Sleep {
 
 impl Clock for TestRuntime {
     fn now(&self) -> Timestamp {
-        lock(&self.shared).now
+        self.shared.lock().now
     }
 
     fn unix_time(&self) -> Duration {
@@ -378,7 +371,7 @@ impl Network for TestRuntime {
         if capacity == 0 {
             return Err(BindError::NoCapacity);
         }
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         if shared.ports.get(&port).is_some_and(InboxSender::is_open) {
             let node = NodeId(1);
             return Err(BindError::InUse { node, port });
@@ -392,7 +385,7 @@ impl Network for TestRuntime {
         if to != self.node() {
             return Err(SendError::Unreachable { peer: to });
         }
-        let sender = lock(&self.shared).ports.get(&port).cloned();
+        let sender = self.shared.lock().ports.get(&port).cloned();
         if let Some(sender) = sender {
             let from = self.node();
             match sender.offer(Message { from, payload }) {
@@ -406,19 +399,19 @@ impl Network for TestRuntime {
 
 impl Storage for TestRuntime {
     async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
-        let content = lock(&self.shared).files.get(file).cloned();
+        let content = self.shared.lock().files.get(file).cloned();
         content.ok_or_else(|| StorageError::NotFound { file: file.clone() })
     }
 
     async fn append(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         let content = shared.files.entry(file.clone()).or_default();
         content.extend_from_slice(data);
         Ok(())
     }
 
     async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
-        let mut shared = lock(&self.shared);
+        let mut shared = self.shared.lock();
         shared.files.insert(file.clone(), data.to_vec());
         Ok(())
     }
@@ -428,13 +421,13 @@ impl Storage for TestRuntime {
     }
 
     async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
-        let shared = lock(&self.shared);
+        let shared = self.shared.lock();
         let named = |file: &&FileName| file.as_str().starts_with(prefix);
         Ok(shared.files.keys().filter(named).cloned().collect())
     }
 
     async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
-        lock(&self.shared).files.remove(file);
+        self.shared.lock().files.remove(file);
         Ok(())
     }
 }

@@ -1,6 +1,5 @@
 //! Tests of mailboxes of running processes.
 
-use std::future::Future;
 use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
@@ -18,13 +17,7 @@ const SHORT: Duration = Duration::from_millis(5);
 const SEEDS: u64 = 50;
 
 fn on_node<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
-    for seed in 0..SEEDS {
-        testing::run(seed, async |node| {
-            body(node.clone()).await;
-            assert!(node.stop(LONG).await);
-            node.runtime().assert_books_balance();
-        });
-    }
+    testing::story(SEEDS, LONG, body);
 }
 
 fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
@@ -40,9 +33,9 @@ fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {
 }
 
 #[test]
-fn c51_stop_goes_before_supervision_and_supervision_before_messages() {
+fn next_prefers_exit_requests_then_signals_then_messages() {
     on_node(|node| async move {
-        let (order, answer) = reply::reply();
+        let (order, receiver) = reply::reply();
         let owner = node.clone();
         let body = async move |context: crate::process::Context<_>| {
             let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
@@ -65,12 +58,12 @@ fn c51_stop_goes_before_supervision_and_supervision_before_messages() {
         };
         let spec = ProcessSpec::new("worker").trap_exit(true);
         node.start(spec, body).unwrap();
-        assert_eq!(answer.await.unwrap(), ["stop", "supervision", "message"]);
+        assert_eq!(receiver.await.unwrap(), ["stop", "supervision", "message"]);
     });
 }
 
 #[test]
-fn c51_a_kill_ends_a_process_whose_mailbox_never_runs_dry() {
+fn kill_terminates_a_process_whose_mailbox_is_never_empty() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("busy"), async |context| {
             let (address, mut mailbox) = context.mailbox(1, FullPolicy::Reject);
@@ -89,7 +82,7 @@ fn c51_a_kill_ends_a_process_whose_mailbox_never_runs_dry() {
 }
 
 #[test]
-fn next_says_that_no_message_can_come_any_more() {
+fn next_returns_closed_after_a_closed_mailbox_is_drained() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("worker"), async |context| {
             let (address, mut mailbox) = context.mailbox(4, FullPolicy::Reject);
@@ -103,7 +96,7 @@ fn next_says_that_no_message_can_come_any_more() {
 }
 
 #[test]
-fn discards_are_announced_with_their_running_count() {
+fn discards_are_emitted_with_their_running_count() {
     on_node(|node| async move {
         let started = node.start(ProcessSpec::new("worker"), async |context| {
             let (address, _mailbox) = context.mailbox(1, FullPolicy::DropNewest);
@@ -116,7 +109,7 @@ fn discards_are_announced_with_their_running_count() {
 }
 
 #[test]
-fn a_send_that_finds_no_room_in_time_gives_the_message_back() {
+fn timed_out_send_returns_the_message() {
     on_node(|node| async move {
         let (address, mut mailbox) = mailbox(1, FullPolicy::Wait);
         let clock = node.runtime();
@@ -129,7 +122,7 @@ fn a_send_that_finds_no_room_in_time_gives_the_message_back() {
 }
 
 #[test]
-fn a_call_is_answered_or_says_why_not() {
+fn call_returns_the_reply_or_the_reason_for_its_absence() {
     enum Request {
         Double(u32, Reply<u32>),
         Forget(Reply<u32>),
@@ -160,13 +153,24 @@ fn a_call_is_answered_or_says_why_not() {
 }
 
 #[test]
-fn a_call_to_a_process_that_is_gone_is_refused() {
+fn call_to_a_dropped_mailbox_fails_with_closed() {
     on_node(|node| async move {
         let (address, mailbox) = mailbox::<Reply<u32>>(4, FullPolicy::Wait);
         drop(mailbox);
-        let refused = address.call(node.runtime(), LONG, |reply| reply).await;
-        assert!(matches!(refused, Err(CallError::Closed(_))));
+        let rejected = address.call(node.runtime(), LONG, |reply| reply).await;
+        assert!(matches!(rejected, Err(CallError::Closed(_))));
     });
+}
+
+type Batches = Arc<Mutex<Vec<Vec<u32>>>>;
+
+/// Returns a durable mailbox, and the batches that its undelivered hook receives.
+fn durable_with_hook() -> (Arc<DurableMailbox<u32>>, Batches) {
+    let batches = Batches::default();
+    let writer = batches.clone();
+    let hook = move |messages| writer.lock().unwrap().push(messages);
+    let durable = DurableMailbox::new(8, FullPolicy::Reject).on_undelivered(hook);
+    (Arc::new(durable), batches)
 }
 
 /// Starts one incarnation of a worker that handles messages until it receives a poison
@@ -190,7 +194,7 @@ fn start_worker(
 }
 
 #[test]
-fn c56_messages_survive_a_restart_except_the_one_that_killed_the_receiver() {
+fn queued_messages_survive_a_restart_but_the_poison_message_does_not() {
     on_node(|node| async move {
         let durable = Arc::new(DurableMailbox::new(8, FullPolicy::Reject));
         let handled = Arc::default();
@@ -212,13 +216,9 @@ fn c56_messages_survive_a_restart_except_the_one_that_killed_the_receiver() {
 }
 
 #[test]
-fn c57_what_is_left_goes_to_the_hook_once_and_not_at_a_restart() {
+fn undelivered_hook_runs_on_drop_but_not_on_restart() {
     on_node(|node| async move {
-        let undelivered = Arc::new(Mutex::new(Vec::new()));
-        let seen = undelivered.clone();
-        let durable = DurableMailbox::new(8, FullPolicy::Reject)
-            .on_undelivered(move |left| seen.lock().unwrap().push(left));
-        let durable = Arc::new(durable);
+        let (durable, undelivered) = durable_with_hook();
         let handled = Arc::default();
         let address = durable.address();
         for message in [13, 13, 1, 2] {
@@ -237,13 +237,9 @@ fn c57_what_is_left_goes_to_the_hook_once_and_not_at_a_restart() {
 }
 
 #[test]
-fn c57_a_loan_that_outlives_its_owner_hands_the_rest_over_when_it_ends() {
+fn undelivered_hook_waits_until_the_borrower_exits() {
     on_node(|node| async move {
-        let undelivered = Arc::new(Mutex::new(Vec::new()));
-        let seen = undelivered.clone();
-        let durable = DurableMailbox::new(8, FullPolicy::Reject)
-            .on_undelivered(move |left| seen.lock().unwrap().push(left));
-        let durable = Arc::new(durable);
+        let (durable, undelivered) = durable_with_hook();
         for message in [1, 13, 2] {
             durable.address().try_send(message).unwrap();
         }
@@ -257,7 +253,7 @@ fn c57_a_loan_that_outlives_its_owner_hands_the_rest_over_when_it_ends() {
 }
 
 #[test]
-fn a_durable_mailbox_is_lent_to_one_process_at_a_time() {
+fn durable_mailbox_is_lent_to_one_process_at_a_time() {
     on_node(|node| async move {
         let durable = DurableMailbox::<u32>::new(1, FullPolicy::DropNewest);
         let address = durable.address();
@@ -265,8 +261,8 @@ fn a_durable_mailbox_is_lent_to_one_process_at_a_time() {
         address.try_send(2).unwrap();
         let started = node.start(ProcessSpec::new("worker"), async move |context| {
             let first = durable.lend(&context).unwrap();
-            let refused = durable.lend(&context).map(drop);
-            assert_eq!(refused, Err(LendError::AlreadyLent));
+            let rejected = durable.lend(&context).map(drop);
+            assert_eq!(rejected, Err(LendError::AlreadyLent));
             drop(first);
             assert_eq!(durable.lend(&context).unwrap().try_receive(), Some(1));
         });

@@ -5,15 +5,38 @@
 //! same queue.
 
 use std::collections::VecDeque;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::error::{DeliveryError, LendError};
-use super::policy::FullPolicy;
+use crate::sync::{Mutex, register_waker};
+
+/// The behavior of a send when the mailbox is full.
+///
+/// | policy | sender | message | event |
+/// |---|---|---|---|
+/// | `Wait` | waits for capacity, in FIFO order | delivered | no |
+/// | `Reject` | receives an error | returned in the error | no |
+/// | `DropOldest` | continues | delivered; the oldest queued message is dropped | yes |
+/// | `DropNewest` | continues | dropped | yes |
+///
+/// The event is a [`MessageDiscarded`](crate::event::ProcessEvent::MessageDiscarded) of the
+/// process that owns the mailbox.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum FullPolicy {
+    /// The sender waits for capacity.
+    Wait,
+    /// The send is rejected.
+    Reject,
+    /// The oldest queued message is dropped.
+    DropOldest,
+    /// The new message is dropped.
+    DropNewest,
+}
 
 /// A callback that reports the total number of discarded messages. Called with the queue
-/// locked, so that the counts are in order.
-pub(super) type DiscardNotice = Box<dyn Fn(u64) + Send>;
+/// locked, so that the counts are in order. Must not panic.
+pub(super) type DiscardCallback = Box<dyn Fn(u64) + Send>;
 
 /// A callback that receives the undelivered messages.
 pub(super) type UndeliveredHook<M> = Box<dyn FnOnce(Vec<M>) + Send>;
@@ -38,7 +61,7 @@ enum Ownership<M> {
     /// A durable mailbox owns the queue and lends it to receivers.
     Durable {
         lent: bool,
-        given_up: bool,
+        orphaned: bool,
         hook: Option<UndeliveredHook<M>>,
     },
 }
@@ -53,28 +76,28 @@ struct State<M> {
     // The waiting senders, in ticket order. Non-empty only while the queue is full, so a
     // new sender never overtakes a waiting one.
     waiting: VecDeque<Waiter<M>>,
-    tickets: u64,
+    last_ticket: u64,
     discarded: u64,
-    announced: u64,
-    notice: Option<DiscardNotice>,
+    reported: u64,
+    on_discard: Option<DiscardCallback>,
     ownership: Ownership<M>,
 }
 
 /// Work deferred until the lock is released.
-struct Leftovers<M> {
+struct Deferred<M> {
     messages: Vec<M>,
     hook: Option<UndeliveredHook<M>>,
     wakers: Vec<Waker>,
 }
 
-impl<M> Leftovers<M> {
+impl<M> Deferred<M> {
     const NONE: Self = Self {
         messages: Vec::new(),
         hook: None,
         wakers: Vec::new(),
     };
 
-    fn settle(self) {
+    fn run(self) {
         self.wakers.into_iter().for_each(Waker::wake);
         if let (Some(hook), false) = (self.hook, self.messages.is_empty()) {
             hook(self.messages);
@@ -92,14 +115,14 @@ impl<M> State<M> {
 
     fn discard(&mut self) {
         self.discarded += 1;
-        self.announce();
+        self.report_discards();
     }
 
     /// Reports new discards. Without a receiver, the report is deferred until there is one.
-    fn announce(&mut self) {
-        if let (Some(notice), true) = (&self.notice, self.discarded > self.announced) {
-            notice(self.discarded);
-            self.announced = self.discarded;
+    fn report_discards(&mut self) {
+        if let (Some(on_discard), true) = (&self.on_discard, self.discarded > self.reported) {
+            on_discard(self.discarded);
+            self.reported = self.discarded;
         }
     }
 
@@ -133,8 +156,8 @@ impl<M> State<M> {
     fn admit(&mut self, message: M) -> (Admission<M>, Option<M>) {
         match self.offer(message) {
             (Err(DeliveryError::Full(message)), _) if self.policy == FullPolicy::Wait => {
-                self.tickets += 1;
-                let ticket = self.tickets;
+                self.last_ticket += 1;
+                let ticket = self.last_ticket;
                 self.waiting.push_back(Waiter {
                     ticket,
                     message,
@@ -171,8 +194,8 @@ impl<M> State<M> {
     }
 
     /// Closes the queue and drains the undelivered messages.
-    fn finish(&mut self) -> Leftovers<M> {
-        Leftovers {
+    fn finish(&mut self) -> Deferred<M> {
+        Deferred {
             wakers: self.close(),
             messages: self.messages.drain(..).collect(),
             hook: match &mut self.ownership {
@@ -193,24 +216,28 @@ impl<M> Clone for Queue<M> {
 
 impl<M> Queue<M> {
     /// Creates a queue owned by its receiver.
-    pub(super) fn new(capacity: usize, policy: FullPolicy, notice: Option<DiscardNotice>) -> Self {
-        Self::with(capacity, policy, notice, Ownership::Receiver)
+    pub(super) fn new(
+        capacity: usize,
+        policy: FullPolicy,
+        on_discard: Option<DiscardCallback>,
+    ) -> Self {
+        Self::with_ownership(capacity, policy, on_discard, Ownership::Receiver)
     }
 
     /// Creates a queue owned by a durable mailbox.
     pub(super) fn durable(capacity: usize, policy: FullPolicy) -> Self {
         let ownership = Ownership::Durable {
             lent: false,
-            given_up: false,
+            orphaned: false,
             hook: None,
         };
-        Self::with(capacity, policy, None, ownership)
+        Self::with_ownership(capacity, policy, None, ownership)
     }
 
-    fn with(
+    fn with_ownership(
         capacity: usize,
         policy: FullPolicy,
-        notice: Option<DiscardNotice>,
+        on_discard: Option<DiscardCallback>,
         ownership: Ownership<M>,
     ) -> Self {
         assert!(
@@ -225,23 +252,18 @@ impl<M> Queue<M> {
             addresses: 0,
             receiver: None,
             waiting: VecDeque::new(),
-            tickets: 0,
+            last_ticket: 0,
             discarded: 0,
-            announced: 0,
-            notice,
+            reported: 0,
+            on_discard,
             ownership,
         })))
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State<M>> {
-        // Notices must not panic, and nothing else under this lock can.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     /// Submits a message without waiting.
     pub(super) fn offer(&self, message: M) -> Result<(), DeliveryError<M>> {
         let (result, _discarded, receiver) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let (result, discarded) = state.offer(message);
             let receiver = state.receiver.take_if(|_| result.is_ok());
             (result, discarded, receiver)
@@ -255,7 +277,7 @@ impl<M> Queue<M> {
     /// Submits a message, which waits for capacity under the `Wait` policy.
     pub(super) fn admit(&self, message: M) -> Admission<M> {
         let (admission, _discarded, receiver) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let (admission, discarded) = state.admit(message);
             let receiver = state
                 .receiver
@@ -274,7 +296,7 @@ impl<M> Queue<M> {
         ticket: u64,
         waker: &Waker,
     ) -> Poll<Result<(), DeliveryError<M>>> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let Some(position) = state.position(ticket) else {
             return Poll::Ready(Ok(()));
         };
@@ -285,17 +307,14 @@ impl<M> Queue<M> {
             };
         }
         if let Some(waiter) = state.waiting.get_mut(position) {
-            match &waiter.sender {
-                Some(known) if known.will_wake(waker) => {}
-                _ => waiter.sender = Some(waker.clone()),
-            }
+            register_waker(&mut waiter.sender, waker);
         }
         Poll::Pending
     }
 
     /// Removes a waiting message. Returns `None` if it was already delivered.
     pub(super) fn withdraw(&self, ticket: u64) -> Option<M> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         let position = state.position(ticket)?;
         let waiter = state.waiting.remove(position)?;
         Some(waiter.message)
@@ -304,16 +323,13 @@ impl<M> Queue<M> {
     /// Polls for the next message. Yields `None` once no more can arrive.
     pub(super) fn poll_take(&self, waker: &Waker) -> Poll<Option<M>> {
         let (message, sender) = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let (message, sender) = state.take();
             if message.is_none() {
                 if !state.accepting || state.addresses == 0 {
                     return Poll::Ready(None);
                 }
-                match &state.receiver {
-                    Some(known) if known.will_wake(waker) => {}
-                    _ => state.receiver = Some(waker.clone()),
-                }
+                register_waker(&mut state.receiver, waker);
                 return Poll::Pending;
             }
             (message, sender)
@@ -326,7 +342,7 @@ impl<M> Queue<M> {
 
     /// Returns the next message, if one is queued.
     pub(super) fn try_take(&self) -> Option<M> {
-        let (message, sender) = self.lock().take();
+        let (message, sender) = self.0.lock().take();
         if let Some(sender) = sender {
             sender.wake();
         }
@@ -334,29 +350,29 @@ impl<M> Queue<M> {
     }
 
     pub(super) fn close(&self) {
-        let wakers = self.lock().close();
+        let wakers = self.0.lock().close();
         wakers.into_iter().for_each(Waker::wake);
     }
 
     pub(super) fn len(&self) -> usize {
-        self.lock().messages.len()
+        self.0.lock().messages.len()
     }
 
     pub(super) fn discarded(&self) -> u64 {
-        self.lock().discarded
+        self.0.lock().discarded
     }
 
     pub(super) fn is_accepting(&self) -> bool {
-        self.lock().accepting
+        self.0.lock().accepting
     }
 
     pub(super) fn add_address(&self) {
-        self.lock().addresses += 1;
+        self.0.lock().addresses += 1;
     }
 
     pub(super) fn remove_address(&self) {
         let receiver = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             state.addresses -= 1;
             let last = state.addresses == 0;
             state.receiver.take_if(|_| last)
@@ -367,62 +383,62 @@ impl<M> Queue<M> {
     }
 
     pub(super) fn set_hook(&self, new: UndeliveredHook<M>) {
-        if let Ownership::Durable { hook, .. } = &mut self.lock().ownership {
+        if let Ownership::Durable { hook, .. } = &mut self.0.lock().ownership {
             *hook = Some(new);
         }
     }
 
     /// Lends the queue to a receiver.
-    pub(super) fn lend(&self, notice: Option<DiscardNotice>) -> Result<(), LendError> {
-        let mut state = self.lock();
+    pub(super) fn lend(&self, on_discard: Option<DiscardCallback>) -> Result<(), LendError> {
+        let mut state = self.0.lock();
         match &mut state.ownership {
             Ownership::Durable { lent, .. } if !*lent => *lent = true,
             Ownership::Durable { .. } | Ownership::Receiver => return Err(LendError::AlreadyLent),
         }
-        state.notice = notice;
-        state.announce();
+        state.on_discard = on_discard;
+        state.report_discards();
         Ok(())
     }
 
     /// Called when the receiver is dropped.
     pub(super) fn release(&self) {
-        let (leftovers, _receiver, _notice) = {
-            let mut state = self.lock();
+        let (deferred, _receiver, _on_discard) = {
+            let mut state = self.0.lock();
             let receiver = state.receiver.take();
-            let notice = state.notice.take();
-            let leftovers = match &mut state.ownership {
-                Ownership::Durable { lent, given_up, .. } if !*given_up => {
+            let on_discard = state.on_discard.take();
+            let deferred = match &mut state.ownership {
+                Ownership::Durable { lent, orphaned, .. } if !*orphaned => {
                     *lent = false;
-                    Leftovers::NONE
+                    Deferred::NONE
                 }
                 Ownership::Durable { .. } | Ownership::Receiver => state.finish(),
             };
-            (leftovers, receiver, notice)
+            (deferred, receiver, on_discard)
         };
-        leftovers.settle();
+        deferred.run();
     }
 
     /// Called when the durable mailbox is dropped. A current receiver can still drain the
     /// queue.
-    pub(super) fn give_up(&self) {
-        let leftovers = {
-            let mut state = self.lock();
+    pub(super) fn orphan(&self) {
+        let deferred = {
+            let mut state = self.0.lock();
             let receiving = match &mut state.ownership {
-                Ownership::Durable { lent, given_up, .. } => {
-                    *given_up = true;
+                Ownership::Durable { lent, orphaned, .. } => {
+                    *orphaned = true;
                     *lent
                 }
                 Ownership::Receiver => true,
             };
             if receiving {
-                Leftovers {
+                Deferred {
                     wakers: state.close(),
-                    ..Leftovers::NONE
+                    ..Deferred::NONE
                 }
             } else {
                 state.finish()
             }
         };
-        leftovers.settle();
+        deferred.run();
     }
 }

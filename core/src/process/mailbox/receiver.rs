@@ -4,8 +4,7 @@ use std::fmt;
 use std::task::{Context, Poll};
 
 use super::address::Address;
-use super::policy::FullPolicy;
-use super::queue::{DiscardNotice, Queue};
+use super::queue::{DiscardCallback, FullPolicy, Queue};
 
 /// Receives the messages of one mailbox.
 ///
@@ -37,9 +36,9 @@ impl<M> Mailbox<M> {
     pub(super) fn open(
         capacity: usize,
         policy: FullPolicy,
-        notice: Option<DiscardNotice>,
+        on_discard: Option<DiscardCallback>,
     ) -> (Address<M>, Self) {
-        let queue = Queue::new(capacity, policy, notice);
+        let queue = Queue::new(capacity, policy, on_discard);
         (Address::new(queue.clone()), Self::new(queue))
     }
 

@@ -1,14 +1,12 @@
 //! Contract test cases and their runner, for runtimes and other components with a contract.
 
 use std::fmt;
-use std::future::{Future, poll_fn};
-use std::pin::{Pin, pin};
+use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
-use super::report::{CaseReport, Report};
 use super::verdict::{Broken, Verdict};
+use crate::sync::{Either, either};
 
 /// The future of one case.
 pub(crate) type CaseRun = Pin<Box<dyn Future<Output = Verdict> + Send>>;
@@ -70,11 +68,11 @@ macro_rules! promises {
     ($($id:literal $claim:literal $case:ident;)*) => {
         /// Returns the cases of this file.
         pub(super) fn cases<H: Harness>() -> Vec<$crate::runtime::contract::Case<H>> {
-            use $crate::runtime::contract::case::{CASE_LIMIT, Case, before};
+            use $crate::runtime::contract::case::{CASE_LIMIT, Case, run_with_timeout};
             vec![$(Case::new($id, $claim, |harness| {
                 Box::pin(async move {
-                    let over = harness.pass(CASE_LIMIT);
-                    before(over, $case(harness.clone())).await
+                    let timer = harness.pass(CASE_LIMIT);
+                    run_with_timeout(timer, $case(harness.clone())).await
                 })
             })),*]
         }
@@ -82,22 +80,17 @@ macro_rules! promises {
 }
 pub(crate) use promises;
 
-/// Returns the verdict of `case`, or a failure if `over` completes first.
-pub(crate) async fn before(
-    over: impl Future<Output = ()>,
+/// Returns the verdict of `case`, or a failure if `timer` completes first.
+pub(crate) async fn run_with_timeout(
+    timer: impl Future<Output = ()>,
     case: impl Future<Output = Verdict>,
 ) -> Verdict {
-    let (mut over, mut case) = (pin!(over), pin!(case));
-    poll_fn(|context| {
-        if let Poll::Ready(verdict) = case.as_mut().poll(context) {
-            return Poll::Ready(verdict);
-        }
-        let what = || format!("the case timed out after {CASE_LIMIT:?}");
-        over.as_mut()
-            .poll(context)
-            .map(|()| Err(Broken { what: what() }))
-    })
-    .await
+    match either(case, timer).await {
+        Either::Left(verdict) => verdict,
+        Either::Right(()) => Err(Broken {
+            what: format!("the case timed out after {CASE_LIMIT:?}"),
+        }),
+    }
 }
 
 /// Runs the cases sequentially, each on a fresh harness.
@@ -112,4 +105,42 @@ pub(crate) async fn run_each<H>(cases: Vec<Case<H>>, fresh: impl AsyncFn() -> H)
         });
     }
     Report { cases: verdicts }
+}
+
+/// The result of one case.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct CaseReport {
+    /// The case's stable id.
+    pub id: &'static str,
+    /// The guarantee that the case checks.
+    pub claim: &'static str,
+    /// Whether the guarantee held.
+    pub verdict: Result<(), Broken>,
+}
+
+/// The results of all cases.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Report {
+    /// Every case, in the order of [`cases`](super::cases).
+    pub cases: Vec<CaseReport>,
+}
+
+impl Report {
+    /// Returns the cases that failed.
+    pub fn broken(&self) -> impl Iterator<Item = &CaseReport> {
+        self.cases.iter().filter(|case| case.verdict.is_err())
+    }
+}
+
+/// Writes one line per failed case, then a summary.
+impl fmt::Display for Report {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        for case in self.broken() {
+            if let Err(broken) = &case.verdict {
+                writeln!(f, "{}: {} But: {broken}.", case.id, case.claim)?;
+            }
+        }
+        let (broken, all) = (self.broken().count(), self.cases.len());
+        write!(f, "{} of {all} cases passed", all - broken)
+    }
 }

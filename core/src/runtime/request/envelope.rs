@@ -20,7 +20,7 @@ pub(super) enum Kind {
     /// A request.
     Request,
     /// A response with a payload.
-    Answer,
+    Response,
     /// A notice that the request was declined.
     Declined,
     /// A probe that lets the network detect a dead peer. It has no response.
@@ -31,7 +31,7 @@ impl Kind {
     const fn code(self) -> u8 {
         match self {
             Self::Request => 1,
-            Self::Answer => 2,
+            Self::Response => 2,
             Self::Declined => 3,
             Self::Probe => 4,
         }
@@ -40,7 +40,7 @@ impl Kind {
     const fn from_code(code: u8) -> Option<Self> {
         match code {
             1 => Some(Self::Request),
-            2 => Some(Self::Answer),
+            2 => Some(Self::Response),
             3 => Some(Self::Declined),
             4 => Some(Self::Probe),
             _ => None,
@@ -108,7 +108,7 @@ mod tests {
     fn kinds() -> impl Strategy<Value = Kind> {
         prop_oneof![
             Just(Kind::Request),
-            Just(Kind::Answer),
+            Just(Kind::Response),
             Just(Kind::Declined),
             Just(Kind::Probe)
         ]
@@ -116,7 +116,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_decodes_to_itself(
+        fn header_round_trips(
             kind in kinds(),
             port: u16,
             incarnation: u32,
@@ -135,7 +135,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_refused_or_a_message_but_never_a_panic(
+        fn arbitrary_bytes_are_rejected_or_round_trip(
             start in prop::option::of(kinds()),
             garbage: Vec<u8>,
         ) {
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn another_version_is_refused() {
+    fn unknown_version_is_rejected() {
         let correlation = Correlation {
             port: Port(1),
             incarnation: Incarnation(1),

@@ -2,10 +2,11 @@
 
 use std::collections::BTreeMap;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use super::ports::Ports;
 use crate::runtime::{Incarnation, Message, NodeId, Port, SendError};
+use crate::sync::Mutex;
 
 /// An in-process network. Cheap to clone. Nodes built with clones of the same value can
 /// reach each other.
@@ -13,16 +14,16 @@ use crate::runtime::{Incarnation, Message, NodeId, Port, SendError};
 /// A message is in the inbox of its receiver when `send` returns. A node that was
 /// never built, was closed, or was dropped is unreachable.
 #[derive(Clone, Default)]
-pub struct LocalNetwork(Arc<Mutex<BTreeMap<NodeId, Place>>>);
+pub struct LocalNetwork(Arc<Mutex<BTreeMap<NodeId, Entry>>>);
 
 /// The entry of one node.
-struct Place {
+struct Entry {
     /// The node's latest incarnation.
     incarnation: Incarnation,
     ports: Weak<Ports>,
 }
 
-impl Place {
+impl Entry {
     /// Returns the node's ports, if it exists and is open.
     fn open(&self) -> Option<Arc<Ports>> {
         self.ports.upgrade().filter(|ports| !ports.is_closed())
@@ -38,27 +39,22 @@ impl LocalNetwork {
 
     /// Adds a node. Returns `false` and does nothing if an open node has the same id.
     pub(super) fn attach(&self, ports: &Arc<Ports>, incarnation: Incarnation) -> bool {
-        let mut nodes = self.lock();
-        if nodes.get(&ports.node()).and_then(Place::open).is_some() {
+        let mut nodes = self.0.lock();
+        if nodes.get(&ports.node()).and_then(Entry::open).is_some() {
             return false;
         }
-        let ports_of_it = Arc::downgrade(ports);
-        nodes.insert(
-            ports.node(),
-            Place {
-                incarnation,
-                ports: ports_of_it,
-            },
-        );
+        let (node, ports) = (ports.node(), Arc::downgrade(ports));
+        nodes.insert(node, Entry { incarnation, ports });
         true
     }
 
     /// Returns the incarnation after the latest one seen for `node`.
-    pub(super) fn next_start(&self, node: NodeId) -> Incarnation {
+    pub(super) fn next_incarnation(&self, node: NodeId) -> Incarnation {
         let last = self
+            .0
             .lock()
             .get(&node)
-            .map_or(0, |place| place.incarnation.0);
+            .map_or(0, |entry| entry.incarnation.0);
         Incarnation(last.saturating_add(1))
     }
 
@@ -69,7 +65,7 @@ impl LocalNetwork {
         port: Port,
         payload: Vec<u8>,
     ) -> Result<(), SendError> {
-        let peer = self.lock().get(&to).and_then(Place::open);
+        let peer = self.0.lock().get(&to).and_then(Entry::open);
         match peer {
             Some(peer) => {
                 peer.deliver(port, Message { from, payload });
@@ -78,15 +74,10 @@ impl LocalNetwork {
             None => Err(SendError::Unreachable { peer: to }),
         }
     }
-
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Place>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for LocalNetwork {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.debug_set().entries(self.lock().keys()).finish()
+        f.debug_set().entries(self.0.lock().keys()).finish()
     }
 }

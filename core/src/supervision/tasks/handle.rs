@@ -1,9 +1,8 @@
 //! The handle of a task supervisor.
 
 use std::fmt;
-use std::future::Future;
 use std::marker::PhantomData;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use super::error::{StartTaskError, StreamOptionsError};
 use super::options::{StreamOptions, TaskSpec};
@@ -13,6 +12,7 @@ use super::task::Task;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, IntoExit, ProcessId};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
+use crate::sync::Mutex;
 
 /// A handle to a task supervisor, for starting tasks. Cheap to clone.
 ///
@@ -131,14 +131,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        TaskStream::new(
-            self.clone(),
-            caller,
-            inputs.into_iter(),
-            options,
-            true,
-            work,
-        )
+        let inputs = inputs.into_iter();
+        TaskStream::new(self.clone(), caller, inputs, options, true, work)
     }
 
     /// Like [`stream`](Self::stream), but the tasks are not linked. A failed task yields an
@@ -161,14 +155,8 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         W: Fn(Context<R>, Inputs::Item) -> F + Send + Sync + 'static,
         F: Future<Output = T> + Send + 'static,
     {
-        TaskStream::new(
-            self.clone(),
-            caller,
-            inputs.into_iter(),
-            options,
-            false,
-            work,
-        )
+        let inputs = inputs.into_iter();
+        TaskStream::new(self.clone(), caller, inputs, options, false, work)
     }
 
     /// Returns the supervisor's process id, or `None` if it has not been started.
@@ -205,19 +193,15 @@ impl<R: Runtime> TaskSupervisorRef<R> {
         }
     }
 
-    pub(super) fn vacant() -> Self {
+    pub(super) fn detached() -> Self {
         Self {
             current: Arc::default(),
             runtime: PhantomData,
         }
     }
 
-    pub(super) fn serve(&self, shared: Arc<SharedState>) {
-        let before = self
-            .current
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .replace(shared);
+    pub(super) fn attach(&self, shared: Arc<SharedState>) {
+        let before = self.current.lock().replace(shared);
         // Drop outside the lock: this may be the last reference to a node.
         drop(before);
     }
@@ -227,7 +211,7 @@ impl<R: Runtime> TaskSupervisorRef<R> {
     }
 
     fn current(&self) -> Option<Arc<SharedState>> {
-        let shared = self.current.lock().unwrap_or_else(PoisonError::into_inner);
+        let shared = self.current.lock();
         shared.clone()
     }
 }

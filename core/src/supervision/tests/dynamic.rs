@@ -6,9 +6,10 @@ use crate::process::{ExitReason, Node};
 use crate::runtime::Clock;
 use crate::supervision::error::CallError;
 use crate::supervision::{
-    Backoff, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
+    DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Restart, SpecError,
     StartChildError,
 };
+use crate::sync::join;
 
 async fn pool(node: &Node<Rt>, spec: DynamicSupervisorSpec<Rt>) -> DynamicSupervisorRef<Rt> {
     DynamicSupervisor::start(node, "pool", spec).await.unwrap()
@@ -28,12 +29,12 @@ fn restart_policy_restarts_or_removes_the_child() {
             let child = control.worker(&id).restart(restart);
             pool.start_child(child).await.unwrap();
         }
-        control.end("Transient", crash());
-        control.end("Temporary", crash());
-        control.end("Permanent", ExitReason::Normal);
+        control.exit("Transient", crash());
+        control.exit("Temporary", crash());
+        control.exit("Permanent", ExitReason::Normal);
         sleep(&node, seconds(1)).await;
         assert_eq!(pool.count_children().await.unwrap().active, 2);
-        control.end("Transient", ExitReason::Normal);
+        control.exit("Transient", ExitReason::Normal);
         sleep(&node, seconds(1)).await;
         let left = pool.which_children().await.unwrap();
         assert_eq!(left.len(), 1);
@@ -49,7 +50,7 @@ fn failure_restarts_only_that_child() {
         pool.start_child(idle("b")).await.unwrap();
         pool.start_child(control.worker("a")).await.unwrap();
         let mut cursor = EventCursor::of(&node);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(cursor.read(), "!a#2 ~a#2 +a#2");
     });
@@ -59,17 +60,11 @@ fn failure_restarts_only_that_child() {
 fn max_children_counts_starting_and_restarting_children() {
     for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let never = Backoff {
-            base: seconds(100),
-            factor: 1.0,
-            cap: seconds(100),
-            jitter: 0.0,
-            reset_after: seconds(1),
-        };
+        let never = constant_backoff(seconds(100));
         let pool = pool(&node, lenient().max_children(2)).await;
         let restarting = control.worker("a").backoff(never);
         pool.start_child(restarting).await.unwrap();
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         starts.plan("b", &[Start::Ready(seconds(5))]);
         let other = pool.clone();
@@ -78,7 +73,7 @@ fn max_children_counts_starting_and_restarting_children() {
             sleep(&node, seconds(1)).await;
             pool.start_child(idle("c")).await.unwrap_err()
         };
-        let (slow, rejected) = both(slow, rejected).await;
+        let (slow, rejected) = join(slow, rejected).await;
         assert_eq!(rejected, StartChildError::MaxChildren { limit: 2 });
         pool.terminate_child(slow.unwrap().process).await.unwrap();
         pool.start_child(idle("c")).await.unwrap();
@@ -99,7 +94,7 @@ fn slow_start_does_not_block_other_starts() {
             pool.start_child(idle("b")).await.unwrap();
             node.runtime().now().since(started_at)
         };
-        let (slow, quick) = both(slow, quick).await;
+        let (slow, quick) = join(slow, quick).await;
         slow.unwrap();
         assert_eq!(quick, seconds(1));
         assert_eq!(node.runtime().now().since(started_at), seconds(5));
@@ -125,16 +120,10 @@ fn significant_or_peered_dynamic_child_is_rejected() {
 fn stop_during_starts_and_backoff_observes_every_exit() {
     for_all_seeds(|node| async move {
         let (control, starts) = (ChildControl::default(), Starts::default());
-        let wait = Backoff {
-            base: seconds(10),
-            factor: 1.0,
-            cap: seconds(10),
-            jitter: 0.0,
-            reset_after: seconds(1),
-        };
+        let wait = constant_backoff(seconds(10));
         let pool = pool(&node, lenient().backoff(wait)).await;
         pool.start_child(control.worker("a")).await.unwrap();
-        control.end("a", crash());
+        control.exit("a", crash());
         starts.plan("b", &[Start::Hang]);
         let other = pool.clone();
         let hangs = other.start_child(starts.child("b", &control));
@@ -142,7 +131,7 @@ fn stop_during_starts_and_backoff_observes_every_exit() {
             sleep(&node, seconds(1)).await;
             pool.stop(seconds(60)).await
         };
-        let (hangs, stop) = both(hangs, stop).await;
+        let (hangs, stop) = join(hangs, stop).await;
         assert_eq!(hangs.unwrap_err(), CallError::Stopping.into());
         assert_eq!(stop, Ok(ExitReason::SHUTDOWN));
         let events = node.runtime().events();

@@ -1,8 +1,7 @@
 //! A node, test-controlled children, and helpers that summarize their events.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::future::poll_fn;
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -11,7 +10,9 @@ use crate::event::{Event, FailureEvent, SupervisionEvent};
 use crate::failure::Severity;
 use crate::process::{Context, ExitReason, Node, ProcessId, StartInfo};
 use crate::runtime::Clock;
-use crate::supervision::{ChildSpec, ChildStatus, Supervisor, SupervisorRef, SupervisorSpec};
+use crate::supervision::{
+    Backoff, ChildSpec, ChildStatus, Strategy, Supervisor, SupervisorRef, SupervisorSpec,
+};
 use crate::testing::{self, TestRuntime};
 
 pub(super) type Rt = TestRuntime;
@@ -32,6 +33,28 @@ pub(super) const fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
+pub(super) const OTP_STRATEGIES: [Strategy; 3] = [
+    Strategy::OneForOne,
+    Strategy::OneForAll,
+    Strategy::RestForOne,
+];
+
+/// Returns a one-for-one spec whose restart limit no test reaches.
+pub(super) fn one_for_one() -> SupervisorSpec<Rt> {
+    SupervisorSpec::new(Strategy::OneForOne).intensity(1000, seconds(1))
+}
+
+/// Returns a backoff with a fixed delay.
+pub(super) const fn constant_backoff(delay: Duration) -> Backoff {
+    Backoff {
+        base: delay,
+        factor: 1.0,
+        cap: delay,
+        jitter: 0.0,
+        reset_after: seconds(60),
+    }
+}
+
 /// Returns a child that runs until it is stopped.
 pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
     ChildSpec::worker(id, |_context| std::future::pending::<()>())
@@ -39,42 +62,42 @@ pub(super) fn idle(id: &str) -> ChildSpec<Rt> {
 
 /// Makes children exit with reasons chosen by the test.
 #[derive(Clone, Default)]
-pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, PlannedEnds>>>);
+pub(super) struct ChildControl(Arc<Mutex<BTreeMap<String, PlannedExits>>>);
 
 #[derive(Default)]
-struct PlannedEnds {
+struct PlannedExits {
     reasons: VecDeque<ExitReason>,
     waker: Option<Waker>,
 }
 
 impl ChildControl {
-    /// Returns a child that exits when `end` is called for it.
+    /// Returns a child that exits when `exit` is called for it.
     pub(super) fn worker(&self, id: &str) -> ChildSpec<Rt> {
         let (control, name) = (self.clone(), id.to_owned());
         ChildSpec::worker(id, move |_context: Context<Rt>| {
             let (control, name) = (control.clone(), name.clone());
-            async move { control.run_until_ended(&name).await }
+            async move { control.run_until_exit(&name).await }
         })
     }
 
     /// Makes the child exit, and its next incarnation too if called twice.
-    pub(super) fn end(&self, id: &str, reason: ExitReason) {
+    pub(super) fn exit(&self, id: &str, reason: ExitReason) {
         let mut control = self.0.lock().unwrap();
-        let ends = control.entry(id.to_owned()).or_default();
-        ends.reasons.push_back(reason);
-        if let Some(waker) = ends.waker.take() {
+        let exits = control.entry(id.to_owned()).or_default();
+        exits.reasons.push_back(reason);
+        if let Some(waker) = exits.waker.take() {
             waker.wake();
         }
     }
 
-    async fn run_until_ended(&self, name: &str) -> ExitReason {
+    async fn run_until_exit(&self, name: &str) -> ExitReason {
         let reason = poll_fn(|task| {
             let mut control = self.0.lock().unwrap();
-            let ends = control.entry(name.to_owned()).or_default();
-            match ends.reasons.pop_front() {
+            let exits = control.entry(name.to_owned()).or_default();
+            match exits.reasons.pop_front() {
                 Some(reason) => Poll::Ready(reason),
                 None => {
-                    ends.waker = Some(task.waker().clone());
+                    exits.waker = Some(task.waker().clone());
                     Poll::Pending
                 }
             }
@@ -112,7 +135,7 @@ impl Starts {
     }
 
     /// Returns a child that starts as scripted, within a minute, and exits when
-    /// [`end`](ChildControl::end) is called for it.
+    /// [`exit`](ChildControl::exit) is called for it.
     pub(super) fn child(&self, id: &str, control: &ChildControl) -> ChildSpec<Rt> {
         let (starts, control, name) = (self.clone(), control.clone(), id.to_owned());
         ChildSpec::worker(id, move |context: Context<Rt>| {
@@ -125,7 +148,7 @@ impl Starts {
                     Start::Hang => std::future::pending().await,
                 }
                 context.ready_with(StartInfo::new(name.clone()));
-                control.run_until_ended(&name).await
+                control.run_until_exit(&name).await
             }
         })
         .acknowledged(seconds(60))
@@ -157,32 +180,6 @@ pub(super) async fn start(node: &Node<Rt>, spec: SupervisorSpec<Rt>) -> Supervis
 /// Lets virtual time pass.
 pub(super) async fn sleep(node: &Node<Rt>, time: Duration) {
     node.runtime().sleep(time).await;
-}
-
-/// Runs two futures concurrently.
-pub(super) async fn both<A: Future, B: Future>(a: A, b: B) -> (A::Output, B::Output) {
-    let (mut a, mut b) = (pin!(a), pin!(b));
-    let (mut left, mut right) = (None, None);
-    poll_fn(|task| {
-        if left.is_none()
-            && let Poll::Ready(output) = a.as_mut().poll(task)
-        {
-            left = Some(output);
-        }
-        if right.is_none()
-            && let Poll::Ready(output) = b.as_mut().poll(task)
-        {
-            right = Some(output);
-        }
-        match (left.take(), right.take()) {
-            (Some(a), Some(b)) => Poll::Ready((a, b)),
-            (a, b) => {
-                (left, right) = (a, b);
-                Poll::Pending
-            }
-        }
-    })
-    .await
 }
 
 /// A cursor over new events, summarized by [`summary`].

@@ -7,6 +7,7 @@ use crate::supervision::{
     ChildSpec, DynamicSupervisor, DynamicSupervisorSpec, SpecError, StartError, Strategy,
     Supervisor, SupervisorSpec,
 };
+use crate::sync::join;
 
 fn empty() -> SupervisorSpec<Rt> {
     SupervisorSpec::new(Strategy::OneForOne)
@@ -26,7 +27,7 @@ fn supervisor_start_waits_for_each_child_in_order() {
         let _supervisor = start(&node, spec).await;
         assert_eq!(
             cursor.read(),
-            "supervisor [a [inner [b +a supervisor [deep +deep +inner +b]".trim_end_matches(']')
+            "supervisor [a [inner [b +a supervisor [deep +deep +inner +b"
         );
     });
 }
@@ -92,7 +93,7 @@ fn nested_init_runs_at_each_start() {
                 .into()
         });
         let _supervisor = start(&node, empty().child(inner)).await;
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 2);
     });
@@ -111,7 +112,7 @@ fn exit_request_during_start_fails_the_start() {
                 sleep(&other, seconds(1)).await;
                 other.stop(seconds(10)).await
             };
-            both(start, stop).await
+            join(start, stop).await
         };
         assert!(stopped);
         let reason = ExitReason::SHUTDOWN;
@@ -140,7 +141,7 @@ fn crash_and_failed_restart_are_warnings() {
             .child(starts.child("a", &control));
         let _supervisor = start(&node, spec).await;
         starts.plan("a", &[Start::Fail]);
-        control.end("a", crash());
+        control.exit("a", crash());
         sleep(&node, seconds(1)).await;
         let severities = incidents(&node).into_iter().map(|(severity, _)| severity);
         assert_eq!(severities.collect::<Vec<_>>(), [Severity::Warning; 2]);

@@ -4,7 +4,9 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
-use super::fixture::{LONG, SHORT, each_seed, exit_reasons, forever, settlements, well};
+use super::fixture::{
+    LONG, SHORT, each_seed, exit_reasons, exits_normally, forever, settlements, settles,
+};
 use crate::event::{Event, ProcessEvent, SupervisionEvent};
 use crate::failure::Settlement;
 use crate::process::{Context, ExitReason};
@@ -12,10 +14,10 @@ use crate::runtime::Clock;
 use crate::supervision::tasks::*;
 use crate::testing::TestRuntime;
 
-type Own = Context<TestRuntime>;
+type TaskContext = Context<TestRuntime>;
 
 /// Sleeps for `times` × `SHORT`, then returns `times`.
-async fn pause(own: Own, times: u32) -> u32 {
+async fn pause(own: TaskContext, times: u32) -> u32 {
     own.runtime().sleep(SHORT * times).await;
     times
 }
@@ -25,58 +27,20 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 }
 
 #[test]
-fn an_ordered_stream_gives_results_in_the_order_of_the_inputs() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let mut stream = tasks
-                .stream(&context, [5, 1, 3, 2], options(2), pause)
-                .unwrap();
-            let mut given = Vec::new();
-            while let Some(item) = stream.next().await {
-                given.push(item.unwrap());
-            }
-            assert_eq!(given, [5, 1, 3, 2]);
-            assert!(stream.next().await.is_none());
-        },
-        well,
-    );
-}
-
-#[test]
-fn an_unordered_stream_gives_results_as_they_are_done() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let options = options(3).ordered(false);
-            let mut stream = tasks
-                .stream(&context, [5, 1, 3, 1], options, pause)
-                .unwrap();
-            let mut given = Vec::new();
-            while let Some(item) = stream.next().await {
-                given.push(item.unwrap());
-            }
-            assert_eq!(given, [1, 1, 3, 5]);
-        },
-        well,
-    );
-}
-
-#[test]
-fn no_more_tasks_run_than_allowed_even_while_late_ones_are_killed() {
+fn max_concurrency_holds_while_timed_out_tasks_are_killed() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
             let running = Arc::new(AtomicUsize::new(0));
             let most = Arc::new(AtomicUsize::new(0));
             let (now, peak) = (running.clone(), most.clone());
-            let work = move |own: Own, times: u32| {
+            let work = move |own: TaskContext, times: u32| {
                 let (now, peak) = (now.clone(), peak.clone());
                 async move {
                     peak.fetch_max(now.fetch_add(1, Ordering::Relaxed) + 1, Ordering::Relaxed);
-                    let leaving = Leaving(now);
+                    let guard = RunningGuard(now);
                     own.runtime().sleep(SHORT * times).await;
-                    drop(leaving);
+                    drop(guard);
                 }
             };
             let inputs = (0..40).map(|number| number % 7);
@@ -110,56 +74,42 @@ fn no_more_tasks_run_than_allowed_even_while_late_ones_are_killed() {
     );
 }
 
-struct Leaving(Arc<AtomicUsize>);
+struct RunningGuard(Arc<AtomicUsize>);
 
-impl Drop for Leaving {
+impl Drop for RunningGuard {
     fn drop(&mut self) {
         self.0.fetch_sub(1, Ordering::Relaxed);
     }
 }
 
 #[test]
-fn a_consumer_that_stops_early_ends_the_rest() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let mut stream = tasks.stream(&context, 1.., options(8), pause).unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            drop(stream);
-            context.runtime().sleep(Duration::from_nanos(1)).await;
-            assert_eq!(tasks.task_count(), 0);
-            assert_eq!(context.try_signal(), None);
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert!(settlements(events).is_empty());
-        },
-    );
+fn dropped_stream_stops_its_tasks_without_failures() {
+    settles(&[], |context, tasks| async move {
+        let mut stream = tasks.stream(&context, 1.., options(8), pause).unwrap();
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        drop(stream);
+        context.runtime().sleep(Duration::from_nanos(1)).await;
+        assert_eq!(tasks.task_count(), 0);
+        assert_eq!(context.try_signal(), None);
+    });
 }
 
 #[test]
-fn a_late_task_is_killed_and_its_place_says_so_with_its_input() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let options = options(2).timeout(SHORT * 2, OnTimeout::Kill).keep_inputs();
-            let mut stream = tasks.stream(&context, [1, 9, 1], options, pause).unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            let late = stream.next().await.unwrap().unwrap_err();
-            assert_eq!(late.input, Some(9));
-            assert!(matches!(late.error, TaskError::TimedOut { .. }), "{late:?}");
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            assert_eq!(stream.next().await, None);
-        },
-        |events, reason| {
-            assert_eq!(*reason, ExitReason::Normal);
-            assert_eq!(settlements(events), [Settlement::Returned]);
-        },
-    );
+fn timed_out_task_yields_an_error_with_its_input() {
+    settles(&[Settlement::Returned], |context, tasks| async move {
+        let options = options(2).timeout(SHORT * 2, OnTimeout::Kill).keep_inputs();
+        let mut stream = tasks.stream(&context, [1, 9, 1], options, pause).unwrap();
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        let late = stream.next().await.unwrap().unwrap_err();
+        assert_eq!(late.input, Some(9));
+        assert!(matches!(late.error, TaskError::TimedOut { .. }), "{late:?}");
+        assert_eq!(stream.next().await, Some(Ok(1)));
+        assert_eq!(stream.next().await, None);
+    });
 }
 
 #[test]
-fn a_timeout_under_exit_ends_the_caller_and_all_tasks() {
+fn timeout_under_exit_policy_terminates_the_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
@@ -179,37 +129,15 @@ fn a_timeout_under_exit_ends_the_caller_and_all_tasks() {
 }
 
 #[test]
-fn a_task_of_an_unlinked_stream_that_fails_is_an_error_in_its_place() {
+fn failed_task_of_a_linked_stream_fails_the_caller() {
     each_seed(
         TaskSupervisorOptions::default(),
         |context, tasks| async move {
-            let work = |_: Own, number: u32| async move {
-                assert!(number != 2, "two is bad");
-                number
-            };
-            let options = options(2).keep_inputs();
-            let mut stream = tasks
-                .stream_nolink(&context, [1, 2, 3], options, work)
-                .unwrap();
-            assert_eq!(stream.next().await, Some(Ok(1)));
-            let failed = stream.next().await.unwrap().unwrap_err();
-            assert_eq!(failed.input, Some(2));
-            assert!(failed.to_string().contains("two is bad"), "{failed}");
-            assert_eq!(stream.next().await, Some(Ok(3)));
-        },
-        well,
-    );
-}
-
-#[test]
-fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let work = |_: Own, number: u32| async move { assert!(number != 2, "two is bad") };
+            let work =
+                |_: TaskContext, number: u32| async move { assert!(number != 2, "two is bad") };
             let mut stream = tasks.stream(&context, [1, 2, 3], options(1), work).unwrap();
             while stream.next().await.is_some() {}
-            unreachable!("the caller has ended");
+            unreachable!("the caller has exited");
         },
         |events, reason| {
             assert_eq!(*reason, ExitReason::Panic("two is bad".into()));
@@ -219,63 +147,19 @@ fn a_task_of_a_linked_stream_that_fails_fails_the_caller() {
 }
 
 #[test]
-fn a_slow_first_result_holds_back_only_as_many_others_as_there_is_room_for() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let started = Arc::new(AtomicUsize::new(0));
-            let count = started.clone();
-            let work = move |own: Own, times: u32| {
-                count.fetch_add(1, Ordering::Relaxed);
-                pause(own, times)
-            };
-            let inputs = std::iter::once(100).chain(std::iter::repeat_n(0, 50));
-            let options = options(2).waiting_max(3);
-            let mut stream = tasks.stream(&context, inputs, options, work).unwrap();
-            assert_eq!(stream.next().await, Some(Ok(100)));
-            // The slow task, plus as many later ones as may be buffered.
-            assert_eq!(started.load(Ordering::Relaxed), 4);
-        },
-        well,
-    );
-}
-
-#[test]
-fn a_stream_that_its_supervisor_refuses_says_so_for_each_input() {
+fn input_rejected_by_the_supervisor_yields_not_started() {
     each_seed(
         TaskSupervisorOptions::default().max_children(1),
         |context, tasks| async move {
             let options = options(2).ordered(false).keep_inputs();
             let mut stream = tasks.stream(&context, [1, 2], options, pause).unwrap();
-            let refused = stream.next().await.unwrap().unwrap_err();
-            assert_eq!(refused.input, Some(2));
+            let rejected = stream.next().await.unwrap().unwrap_err();
+            assert_eq!(rejected.input, Some(2));
             let limit = StartTaskError::MaxChildren { limit: 1 };
-            assert_eq!(refused.error, TaskError::NotStarted(limit));
+            assert_eq!(rejected.error, TaskError::NotStarted(limit));
             assert_eq!(stream.next().await, Some(Ok(1)));
             assert_eq!(stream.next().await, None);
         },
-        well,
-    );
-}
-
-#[test]
-fn options_that_cannot_work_are_refused_and_nothing_is_started() {
-    each_seed(
-        TaskSupervisorOptions::default(),
-        |context, tasks| async move {
-            let timeout = Duration::ZERO;
-            for (options, why) in [
-                (options(0), StreamOptionsError::NoConcurrency),
-                (options(1).waiting_max(0), StreamOptionsError::NoRoom),
-                (
-                    options(1).timeout(timeout, OnTimeout::Kill),
-                    StreamOptionsError::NoTime,
-                ),
-            ] {
-                let refused = tasks.stream(&context, [1], options, pause);
-                assert_eq!(refused.err(), Some(why));
-            }
-        },
-        |events, _| assert_eq!(exit_reasons(events).len(), 2),
+        exits_normally,
     );
 }

@@ -6,8 +6,7 @@ mod certificate_files;
 #[cfg(feature = "tls")]
 mod certificates;
 mod decoders;
-mod log;
-mod refusals;
+mod rejections;
 mod releases;
 #[cfg(feature = "tls")]
 mod tls;
@@ -15,7 +14,6 @@ mod tls;
 #[cfg(feature = "tls")]
 pub(in crate::runtime::tokio) use certificates::Authority;
 
-use std::future::Future;
 use std::net::{Ipv4Addr, SocketAddr};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
@@ -25,25 +23,43 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::tcp::{OwnedReadHalf, OwnedWriteHalf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::runtime::Handle;
+use tracing::Level;
 
 use super::connections::CONNECTIONS_MAX;
 use super::{TcpNetwork, frame};
 use crate::runtime::tokio::TokioRuntime;
-use crate::runtime::tokio::contract_tests::bind_again;
+use crate::runtime::tokio::tests::contract::bind_again;
+use crate::runtime::tokio::tests::{on_current_thread, on_tokio};
 use crate::runtime::{Clock, Inbox, Message, Network, NodeId, Port, SendError, timeout};
+use crate::testing::Log;
 
 const ANY: SocketAddr = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 const PORT: Port = Port(7);
 const ONE: NodeId = NodeId(1);
 const TWO: NodeId = NodeId(2);
 
-fn on_tokio<T>(body: impl Future<Output = T>) -> T {
-    let executor = tokio::runtime::Builder::new_multi_thread()
-        .worker_threads(2)
-        .enable_all()
-        .build()
-        .unwrap();
-    executor.block_on(body)
+impl Log {
+    /// Returns the number of lines that contain all of `parts`.
+    fn count(&self, parts: &[&str]) -> usize {
+        let matches = |line: &String| parts.iter().all(|part| line.contains(part));
+        self.lines()
+            .iter()
+            .map(ToString::to_string)
+            .filter(matches)
+            .count()
+    }
+
+    fn text(&self) -> String {
+        let lines: Vec<_> = self.lines().iter().map(ToString::to_string).collect();
+        lines.join("\n")
+    }
+}
+
+/// Runs a program on one thread and captures its log.
+fn logged(program: impl AsyncFnOnce(&Log)) {
+    Log::capture(Level::DEBUG, "steadfast::tokio", |log| {
+        on_current_thread(program(log));
+    });
 }
 
 fn build(node: NodeId, network: TcpNetwork) -> TokioRuntime {
@@ -128,7 +144,7 @@ impl Relay {
 const SILENCE: Duration = Duration::from_millis(400);
 
 #[test]
-fn a_path_that_is_cut_is_noticed_and_used_again_once_it_is_back() {
+fn cut_path_is_detected_and_reconnected_after_it_heals() {
     on_tokio(async {
         let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
         let two = TcpNetwork::bind(ANY).await.unwrap();
@@ -151,7 +167,7 @@ fn a_path_that_is_cut_is_noticed_and_used_again_once_it_is_back() {
 }
 
 #[test]
-fn silent_connections_make_room_for_new_ones_and_end() {
+fn silent_connections_are_evicted_and_closed() {
     on_tokio(async {
         let two = TcpNetwork::bind(ANY).await.unwrap();
         let two = two.silence_limit(Duration::from_millis(40));
@@ -177,7 +193,7 @@ fn silent_connections_make_room_for_new_ones_and_end() {
 }
 
 #[test]
-fn nobody_else_passes_for_the_node_itself() {
+fn peer_that_claims_the_listeners_id_is_rejected() {
     on_tokio(async {
         let (one, _two, addresses) = pair().await;
         let mut inbox = one.bind(PORT, 64).unwrap();
@@ -208,7 +224,7 @@ fn messages_of_one_connection_arrive_in_order_with_their_sender() {
 }
 
 #[test]
-fn the_longest_payload_passes_and_a_longer_one_is_refused() {
+fn maximum_payload_is_delivered_and_a_longer_one_is_rejected() {
     on_tokio(async {
         let (one, two, _) = pair().await;
         let mut inbox = two.bind(PORT, 1).unwrap();
@@ -216,13 +232,13 @@ fn the_longest_payload_passes_and_a_longer_one_is_refused() {
         one.send(TWO, PORT, longest.clone()).unwrap();
         assert_eq!(inbox.receive().await.unwrap().payload, longest);
         let longer = vec![7; one.payload_len_max() + 1];
-        let refused = one.send(TWO, PORT, longer);
-        assert!(matches!(refused, Err(SendError::TooLong { .. })));
+        let rejected = one.send(TWO, PORT, longer);
+        assert!(matches!(rejected, Err(SendError::TooLong { .. })));
     });
 }
 
 #[test]
-fn a_node_reaches_itself_without_an_address() {
+fn node_sends_to_itself_without_an_address() {
     on_tokio(async {
         let network = TcpNetwork::bind(ANY).await.unwrap();
         let one = build(ONE, network);
@@ -235,7 +251,7 @@ fn a_node_reaches_itself_without_an_address() {
 }
 
 #[test]
-fn a_peer_that_went_away_becomes_unreachable_and_reachable_again_once_it_is_back() {
+fn stopped_peer_is_unreachable_until_it_restarts() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -252,25 +268,25 @@ fn a_peer_that_went_away_becomes_unreachable_and_reachable_again_once_it_is_back
 }
 
 #[test]
-fn a_peer_that_is_heard_of_again_can_be_answered_at_once() {
+fn restarted_peer_is_reachable_as_soon_as_it_sends() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
-        let mut heard = one.bind(PORT, 4).unwrap();
+        let mut at_one = one.bind(PORT, 4).unwrap();
         two.close().await;
         drop(two);
         send_until_unreachable(&one, TWO).await;
         let network = bind_again(addresses[1]).await.peer(ONE, addresses[0]);
         let two = build(TWO, network);
-        let mut answered = two.bind(PORT, 4).unwrap();
+        let mut at_two = two.bind(PORT, 4).unwrap();
         two.send(ONE, PORT, b"here again".to_vec()).unwrap();
-        assert_eq!(heard.receive().await.unwrap().payload, b"here again");
+        assert_eq!(at_one.receive().await.unwrap().payload, b"here again");
         one.send(TWO, PORT, b"welcome".to_vec()).unwrap();
-        assert_eq!(answered.receive().await.unwrap().payload, b"welcome");
+        assert_eq!(at_two.receive().await.unwrap().payload, b"welcome");
     });
 }
 
 #[test]
-fn the_queue_towards_a_peer_that_reads_nothing_is_bounded() {
+fn queue_to_a_peer_that_does_not_read_is_bounded() {
     on_tokio(async {
         let silent = TcpListener::bind(ANY).await.unwrap();
         let network = TcpNetwork::bind(ANY).await.unwrap();
@@ -279,13 +295,13 @@ fn the_queue_towards_a_peer_that_reads_nothing_is_bounded() {
             one.send(TWO, PORT, Vec::new()).unwrap();
             silent.accept().await.unwrap()
         };
-        let refused = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
-        assert_eq!(refused, Some(SendError::QueueFull { peer: TWO }));
+        let rejected = (0..10_000).find_map(|_| one.send(TWO, PORT, vec![0; 64 << 10]).err());
+        assert_eq!(rejected, Some(SendError::QueueFull { peer: TWO }));
     });
 }
 
 #[test]
-fn dropping_the_runtime_ends_its_tasks() {
+fn dropping_the_runtime_stops_its_tasks() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -304,7 +320,7 @@ async fn drain(inbox: &mut Inbox) -> Option<Message> {
 }
 
 #[test]
-fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
+fn invalid_bytes_close_only_their_own_connection() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -313,8 +329,8 @@ fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
             let mut stream = TcpStream::connect(addresses[1]).await.unwrap();
             stream.write_all(&garbage).await.unwrap();
             // The node closes the connection, with either an EOF or a reset.
-            let mut answer = Vec::new();
-            assert_eq!(stream.read_to_end(&mut answer).await.unwrap_or(0), 0);
+            let mut response = Vec::new();
+            assert_eq!(stream.read_to_end(&mut response).await.unwrap_or(0), 0);
         }
         let message = send_until_received(&one, TWO, &mut inbox).await;
         assert_eq!(message.payload, b"again");
@@ -322,7 +338,7 @@ fn bytes_that_are_no_frames_end_their_connection_and_nothing_else() {
 }
 
 #[test]
-fn a_frame_that_is_cut_short_is_not_delivered() {
+fn truncated_frame_is_not_delivered() {
     on_tokio(async {
         let (_one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();

@@ -1,13 +1,13 @@
 //! Wire compatibility with earlier releases.
 //!
 //! `23b4237` sends a hello followed by messages, and closes a connection on which it
-//! receives any data. `aa53557` adds heartbeats without notes, waits for their
+//! receives any data. `aa53557` adds heartbeats without control messages, waits for their
 //! acknowledgements, and treats any byte as one.
 
 use super::*;
 
 #[test]
-fn an_older_release_that_connects_hears_nothing_which_would_end_its_connection() {
+fn release_without_heartbeats_is_sent_no_responses() {
     on_tokio(async {
         let (_one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -26,7 +26,7 @@ fn an_older_release_that_connects_hears_nothing_which_would_end_its_connection()
 }
 
 #[test]
-fn an_older_release_that_never_answers_receives_everything_over_one_connection() {
+fn release_without_heartbeats_keeps_one_connection() {
     on_tokio(async {
         let old = TcpListener::bind(ANY).await.unwrap();
         let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
@@ -61,10 +61,10 @@ fn an_older_release_that_never_answers_receives_everything_over_one_connection()
 }
 
 /// A heartbeat as `aa53557` writes it, to port 65535.
-const LIFE: &[u8] = b"\x00\x00\x00\x0c\xff\xffstdfst alive";
+const HEARTBEAT: &[u8] = b"\x00\x00\x00\x0c\xff\xffstdfst alive";
 
 #[test]
-fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
+fn release_with_plain_heartbeats_gets_one_byte_per_heartbeat() {
     on_tokio(async {
         let (one, two, addresses) = pair().await;
         let mut inbox = two.bind(PORT, 64).unwrap();
@@ -73,10 +73,10 @@ fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
             .await
             .unwrap();
         for _ in 0..3 {
-            old.write_all(LIFE).await.unwrap();
-            let mut answer = [0; 2];
-            assert_eq!(old.read(&mut answer).await.unwrap(), 1);
-            assert_eq!(answer[0], 1);
+            old.write_all(HEARTBEAT).await.unwrap();
+            let mut response = [0; 2];
+            assert_eq!(old.read(&mut response).await.unwrap(), 1);
+            assert_eq!(response[0], 1);
             old.write_all(b"\x00\x00\x00\x03\x00\x07old").await.unwrap();
             let message = inbox.receive().await.unwrap();
             assert_eq!(
@@ -89,7 +89,7 @@ fn the_release_before_connects_and_gets_one_byte_for_each_sign_of_life() {
 }
 
 #[test]
-fn the_release_before_takes_every_note_for_a_sign_of_life() {
+fn release_with_plain_heartbeats_accepts_control_messages() {
     on_tokio(async {
         let old = TcpListener::bind(ANY).await.unwrap();
         let one = TcpNetwork::bind(ANY).await.unwrap().cluster("shop");
@@ -114,7 +114,7 @@ fn the_release_before_takes_every_note_for_a_sign_of_life() {
                 assert_eq!(payload, b"new");
                 messages += 1;
             }
-            assert!(port == u16::MAX || number > 0, "a sign of life comes first");
+            assert!(port == u16::MAX || number > 0, "a heartbeat comes first");
         }
         assert_eq!(messages, 1);
         assert!(one.peers().unwrap().list()[&TWO].connected);

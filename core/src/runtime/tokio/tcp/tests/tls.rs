@@ -12,8 +12,7 @@ use tokio_rustls::rustls::version::TLS13;
 use tokio_rustls::rustls::{ClientConfig, ConfigBuilder, RootCertStore};
 
 use super::certificates::{Authority, write};
-use super::log::{Log, logged};
-use super::refusals::{Exchange, refused_on_both_sides, shop};
+use super::rejections::{Exchange, rejected_on_both_sides, shop};
 use super::*;
 use crate::runtime::TlsFiles;
 use crate::runtime::tokio::BuildError;
@@ -56,7 +55,7 @@ async fn connect(cluster: &Exchange, client: ClientConfig) {
 }
 
 #[test]
-fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
+fn client_without_a_valid_certificate_is_rejected_with_a_reason() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
@@ -99,7 +98,7 @@ fn whoever_cannot_prove_who_he_is_is_refused_with_a_reason() {
 }
 
 /// Returns a node that has a certificate from one CA and trusts both.
-async fn stranger(files: &TempDir, own: &Authority, known: &Authority) -> TcpNetwork {
+async fn foreign_node(files: &TempDir, own: &Authority, known: &Authority) -> TcpNetwork {
     let [certificate, key] = own.issue("n5.shop", YEAR);
     let trusted = format!("{}{}", own.certificate, known.certificate);
     let files = write(files.path(), NodeId(5), &trusted, &certificate, &key);
@@ -107,7 +106,7 @@ async fn stranger(files: &TempDir, own: &Authority, known: &Authority) -> TcpNet
 }
 
 #[test]
-fn nodes_that_use_tls_in_another_way_are_told_why() {
+fn nodes_with_mismatched_tls_settings_receive_the_reason() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
@@ -116,11 +115,11 @@ fn nodes_that_use_tls_in_another_way_are_told_why() {
 
         let plain = build(NodeId(5), shop(ANY).await.peer(ONE, address));
         let reason = "the listening node uses TLS, the connecting one does not";
-        refused_on_both_sides(&mut cluster, log, (plain, ONE), reason).await;
+        rejected_on_both_sides(&mut cluster, log, (plain, ONE), reason).await;
 
-        let unknown = stranger(&files, &other, &authority).await;
+        let unknown = foreign_node(&files, &other, &authority).await;
         let unknown = build(NodeId(5), unknown.peer(ONE, address));
-        send_until_told(
+        send_until_logged(
             &mut cluster,
             log,
             &unknown,
@@ -137,7 +136,7 @@ fn nodes_that_use_tls_in_another_way_are_told_why() {
     });
 }
 
-async fn send_until_told(cluster: &mut Exchange, log: &Log, node: &TokioRuntime, reason: &str) {
+async fn send_until_logged(cluster: &mut Exchange, log: &Log, node: &TokioRuntime, reason: &str) {
     while log.count(&["link.unusable", reason]) == 0 {
         node.send(ONE, PORT, b"wrong".to_vec()).unwrap_or_default();
         cluster.step().await;
@@ -145,7 +144,7 @@ async fn send_until_told(cluster: &mut Exchange, log: &Log, node: &TokioRuntime,
 }
 
 #[test]
-fn files_that_do_not_go_together_are_refused_at_the_start() {
+fn mismatched_tls_files_fail_the_build() {
     on_tokio(async {
         let files = tempfile::tempdir().unwrap();
         let (authority, other) = (Authority::new("ours"), Authority::new("theirs"));
@@ -234,7 +233,7 @@ fn certificates_are_replaced_while_the_nodes_run() {
 }
 
 #[test]
-fn a_certificate_that_expires_soon_is_warned_of() {
+fn certificate_that_expires_soon_logs_a_warning() {
     logged(async |log| {
         let files = tempfile::tempdir().unwrap();
         let authority = Authority::new("ours");
@@ -258,7 +257,7 @@ fn a_certificate_that_expires_soon_is_warned_of() {
 }
 
 #[test]
-fn a_cluster_changes_over_to_tls_node_by_node() {
+fn cluster_migrates_to_tls_node_by_node() {
     on_tokio(async {
         let files = tempfile::tempdir().unwrap();
         let authority = Authority::new("ours");

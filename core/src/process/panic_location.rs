@@ -1,0 +1,53 @@
+//! Records the source locations of panics. `catch_unwind` yields only the payload; the
+//! location is available only to the panic hook.
+
+use std::cell::RefCell;
+use std::sync::Once;
+
+use crate::runtime::panic_text;
+
+thread_local! {
+    /// The message and location of the last panic on this thread.
+    static LAST: RefCell<Option<(String, String)>> = const { RefCell::new(None) };
+}
+
+/// Installs a panic hook that records locations and then calls the previous hook.
+#[allow(dead_code, reason = "only the production runtime calls it")]
+pub(crate) fn remember() {
+    static ONCE: Once = Once::new();
+    ONCE.call_once(|| {
+        let previous = std::panic::take_hook();
+        std::panic::set_hook(Box::new(move |panic| {
+            if let Some(location) = panic.location() {
+                let location = format!("{}:{}", location.file(), location.line());
+                LAST.set(Some((panic_text(panic.payload()), location)));
+            }
+            previous(panic);
+        }));
+    });
+}
+
+/// Returns the location of the last panic on this thread, if its message was `text`.
+pub(super) fn take(text: &str) -> Option<Box<str>> {
+    let (last, location) = LAST.take()?;
+    (last == text).then(|| location.into())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn location_of_a_caught_panic_is_returned_once() {
+        remember();
+        let line = line!() + 1;
+        let caught = std::panic::catch_unwind(|| panic!("no tea")).unwrap_err();
+        let text = panic_text(&*caught);
+        let location = take(&text).unwrap();
+        assert!(
+            location.ends_with(&format!("panic_location.rs:{line}")),
+            "{location}"
+        );
+        assert_eq!(take(&text), None);
+    }
+}

@@ -1,0 +1,88 @@
+//! Control messages between nodes: introductions and address gossip.
+//!
+//! A control message is carried in a heartbeat, which a release without control messages
+//! treats as a plain heartbeat. Unknown control message kinds and trailing fields added by
+//! later releases are ignored.
+
+use serde::{Deserialize, Serialize};
+
+use super::rejection::Rejection;
+use crate::runtime::{Incarnation, NodeId};
+
+/// The minimum and maximum supported protocol versions. Version 1 has no control messages.
+pub(super) const VERSIONS: (u16, u16) = (1, 2);
+
+const INTRODUCTION: u8 = 1;
+const ADDRESSES: u8 = 2;
+
+/// The maximum number of addresses in a control message.
+pub(super) const ADDRESSES_MAX: usize = 1_024;
+
+/// The identity that a node sends after connecting.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Introduction {
+    /// The node that the sender intends to reach.
+    pub(super) to: NodeId,
+    pub(super) incarnation: Incarnation,
+    /// A random id, unique to each start of a node.
+    pub(super) run: u64,
+    /// The sender's cluster name, if configured.
+    pub(super) cluster: Option<String>,
+    /// The sender's silence limit, in milliseconds.
+    pub(super) silence_limit: u32,
+    /// The sender's advertised address, if any.
+    pub(super) address: Option<String>,
+}
+
+/// The address advertised by one incarnation of a node.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct KnownAddress {
+    pub(super) node: NodeId,
+    pub(super) incarnation: Incarnation,
+    pub(super) address: String,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) enum Control {
+    Introduction(Introduction),
+    Addresses(Vec<KnownAddress>),
+}
+
+impl Control {
+    pub(super) fn encode(&self) -> Vec<u8> {
+        let encoded = match self {
+            Self::Introduction(it) => postcard::to_allocvec(&(INTRODUCTION, VERSIONS, it)),
+            Self::Addresses(known) => postcard::to_allocvec(&(ADDRESSES, known)),
+        };
+        encoded.expect("encoding a note into memory cannot fail")
+    }
+
+    /// Decodes the bytes after the heartbeat prefix. Returns `None` if there is no control
+    /// message or its kind is unknown.
+    pub(super) fn decode(bytes: &[u8]) -> Result<Option<Self>, Rejection> {
+        let Some((kind, rest)) = bytes.split_first() else {
+            return Ok(None);
+        };
+        match *kind {
+            INTRODUCTION => {
+                let ((min, max), rest) = take::<(u16, u16)>(rest)?;
+                if max < VERSIONS.0 || VERSIONS.1 < min {
+                    return Err(Rejection::OtherVersion(min, max));
+                }
+                Ok(Some(Self::Introduction(take(rest)?.0)))
+            }
+            ADDRESSES => {
+                let known: Vec<KnownAddress> = take(rest)?.0;
+                if known.len() > ADDRESSES_MAX {
+                    return Err(Rejection::Malformed);
+                }
+                Ok(Some(Self::Addresses(known)))
+            }
+            _ => Ok(None),
+        }
+    }
+}
+
+fn take<'a, T: Deserialize<'a>>(bytes: &'a [u8]) -> Result<(T, &'a [u8]), Rejection> {
+    postcard::take_from_bytes(bytes).map_err(|_| Rejection::Malformed)
+}

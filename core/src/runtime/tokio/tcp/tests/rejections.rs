@@ -1,0 +1,297 @@
+//! Invalid peers are rejected with a reason on both sides, without affecting other peers.
+
+use super::*;
+use crate::runtime::tokio::tcp::connections::LONG_MESSAGES_MAX;
+use crate::runtime::tokio::tcp::control::VERSIONS;
+
+/// Long enough to avoid false timeouts on a busy machine.
+const TIMEOUT: Duration = Duration::from_secs(5);
+
+const HEARTBEAT_PORT: Port = Port(u16::MAX);
+
+pub(super) async fn shop(address: SocketAddr) -> TcpNetwork {
+    let network = TcpNetwork::bind(address).await.unwrap();
+    network.cluster("shop").silence_limit(TIMEOUT)
+}
+
+/// Two nodes of one cluster that exchange messages until the result is checked.
+pub(super) struct Exchange {
+    pub(super) one: TokioRuntime,
+    pub(super) two: TokioRuntime,
+    pub(super) address: SocketAddr,
+    received: [Inbox; 2],
+    sent: u32,
+}
+
+impl Exchange {
+    pub(super) fn start(networks: [TcpNetwork; 2]) -> Self {
+        let [one, two] = networks;
+        let addresses = [one.local_address(), two.local_address()];
+        let one = build(ONE, one.peer(TWO, addresses[1]));
+        let two = build(TWO, two.peer(ONE, addresses[0]));
+        let received = [&one, &two].map(|node| node.bind(PORT, 10_000).unwrap());
+        Self {
+            one,
+            two,
+            address: addresses[0],
+            received,
+            sent: 0,
+        }
+    }
+
+    /// Continues until the log has lines with these parts.
+    pub(super) async fn until(&mut self, log: &Log, parts: &[&str]) {
+        let begin = self.one.now();
+        while log.count(parts) == 0 {
+            let waited = self.one.now().since(begin);
+            assert!(waited < 12 * TIMEOUT, "no {parts:?} in\n{}", log.text());
+            self.step().await;
+        }
+    }
+
+    pub(super) async fn step(&mut self) {
+        let number = self.sent.to_be_bytes().to_vec();
+        self.one.send(TWO, PORT, number.clone()).unwrap();
+        self.two.send(ONE, PORT, number).unwrap();
+        self.sent += 1;
+        self.one.sleep(Duration::from_millis(5)).await;
+    }
+
+    /// Asserts that every message arrived, in order.
+    pub(super) async fn check(mut self) {
+        for inbox in &mut self.received {
+            for number in 0..self.sent {
+                let message = inbox.receive().await.unwrap();
+                assert_eq!(message.payload, number.to_be_bytes());
+            }
+        }
+    }
+}
+
+/// Returns invalid inputs with their rejection reasons.
+fn wrong_bytes() -> Vec<(Vec<u8>, &'static str)> {
+    let after_hello = |bytes: &[u8]| [frame::hello(NodeId(9)), bytes.to_vec()].concat();
+    let control = |control: &[u8]| {
+        let mut bytes = frame::hello(NodeId(9));
+        frame::write(
+            &mut bytes,
+            HEARTBEAT_PORT,
+            &[b"stdfst alive", control].concat(),
+        );
+        bytes
+    };
+    let mut own_id = frame::hello(ONE);
+    frame::write(&mut own_id, PORT, b"from another n1");
+    let versions = (VERSIONS.1 + 1, VERSIONS.1 + 2);
+    vec![
+        (Vec::new(), "no data was received"),
+        (b"stdfs".to_vec(), "the handshake timed out"),
+        (b"GET / HTTP/1.1\r\n\r\n".to_vec(), "speaks HTTP"),
+        (vec![0, 1, 2, 3], "speaks something else"),
+        (b"stdfst\x00\x09".to_vec(), "speaks versions 9 to 9"),
+        (
+            control(&postcard::to_allocvec(&(1_u8, versions)).unwrap()),
+            "speaks versions 3 to 4",
+        ),
+        (control(&[1, 1, 2, 0xff]), "malformed control message"),
+        (after_hello(&[0xff; 6]), "a message of 4294967295 bytes"),
+        (
+            b"\x16\x03\x01\x02\x00".to_vec(),
+            "the listening one does not",
+        ),
+        (own_id, "give one of the two another id"),
+    ]
+}
+
+#[test]
+fn invalid_input_is_rejected_and_logged_once() {
+    logged(async |log| {
+        let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
+        for (bytes, reason) in wrong_bytes() {
+            let mut stream = TcpStream::connect(cluster.address).await.unwrap();
+            stream.write_all(&bytes).await.unwrap();
+            cluster.until(log, &["link.peer_refused", reason]).await;
+            // The connection closes, with or without the reason.
+            stream.read_to_end(&mut Vec::new()).await.unwrap_or(0);
+            // A repeated rejection is not logged again.
+            let mut again = TcpStream::connect(cluster.address).await.unwrap();
+            again.write_all(&bytes).await.unwrap();
+            again.read_to_end(&mut Vec::new()).await.unwrap_or(0);
+            assert_eq!(
+                log.count(&["link.peer_refused", reason]),
+                1,
+                "{}",
+                log.text()
+            );
+        }
+        // A peer that never reads does not affect the others either.
+        let mut deaf = TcpStream::connect(cluster.address).await.unwrap();
+        let mut bytes = frame::hello(NodeId(9));
+        (0..10_000).for_each(|_| frame::write_heartbeat(&mut bytes));
+        deaf.write_all(&bytes).await.unwrap();
+        cluster.step().await;
+        cluster.check().await;
+    });
+}
+
+/// Sends to a node repeatedly until both sides log the rejection reason.
+pub(super) async fn rejected_on_both_sides(
+    cluster: &mut Exchange,
+    log: &Log,
+    (node, to): (TokioRuntime, NodeId),
+    reason: &str,
+) {
+    let begin = node.now();
+    for event in ["link.peer_refused", "link.unusable"] {
+        while log.count(&[event, reason]) == 0 {
+            let waited = node.now().since(begin);
+            assert!(waited < 12 * TIMEOUT, "{event} {reason}:\n{}", log.text());
+            node.send(to, PORT, b"wrong".to_vec()).unwrap_or_default();
+            cluster.step().await;
+        }
+        assert_eq!(log.count(&[event, reason]), 1, "{}", log.text());
+    }
+    node.close().await;
+}
+
+#[test]
+fn misconfigured_nodes_receive_the_rejection_reason() {
+    logged(async |log| {
+        let mut cluster = Exchange::start([shop(ANY).await, shop(ANY).await]);
+        // The second node must be known before another peer claims its ID.
+        while cluster.one.network_counts().delivered == 0 {
+            cluster.step().await;
+        }
+        let bind = || async { TcpNetwork::bind(ANY).await.unwrap().silence_limit(TIMEOUT) };
+        let address = cluster.address;
+        let own = bind().await;
+        let itself = own.local_address();
+        let wrong = [
+            (
+                5,
+                1,
+                bind().await.cluster("cafe").peer(ONE, address),
+                "to the cluster `cafe`",
+            ),
+            (
+                5,
+                7,
+                bind().await.peer(NodeId(7), address),
+                "the address of n7 points to n1",
+            ),
+            (
+                5,
+                8,
+                own.peer(NodeId(8), itself),
+                "the address of n8 points to the connecting node",
+            ),
+            (
+                2,
+                1,
+                bind().await.peer(ONE, address),
+                "n2 is in use by another",
+            ),
+        ];
+        for (node, to, network, reason) in wrong {
+            let node = build(NodeId(node), network);
+            rejected_on_both_sides(&mut cluster, log, (node, NodeId(to)), reason).await;
+        }
+        cluster.check().await;
+    });
+}
+
+#[test]
+fn node_id_is_reusable_after_its_holder_closes() {
+    on_tokio(async {
+        let one = TcpNetwork::bind(ANY).await.unwrap().silence_limit(SILENCE);
+        let address = one.local_address();
+        let one = build(ONE, one);
+        let mut inbox = one.bind(PORT, 64).unwrap();
+        let start = || async {
+            let network = TcpNetwork::bind(ANY).await.unwrap();
+            build(TWO, network.peer(ONE, address))
+        };
+        let (first, second) = (start().await, start().await);
+        send_until_received(&first, ONE, &mut inbox).await;
+        first.close().await;
+        send_until_received(&second, ONE, &mut inbox).await;
+    });
+}
+
+/// Opens connections that declare long messages and never complete them.
+async fn slow_nodes(address: SocketAddr) -> Vec<TcpStream> {
+    let mut slow = Vec::new();
+    for node in 10..18 {
+        let mut stream = TcpStream::connect(address).await.unwrap();
+        let mut bytes = frame::hello(NodeId(node));
+        bytes.extend(u32::to_be_bytes(1 << 22));
+        bytes.extend([0; 100]);
+        stream.write_all(&bytes).await.unwrap();
+        slow.push(stream);
+    }
+    slow
+}
+
+#[test]
+fn concurrent_large_messages_are_bounded() {
+    on_tokio(async {
+        let one = TcpNetwork::bind(ANY).await.unwrap();
+        // The connections must not time out during the test.
+        let one = one.silence_limit(Duration::from_secs(600));
+        let address = one.local_address();
+        let one = build(ONE, one);
+        let slow = slow_nodes(address).await;
+        let ended = async {
+            let mut open = slow;
+            while open.len() > LONG_MESSAGES_MAX {
+                one.sleep(Duration::from_millis(5)).await;
+                // Connections that are still open have nothing to read.
+                open.retain(|stream| match stream.try_read(&mut [0]) {
+                    Ok(len) => len > 0,
+                    Err(error) => error.kind() == std::io::ErrorKind::WouldBlock,
+                });
+            }
+        };
+        timeout(&one, 12 * TIMEOUT, ended).await.unwrap();
+    });
+}
+
+#[test]
+fn incomplete_large_messages_time_out() {
+    on_tokio(async {
+        let one = TcpNetwork::bind(ANY).await.unwrap();
+        let one = one.silence_limit(Duration::from_millis(100));
+        let address = one.local_address();
+        let one = build(ONE, one);
+        let mut inbox = one.bind(PORT, 64).unwrap();
+        let slow = slow_nodes(address).await;
+        let network = TcpNetwork::bind(ANY).await.unwrap().peer(ONE, address);
+        let two = build(TWO, network);
+        let long = vec![7; two.payload_len_max()];
+        two.send(ONE, PORT, long.clone()).unwrap();
+        assert_eq!(inbox.receive().await.unwrap().payload, long);
+        for mut stream in slow {
+            assert_eq!(stream.read(&mut [0]).await.unwrap_or(0), 0);
+        }
+    });
+}
+
+#[test]
+fn plaintext_beyond_loopback_warns_unless_tls_is_disabled_explicitly() {
+    logged(async |log| {
+        let everywhere = SocketAddr::new(std::net::IpAddr::V4(Ipv4Addr::UNSPECIFIED), 0);
+        let meant = TcpNetwork::bind(everywhere).await.unwrap().without_tls();
+        let near = TcpNetwork::bind(ANY).await.unwrap().peer(TWO, ANY);
+        drop([build(ONE, meant), build(ONE, near)]);
+        assert_eq!(log.count(&["link.unprotected"]), 0);
+        let far = TcpNetwork::bind(ANY).await.unwrap();
+        let far = far.peer_at(TWO, "n2.example:7100").unwrap();
+        for (number, network) in [far, TcpNetwork::bind(everywhere).await.unwrap()]
+            .into_iter()
+            .enumerate()
+        {
+            drop(build(ONE, network));
+            assert_eq!(log.count(&["link.unprotected"]), number + 1);
+        }
+    });
+}

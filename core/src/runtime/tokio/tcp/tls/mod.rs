@@ -1,0 +1,295 @@
+//! Mutual TLS, with certificates that can be rotated at run time.
+//!
+//! This file loads the certificates. `verifier.rs` checks that a certificate identifies a
+//! node, `expiry.rs` warns before one expires, and `errors.rs` describes failures.
+
+mod errors;
+mod expiry;
+mod verifier;
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::{fs, io};
+
+use arc_swap::ArcSwap;
+use tokio::net::TcpStream;
+use tokio_rustls::rustls::client::Resumption;
+use tokio_rustls::rustls::client::danger::ServerCertVerifier as _;
+use tokio_rustls::rustls::crypto::ring;
+use tokio_rustls::rustls::pki_types::pem::PemObject;
+use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName, UnixTime};
+use tokio_rustls::rustls::server::{NoServerSessionStorage, WebPkiClientVerifier};
+use tokio_rustls::rustls::version::TLS13;
+use tokio_rustls::rustls::{ClientConfig, Error, RootCertStore, ServerConfig};
+use tokio_rustls::{TlsAcceptor, TlsConnector};
+
+use self::errors::{UNSUPPORTED_KEY, describe, describe_pem};
+use self::expiry::Expiry;
+use self::verifier::{NodeVerifier, verify_name};
+use super::Stream;
+use super::rejection::Rejection;
+use crate::label::Label;
+use crate::runtime::{NodeId, TlsFiles};
+
+/// An error in a certificate or key file.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[error("{}: {problem}", .file.display())]
+pub(super) struct FileError {
+    pub(super) file: PathBuf,
+    pub(super) problem: String,
+}
+
+/// The contents of the files.
+#[derive(PartialEq, Eq)]
+struct Content {
+    authority: Vec<u8>,
+    certificate: Vec<u8>,
+    key: Vec<u8>,
+}
+
+/// The TLS configuration built from the files.
+struct Loaded {
+    content: Content,
+    generation: u64,
+    acceptor: TlsAcceptor,
+    connector: TlsConnector,
+    expiry: Expiry,
+}
+
+/// The peer's certificate, verified to be issued by a trusted CA.
+pub(super) type PeerCertificate = CertificateDer<'static>;
+
+/// The certificates of a node.
+pub(super) struct Tls {
+    files: TlsFiles,
+    node: NodeId,
+    cluster: Label,
+    loaded: ArcSwap<Loaded>,
+}
+
+impl Tls {
+    /// Reads the files.
+    pub(super) fn load(files: TlsFiles, node: NodeId, cluster: Label) -> Result<Self, FileError> {
+        let content = read(&files)?;
+        let loaded = load(&files, (node, &cluster), content, 0)?;
+        Ok(Self {
+            files,
+            node,
+            cluster,
+            loaded: ArcSwap::from_pointee(loaded),
+        })
+    }
+
+    /// Reloads the files, and returns `true` if they changed and are in use. On error, the
+    /// current certificates stay in use.
+    pub(super) fn reload(&self) -> Result<bool, FileError> {
+        let content = read(&self.files)?;
+        let present = self.loaded.load();
+        if present.content == content {
+            return Ok(false);
+        }
+        let identity = (self.node, &self.cluster);
+        let loaded = load(&self.files, identity, content, present.generation + 1)?;
+        self.loaded.store(Arc::new(loaded));
+        Ok(true)
+    }
+
+    /// Logs a warning if this node's certificate expires soon and a warning is due.
+    pub(super) fn warn_of_expiry(&self) {
+        self.loaded.load().expiry.warn(UnixTime::now());
+    }
+
+    /// Returns `true` if connections to and from nodes without TLS are allowed.
+    pub(super) const fn is_optional(&self) -> bool {
+        self.files.optional
+    }
+
+    /// Returns the number of times the certificates have changed.
+    pub(super) fn generation(&self) -> u64 {
+        self.loaded.load().generation
+    }
+
+    pub(super) async fn accept(
+        &self,
+        stream: TcpStream,
+    ) -> Result<(Stream, PeerCertificate), (Rejection, Option<TcpStream>)> {
+        let acceptor = self.loaded.load().acceptor.clone();
+        let accepted = acceptor.accept(stream).into_fallible().await;
+        let stream = accepted.map_err(|(error, stream)| {
+            let reason = explain(&error).unwrap_or_else(|| error.to_string());
+            (Rejection::Handshake(reason), Some(stream))
+        })?;
+        let certificates = stream.get_ref().1.peer_certificates();
+        let certificate = certificates.and_then(|chain| chain.first()).cloned();
+        let Some(certificate) = certificate else {
+            let reason = "the connecting node presents no certificate".to_owned();
+            return Err((Rejection::Handshake(reason), None));
+        };
+        Ok((Box::new(stream), certificate))
+    }
+
+    /// Checks that the presented certificate is valid for `node`.
+    pub(super) fn check_name(
+        &self,
+        certificate: &PeerCertificate,
+        node: NodeId,
+    ) -> Result<(), Rejection> {
+        let verify = |name| verify_name(certificate, &name).map_err(|error| describe(&error));
+        let checked = name(node, &self.cluster).and_then(verify);
+        checked.map_err(|reason| Rejection::CertificateOfAnother { node, reason })
+    }
+
+    pub(super) async fn connect(&self, stream: TcpStream, peer: NodeId) -> io::Result<Stream> {
+        let name = name(peer, &self.cluster).map_err(io::Error::other)?;
+        let connector = self.loaded.load().connector.clone();
+        Ok(Box::new(connector.connect(name, stream).await?))
+    }
+}
+
+/// Returns the DNS name that a node's certificate must be valid for.
+fn name(node: NodeId, cluster: &Label) -> Result<ServerName<'static>, String> {
+    let name = format!("{node}.{cluster}");
+    ServerName::try_from(name.clone()).map_err(|_| {
+        format!(
+            "{name:?}, derived from the cluster name, is not a valid DNS name: use a cluster \
+             name of letters, digits, `-` and `.` whose parts have at most 63 characters and do \
+             not begin or end with `-`, and whose last part is not a number"
+        )
+    })
+}
+
+fn read(files: &TlsFiles) -> Result<Content, FileError> {
+    let read = |file: &Path| match fs::read(file) {
+        Ok(content) => Ok(without_byte_order_marks(&content)),
+        Err(error) => Err(unusable(
+            file,
+            format!("cannot read the file: {error}; check the path and its permissions"),
+        )),
+    };
+    Ok(Content {
+        authority: read(&files.authority)?,
+        certificate: read(&files.certificate)?,
+        key: read(&files.key)?,
+    })
+}
+
+/// Removes the mark that some editors put at the start of a file, which hides the PEM
+/// section after it. In concatenated files, it can be at the start of any line.
+fn without_byte_order_marks(pem: &[u8]) -> Vec<u8> {
+    let lines = pem.split_inclusive(|byte| *byte == b'\n');
+    let lines = lines.flat_map(|line| line.strip_prefix(b"\xef\xbb\xbf").unwrap_or(line));
+    lines.copied().collect()
+}
+
+fn unusable(file: &Path, problem: impl Into<String>) -> FileError {
+    FileError {
+        file: file.to_owned(),
+        problem: problem.into(),
+    }
+}
+
+fn certificates(file: &Path, pem: &[u8]) -> Result<Vec<CertificateDer<'static>>, FileError> {
+    let certificates: Result<Vec<_>, _> = CertificateDer::pem_slice_iter(pem).collect();
+    match certificates {
+        Ok(certificates) if certificates.is_empty() => Err(unusable(
+            file,
+            "the file contains no certificate: use a PEM file with a `BEGIN CERTIFICATE` section",
+        )),
+        Ok(certificates) => Ok(certificates),
+        Err(error) => Err(unusable(file, describe_pem(&error))),
+    }
+}
+
+fn private_key(file: &Path, pem: &[u8]) -> Result<PrivateKeyDer<'static>, FileError> {
+    let key = PrivateKeyDer::from_pem_slice(pem).map_err(|error| {
+        // The markers of PKCS #8 and of OpenSSL's traditional format.
+        let markers = ["BEGIN ENCRYPTED", "4,ENCRYPTED"];
+        let text = String::from_utf8_lossy(pem);
+        if markers.iter().any(|marker| text.contains(marker)) {
+            let problem = "the key is encrypted: remove its passphrase with `openssl pkey`";
+            return unusable(file, problem);
+        }
+        if !text.contains("PRIVATE KEY-----") {
+            let problem =
+                "the file contains no private key: use a PEM file with a `PRIVATE KEY` section";
+            return unusable(file, problem);
+        }
+        unusable(file, describe_pem(&error))
+    })?;
+    ring::sign::any_supported_type(&key).map_err(|_| unusable(file, UNSUPPORTED_KEY))?;
+    Ok(key)
+}
+
+/// Builds the configuration and validates the files against each other, so that a mistake
+/// is detected locally and not by every peer.
+fn load(
+    files: &TlsFiles,
+    (node, cluster): (NodeId, &Label),
+    content: Content,
+    generation: u64,
+) -> Result<Loaded, FileError> {
+    let name = name(node, cluster).map_err(|reason| unusable(&files.certificate, reason))?;
+    let provider = Arc::new(ring::default_provider());
+    let mut roots = RootCertStore::empty();
+    for certificate in certificates(&files.authority, &content.authority)? {
+        let added = roots.add(certificate);
+        added.map_err(|error| unusable(&files.authority, describe(&error)))?;
+    }
+    let roots = Arc::new(roots);
+    let chain = certificates(&files.certificate, &content.certificate)?;
+    let key = private_key(&files.key, &content.key)?;
+
+    let clients = WebPkiClientVerifier::builder_with_provider(roots.clone(), provider.clone());
+    let clients = clients.build();
+    let clients = clients.map_err(|error| unusable(&files.authority, error.to_string()))?;
+    let servers = Arc::new(NodeVerifier::new(roots, &provider));
+    // Peers verify the certificate in both roles.
+    let (own, intermediates, now) = (&chain[0], &chain[1..], UnixTime::now());
+    let verify = |time| {
+        clients
+            .verify_client_cert(own, intermediates, time)
+            .map(drop)
+    };
+    verify(now)
+        .and_then(|()| servers.verify_server_cert(own, intermediates, &name, &[], now))
+        .map_err(|error| unusable(&files.certificate, describe(&error)))?;
+    let expiry = Expiry::of(chain.len(), verify);
+
+    let of_key = |error: Error| unusable(&files.key, describe(&error));
+    let mut server = ServerConfig::builder_with_provider(provider.clone())
+        .with_protocol_versions(&[&TLS13])
+        .map_err(of_key)?
+        .with_client_cert_verifier(clients)
+        .with_single_cert(chain.clone(), key.clone_key())
+        .map_err(of_key)?;
+    // Disable session resumption, so that certificates are verified on every connection.
+    server.session_storage = Arc::new(NoServerSessionStorage {});
+    server.send_tls13_tickets = 0;
+    let mut client = ClientConfig::builder_with_provider(provider)
+        .with_protocol_versions(&[&TLS13])
+        .map_err(of_key)?
+        .dangerous()
+        .with_custom_certificate_verifier(servers)
+        .with_client_auth_cert(chain, key)
+        .map_err(of_key)?;
+    client.resumption = Resumption::disabled();
+    Ok(Loaded {
+        content,
+        generation,
+        acceptor: TlsAcceptor::from(Arc::new(server)),
+        connector: TlsConnector::from(Arc::new(client)),
+        expiry,
+    })
+}
+
+/// Returns `true` if the error suggests that the peer does not use TLS.
+pub(super) fn is_plain(error: &io::Error) -> bool {
+    let error = error.get_ref().and_then(|it| it.downcast_ref::<Error>());
+    error.is_none_or(|error| matches!(error, Error::InvalidMessage(_)))
+}
+
+/// Describes a TLS error. Returns `None` for any other error.
+pub(super) fn explain(error: &io::Error) -> Option<String> {
+    let error = error.get_ref()?.downcast_ref::<Error>()?;
+    Some(describe(error))
+}

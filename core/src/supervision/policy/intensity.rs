@@ -1,0 +1,144 @@
+//! Restart limits over a sliding window.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::runtime::Timestamp;
+
+/// A restart limit: at most `intensity` restarts within any `period`.
+///
+/// As in OTP the window slides, and a restart that is exactly `period` old still counts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+pub struct RestartLimit {
+    /// The number of restarts allowed, from 0 to [`RestartLimit::INTENSITY_MAX`].
+    pub intensity: u32,
+    /// The length of the window. Must not be zero.
+    pub period: Duration,
+}
+
+impl RestartLimit {
+    /// The maximum intensity, which bounds the memory used by a window.
+    pub const INTENSITY_MAX: u32 = 1_000_000;
+}
+
+impl Default for RestartLimit {
+    /// Returns OTP's default: one restart in five seconds.
+    fn default() -> Self {
+        Self {
+            intensity: 1,
+            period: Duration::from_secs(5),
+        }
+    }
+}
+
+/// The result of checking a restart against a limit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LimitCheck {
+    /// Restarts in the window, this one included.
+    pub(crate) in_window: u32,
+    /// Whether the restart is allowed.
+    pub(crate) allowed: bool,
+}
+
+/// The times of the most recent restarts, bounded by the limit's intensity.
+#[derive(Debug, Default)]
+pub(crate) struct Window(VecDeque<Timestamp>);
+
+impl Window {
+    /// Checks whether a restart at `now` is within `limit`, and evicts expired entries.
+    pub(crate) fn check(&mut self, limit: RestartLimit, now: Timestamp) -> LimitCheck {
+        while self
+            .0
+            .front()
+            .is_some_and(|restart| now.since(*restart) > limit.period)
+        {
+            self.0.pop_front();
+        }
+        let in_window = u32::try_from(self.0.len())
+            .unwrap_or(u32::MAX)
+            .saturating_add(1);
+        LimitCheck {
+            in_window,
+            allowed: in_window <= limit.intensity,
+        }
+    }
+
+    /// Records a restart that was allowed.
+    pub(crate) fn record(&mut self, now: Timestamp) {
+        self.0.push_back(now);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn seconds(seconds: u64) -> Timestamp {
+        Timestamp::ZERO + Duration::from_secs(seconds)
+    }
+
+    fn limit(intensity: u32, period: u64) -> RestartLimit {
+        RestartLimit {
+            intensity,
+            period: Duration::from_secs(period),
+        }
+    }
+
+    fn restart(window: &mut Window, limit: RestartLimit, now: Timestamp) -> LimitCheck {
+        let check = window.check(limit, now);
+        if check.allowed {
+            window.record(now);
+        }
+        check
+    }
+
+    #[test]
+    fn intensity_zero_allows_no_restart() {
+        let check = restart(&mut Window::default(), limit(0, 5), seconds(0));
+        assert_eq!((check.in_window, check.allowed), (1, false));
+    }
+
+    #[test]
+    fn restart_above_the_intensity_is_rejected() {
+        let mut window = Window::default();
+        let limit = limit(2, 5);
+        assert!(restart(&mut window, limit, seconds(0)).allowed);
+        assert!(restart(&mut window, limit, seconds(1)).allowed);
+        let third = restart(&mut window, limit, seconds(2));
+        assert_eq!((third.in_window, third.allowed), (3, false));
+    }
+
+    #[test]
+    fn restart_exactly_one_period_old_still_counts() {
+        let mut window = Window::default();
+        let limit = limit(1, 5);
+        assert!(restart(&mut window, limit, seconds(0)).allowed);
+        assert!(!restart(&mut window, limit, seconds(5)).allowed);
+        let later = seconds(5) + Duration::from_nanos(1);
+        assert!(restart(&mut window, limit, later).allowed);
+    }
+
+    #[test]
+    fn window_slides_instead_of_resetting() {
+        let mut window = Window::default();
+        let limit = limit(2, 10);
+        for second in [0, 9] {
+            assert!(restart(&mut window, limit, seconds(second)).allowed);
+        }
+        // A bucket that resets at 10 s would allow both.
+        assert!(restart(&mut window, limit, seconds(11)).allowed);
+        assert!(!restart(&mut window, limit, seconds(12)).allowed);
+    }
+
+    #[test]
+    fn restarts_spaced_wider_than_the_window_never_exceed() {
+        let mut window = Window::default();
+        for step in 0..1000 {
+            let check = restart(&mut window, limit(1, 5), seconds(step * 6));
+            assert!(check.allowed, "step {step}");
+        }
+        assert_eq!(window.0.len(), 1);
+    }
+}

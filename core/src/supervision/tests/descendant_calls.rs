@@ -1,0 +1,304 @@
+//! Calls to a supervisor from processes that it waits for.
+
+use std::sync::{Arc, Mutex, OnceLock};
+
+use super::fixture::*;
+use crate::process::{Context, ExitReason, Node};
+use crate::runtime::Clock;
+use crate::supervision::error::CallError;
+use crate::supervision::{
+    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisor, DynamicSupervisorRef,
+    DynamicSupervisorSpec, ReconfigureError, RestartChildError, RestartGroupError, ShutdownPolicy,
+    StartChildError, StopError, SupervisorRef, SupervisorSpec, TerminateChildError,
+};
+
+/// The supervisor that a child calls, once it is known.
+type Parent = Arc<OnceLock<SupervisorRef<Rt>>>;
+
+/// The results that callers received.
+type Results<T> = Arc<Mutex<Vec<T>>>;
+
+/// Starts a supervisor and publishes its handle.
+async fn start_parent(
+    node: &Node<Rt>,
+    parent: &Parent,
+    spec: SupervisorSpec<Rt>,
+) -> SupervisorRef<Rt> {
+    let supervisor = start(node, spec).await;
+    parent.set(supervisor.clone()).unwrap();
+    supervisor
+}
+
+/// A child that does `work` between its second start and its acknowledgement, which must
+/// take no time.
+fn runs_during_restart<W, F>(parent: &Parent, work: W) -> ChildSpec<Rt>
+where
+    W: Fn(SupervisorRef<Rt>) -> F + Clone + Send + Sync + 'static,
+    F: Future<Output = ()> + Send + 'static,
+{
+    let parent = parent.clone();
+    ChildSpec::worker("caller", move |context: Context<Rt>| {
+        let (parent, work) = (parent.clone(), work.clone());
+        async move {
+            if let Some(parent) = parent.get() {
+                let started_at = context.runtime().now();
+                work(parent.clone()).await;
+                assert_eq!(context.runtime().now(), started_at);
+            }
+            context.ready();
+            std::future::pending::<()>().await;
+        }
+    })
+    .acknowledged(seconds(60))
+}
+
+/// Returns a child that runs `work` on an exit request and then exits.
+fn runs_during_stop<W, F>(id: &str, work: W) -> ChildSpec<Rt>
+where
+    W: Fn(Context<Rt>) -> F + Clone + Send + Sync + 'static,
+    F: Future<Output = ()> + Send + 'static,
+{
+    ChildSpec::worker(id, move |context: Context<Rt>| {
+        let work = work.clone();
+        async move {
+            context.exit_requested().await;
+            work(context).await;
+        }
+    })
+    .trap_exit(true)
+    .shutdown(ShutdownPolicy::Infinite)
+}
+
+/// Requests every kind of change; each must be rejected because the supervisor is waiting
+/// for the caller.
+async fn assert_changes_rejected(parent: SupervisorRef<Rt>) {
+    let rejected = CallError::WouldDeadlock;
+    let started = parent.start_child(idle("new")).await.map(drop);
+    assert_eq!(started, Err(StartChildError::Call(rejected)));
+    let started = parent.restart_child("other").await.map(drop);
+    assert_eq!(started, Err(RestartChildError::Call(rejected)));
+    let restarted = parent.restart_group("other").await;
+    assert_eq!(restarted, Err(RestartGroupError::Call(rejected)));
+    let stopped = parent.terminate_child("other").await;
+    assert_eq!(stopped, Err(TerminateChildError::Call(rejected)));
+    let deleted = parent.delete_child("other").await;
+    assert_eq!(deleted, Err(DeleteChildError::Call(rejected)));
+    let reconfigured = parent.reconfigure(one_for_one().flags()).await;
+    assert_eq!(reconfigured, Err(ReconfigureError::Call(rejected)));
+    let upgraded = parent.upgrade(one_for_one()).await;
+    assert_eq!(upgraded, Err(ReconfigureError::Call(rejected)));
+    // Read-only calls succeed.
+    parent.count_children().await.unwrap();
+}
+
+#[test]
+fn changes_requested_during_start_fail_without_blocking() {
+    for_all_seeds(|node| async move {
+        let parent = Parent::default();
+        let caller = runs_during_restart(&parent, assert_changes_rejected);
+        let spec = one_for_one().child(caller).child(idle("other"));
+        let supervisor = start_parent(&node, &parent, spec).await;
+        let other = process(&supervisor, "other").await;
+        let started_at = node.runtime().now();
+        node.kill(process(&supervisor, "caller").await);
+        // Another caller waits for the same start, and is served after it.
+        supervisor.start_child(idle("outer")).await.unwrap();
+        while status(&supervisor, "caller").await != ChildStatus::Running {
+            sleep(&node, std::time::Duration::ZERO).await;
+        }
+        assert_eq!(node.runtime().now(), started_at);
+        assert_eq!(process(&supervisor, "other").await, other);
+    });
+}
+
+#[test]
+fn changes_requested_during_stop_fail_immediately() {
+    for_all_seeds(|node| async move {
+        let parent = Parent::default();
+        let slot = parent.clone();
+        let caller = runs_during_stop("caller", move |_| {
+            assert_changes_rejected(slot.get().unwrap().clone())
+        });
+        let spec = one_for_one().child(caller).child(idle("other"));
+        let supervisor = start_parent(&node, &parent, spec).await;
+        let started_at = node.runtime().now();
+        supervisor.terminate_child("caller").await.unwrap();
+        assert_eq!(node.runtime().now(), started_at);
+        process(&supervisor, "other").await;
+    });
+}
+
+#[test]
+fn queued_call_fails_once_its_caller_must_stop() {
+    for_all_seeds(|node| async move {
+        let (control, starts) = (ChildControl::default(), Starts::default());
+        let (parent, results) = (Parent::default(), Results::default());
+        let (slot, writer) = (parent.clone(), results.clone());
+        let caller = ChildSpec::worker("caller", move |context: Context<Rt>| {
+            let (parent, writer) = (slot.clone(), writer.clone());
+            async move {
+                context.runtime().sleep(seconds(3)).await;
+                let result = parent.get().unwrap().start_child(idle("new")).await;
+                writer.lock().unwrap().push(result.map(drop));
+            }
+        });
+        let caller = caller.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
+        let spec = one_for_one()
+            .child(starts.child("slow", &control))
+            .child(caller);
+        let supervisor = start_parent(&node, &parent, spec).await;
+        starts.plan("slow", &[Start::Ready(seconds(10))]);
+        control.exit("slow", crash());
+        sleep(&node, seconds(1)).await;
+        // Both wait for the slow start: first the stop, then the call from the child being
+        // stopped.
+        supervisor.terminate_child("caller").await.unwrap();
+        assert_eq!(node.runtime().now().0, 10_000_000_000);
+        let rejected = StartChildError::Call(CallError::WouldDeadlock);
+        assert_eq!(*results.lock().unwrap(), [Err(rejected)]);
+    });
+}
+
+#[test]
+fn child_that_stops_or_restarts_itself_gets_an_error_and_is_stopped() {
+    for restarts in [false, true] {
+        for_all_seeds(|node| async move {
+            let parent = Parent::default();
+            let slot = parent.clone();
+            let child = ChildSpec::worker("self", move |context: Context<Rt>| {
+                let parent = slot.clone();
+                async move {
+                    context.runtime().sleep(seconds(1)).await;
+                    let parent = parent.get().unwrap();
+                    let rejected = CallError::WouldDeadlock;
+                    if restarts {
+                        let result = parent.restart_group("self").await;
+                        assert_eq!(result, Err(RestartGroupError::Call(rejected)));
+                    } else {
+                        let result = parent.terminate_child("self").await;
+                        assert_eq!(result, Err(TerminateChildError::Call(rejected)));
+                    }
+                    context.exit_requested().await;
+                }
+            });
+            let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
+            let supervisor = start_parent(&node, &parent, one_for_one().child(child)).await;
+            let mut cursor = EventCursor::of(&node);
+            sleep(&node, millis(1500)).await;
+            let expected = if restarts {
+                ".self -self +self"
+            } else {
+                ".self -self"
+            };
+            assert_eq!(cursor.read(), expected);
+            supervisor.terminate_child("self").await.unwrap();
+        });
+    }
+}
+
+#[test]
+fn only_descendants_that_the_supervisor_awaits_are_rejected() {
+    for_all_seeds(|node| async move {
+        let (control, starts) = (ChildControl::default(), Starts::default());
+        let (parent, results) = (Parent::default(), Results::default());
+        let caller = runs_during_restart(&parent, |parent| async move {
+            let rejected = parent.start_child(idle("new")).await.map(drop);
+            assert_eq!(
+                rejected,
+                Err(StartChildError::Call(CallError::WouldDeadlock))
+            );
+        });
+        let (slot, writer) = (parent.clone(), results.clone());
+        // Its supervisor is not waiting for this child, so its call may block.
+        let free = ChildSpec::worker("free", move |_context: Context<Rt>| {
+            let (parent, writer) = (slot.clone(), writer.clone());
+            async move {
+                if let Some(parent) = parent.get() {
+                    let result = parent.start_child(idle("free's")).await;
+                    writer.lock().unwrap().push(result.map(drop));
+                }
+                std::future::pending::<()>().await;
+            }
+        });
+        let inner = one_for_one()
+            .child(free)
+            .child(starts.child("slow", &control))
+            .child(caller);
+        let spec = one_for_one().child(ChildSpec::supervisor("inner", inner));
+        let supervisor = start_parent(&node, &parent, spec).await;
+        starts.plan("slow", &[Start::Ready(seconds(1))]);
+        node.kill(process(&supervisor, "inner").await);
+        sleep(&node, seconds(2)).await;
+        assert_eq!(*results.lock().unwrap(), [Ok(())]);
+        process(&supervisor, "free's").await;
+    });
+}
+
+#[test]
+fn child_that_stops_its_supervisor_does_not_deadlock() {
+    for_all_seeds(|node| async move {
+        let parent = Parent::default();
+        let slot = parent.clone();
+        let child = ChildSpec::worker("last", move |context: Context<Rt>| {
+            let parent = slot.clone();
+            async move {
+                context.runtime().sleep(seconds(1)).await;
+                let stopped = parent.get().unwrap().stop(seconds(60)).await;
+                assert_eq!(stopped, Err(StopError::WouldDeadlock));
+                context.exit_requested().await;
+            }
+        });
+        let spec = one_for_one().child(child.trap_exit(true));
+        let supervisor = start_parent(&node, &parent, spec).await;
+        assert_eq!(supervisor.ended().await, ExitReason::SHUTDOWN);
+        assert_eq!(node.runtime().now().0, 1_000_000_000);
+        assert_eq!(incidents(&node), []);
+    });
+}
+
+async fn pool(node: &Node<Rt>) -> DynamicSupervisorRef<Rt> {
+    let spec = DynamicSupervisorSpec::new();
+    DynamicSupervisor::start(node, "pool", spec).await.unwrap()
+}
+
+#[test]
+fn stopping_dynamic_supervisor_rejects_terminate_from_its_child() {
+    for_all_seeds(|node| async move {
+        let (pool, results) = (pool(&node).await, Results::default());
+        let (parent, writer) = (pool.clone(), results.clone());
+        let child = runs_during_stop("self", move |context| {
+            let (parent, writer) = (parent.clone(), writer.clone());
+            async move {
+                let result = parent.terminate_child(context.id()).await;
+                writer.lock().unwrap().push(result);
+            }
+        });
+        pool.start_child(child).await.unwrap();
+        let started_at = node.runtime().now();
+        assert_eq!(pool.stop(seconds(60)).await, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(node.runtime().now(), started_at);
+        let stopping = TerminateChildError::Call(CallError::Stopping);
+        assert_eq!(*results.lock().unwrap(), [Err(stopping)]);
+    });
+}
+
+#[test]
+fn dynamic_child_that_stops_itself_gets_an_error_and_is_stopped() {
+    for_all_seeds(|node| async move {
+        let pool = pool(&node).await;
+        let parent = pool.clone();
+        let child = ChildSpec::worker("self", move |context: Context<Rt>| {
+            let parent = parent.clone();
+            async move {
+                let result = parent.terminate_child(context.id()).await;
+                let rejected = TerminateChildError::Call(CallError::WouldDeadlock);
+                assert_eq!(result, Err(rejected));
+                context.exit_requested().await;
+            }
+        });
+        let child = child.trap_exit(true).shutdown(ShutdownPolicy::Infinite);
+        pool.start_child(child).await.unwrap();
+        sleep(&node, millis(1)).await;
+        assert_eq!(pool.count_children().await.unwrap().specs, 0);
+    });
+}

@@ -1,0 +1,215 @@
+//! Tests of the events that `tracing` subscribers receive.
+
+#[cfg(feature = "raft")]
+mod outages;
+mod spans;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::time::Duration;
+
+use tracing::Level;
+
+use super::emit;
+use super::events::log_event;
+use crate::event::{BootEvent, Event, FailureEvent, ProcessEvent, SupervisionEvent};
+use crate::failure::{FailureId, Severity};
+use crate::process::{ExitReason, ProcessId};
+use crate::runtime::{Incarnation, NodeId};
+use crate::testing::{Log, LogLine};
+
+const PROCESS: ProcessId = ProcessId {
+    node: NodeId(1),
+    incarnation: Incarnation(2),
+    local: 7,
+};
+
+fn collect(level_max: Level, events: &[Event]) -> Vec<LogLine> {
+    Log::capture(level_max, "", |_| {
+        for event in events {
+            log_event(NodeId(1), Incarnation(2), event);
+        }
+    })
+}
+
+fn spawned(parent: Option<ProcessId>) -> Event {
+    Event::Process(ProcessEvent::Spawned {
+        process: PROCESS,
+        parent,
+        path: "root/worker".into(),
+    })
+}
+
+fn restart() -> Event {
+    Event::Supervision(SupervisionEvent::RestartScheduled {
+        supervisor: PROCESS,
+        child: "worker".into(),
+        delay: Duration::from_millis(250),
+        in_window: 3,
+    })
+}
+
+fn incident(severity: Severity, failure: Option<FailureId>) -> Event {
+    Event::Failure(FailureEvent::Incident {
+        severity,
+        failure,
+        what: "n2 is unreachable".into(),
+    })
+}
+
+/// The fields of one event, sorted by name, without those that all events have.
+fn fields(seen: &LogLine) -> String {
+    let common = ["node", "incarnation"];
+    let own = seen
+        .fields
+        .iter()
+        .filter(|(name, _)| !common.contains(name));
+    let own = own.map(|(name, value)| format!("{name}={value}"));
+    own.collect::<Vec<_>>().join(" ")
+}
+
+/// Returns the event names found between `start` and `end`.
+fn names<'a>(source: &'a str, start: &str, end: char) -> BTreeSet<&'a str> {
+    let names = source.split(start).skip(1);
+    let names = names.filter_map(|rest| rest.split_once(end));
+    let names = names.map(|(name, _)| name);
+    names.filter(|name| name.contains('.')).collect()
+}
+
+#[test]
+fn documented_table_matches_the_logged_events() {
+    let table = include_str!("../mod.rs");
+    let sources = [
+        include_str!("../events.rs"),
+        include_str!("../reporter.rs"),
+        include_str!("../system.rs"),
+    ]
+    .concat();
+    let documented = names(table, "//! | `", '`');
+    let levels = [
+        " trace \"",
+        " debug \"",
+        " info \"",
+        " warn \"",
+        " error \"",
+    ];
+    let emitted = levels.map(|level| names(&sources, level, '"'));
+    assert!(documented.len() > 20, "{documented:?}");
+    let progress = names(
+        include_str!("../../store/raft/log_events.rs"),
+        "event = \"",
+        '"',
+    );
+    let emitted = emitted.into_iter().flatten().chain(progress);
+    assert_eq!(documented, emitted.collect());
+}
+
+#[test]
+fn event_is_logged_once_with_flat_fields() {
+    let seen = collect(Level::TRACE, &[restart()]);
+    let [seen] = &seen[..] else {
+        panic!("{seen:?}");
+    };
+    assert_eq!((seen.level, seen.target), (Level::WARN, "steadfast"));
+    assert_eq!(seen.fields["node"], "n1");
+    assert_eq!(seen.fields["incarnation"], "2");
+    assert_eq!(
+        fields(seen),
+        "child=worker delay_ms=250 event=child.restart_scheduled in_window=3 \
+         supervisor=<n1.2.7>"
+    );
+}
+
+#[test]
+fn field_without_a_value_is_omitted() {
+    let seen = collect(Level::TRACE, &[spawned(None), spawned(Some(PROCESS))]);
+    assert_eq!(
+        fields(&seen[0]),
+        "event=process.spawned path=root/worker process=<n1.2.7>"
+    );
+    assert_eq!(seen[1].fields["parent"], "<n1.2.7>");
+}
+
+#[test]
+fn level_follows_the_severity_of_the_event() {
+    let exited = |reason| {
+        Event::Process(ProcessEvent::Exited {
+            process: PROCESS,
+            reason,
+        })
+    };
+    let exceeded = Event::Supervision(SupervisionEvent::IntensityExceeded {
+        supervisor: PROCESS,
+        child: "worker".into(),
+        in_window: 4,
+    });
+    let cases = [
+        (exited(ExitReason::Normal), Level::DEBUG),
+        (exited(ExitReason::Killed), Level::DEBUG),
+        (exited(ExitReason::Panic("boom".into())), Level::WARN),
+        (restart(), Level::WARN),
+        (exceeded, Level::ERROR),
+        (incident(Severity::Warning, None), Level::WARN),
+        (incident(Severity::Error, None), Level::ERROR),
+        (Event::Boot(BootEvent::Completed), Level::INFO),
+    ];
+    for (event, level) in cases {
+        let seen = collect(Level::TRACE, std::slice::from_ref(&event));
+        assert_eq!(seen[0].level, level, "{event:?}");
+    }
+}
+
+#[test]
+fn events_below_the_subscribers_level_are_not_recorded() {
+    let seen = collect(Level::WARN, &[spawned(None), restart()]);
+    assert_eq!(seen.len(), 1);
+    assert_eq!(seen[0].fields["event"], "child.restart_scheduled");
+}
+
+#[test]
+fn control_characters_are_escaped_in_every_kind_of_field() {
+    const TEXT: &str = "tea\nERROR forged\u{1b}[2J";
+    let exited = ProcessEvent::Exited {
+        process: PROCESS,
+        reason: ExitReason::Panic(TEXT.into()),
+    };
+    let planned = Event::Boot(BootEvent::Planned {
+        order: vec![TEXT.into()],
+    });
+    let seen = Log::capture(Level::TRACE, "", |_| {
+        let source = emit::Source(NodeId(1), Incarnation(2));
+        super::events::process(source, &exited, Some(&TEXT.into()), Some(TEXT));
+        log_event(NodeId(1), Incarnation(2), &planned);
+    });
+    for (event, field) in [(0, "reason"), (0, "path"), (0, "place"), (1, "order")] {
+        let value = &seen[event].fields[field];
+        assert!(value.ends_with(r"tea\nERROR forged\u{1b}[2J"), "{value:?}");
+    }
+}
+
+/// The runtime is below this module, so it calls `tracing` directly instead of `emit!`.
+#[test]
+fn direct_log_calls_escape_every_formatted_field() {
+    /// Ids, addresses and source locations.
+    const WITHOUT_TEXT: [&str; 4] = ["self.peer", "peer", "from", "location"];
+    let levels =
+        ["trace", "debug", "info", "warn", "error"].map(|level| format!("{level}!(target"));
+    let mut paths = vec![PathBuf::from(concat!(env!("CARGO_MANIFEST_DIR"), "/src"))];
+    let mut checked = 0;
+    while let Some(path) = paths.pop() {
+        if path.is_dir() {
+            paths.extend(path.read_dir().unwrap().map(|entry| entry.unwrap().path()));
+            continue;
+        }
+        let source = std::fs::read_to_string(&path).unwrap_or_default();
+        let calls = levels.iter().flat_map(|level| source.split(level).skip(1));
+        let calls = calls.filter_map(|rest| rest.split(");").next());
+        for field in calls.flat_map(|call| call.split('%').skip(1)) {
+            let value = field.split([',', '(']).next().unwrap().trim();
+            let is_safe = value.ends_with("OneLine") || WITHOUT_TEXT.contains(&value);
+            assert!(is_safe, "{}: wrap `{value}` in `OneLine`", path.display());
+            checked += 1;
+        }
+    }
+    assert!(checked > 5, "the log calls were not found");
+}
