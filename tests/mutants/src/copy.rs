@@ -16,7 +16,7 @@ use super::mutation::{Mutation, mutations};
 const ROUNDS_MAX: usize = 25;
 
 /// Packages that are compiled incrementally: they change while a survivor is worked on.
-const INCREMENTAL: [&str; 2] = ["steadfast-sim", "steadfast-scenarios"];
+const INCREMENTAL: [&str; 3] = ["steadfast-sim", "steadfast-cli", "steadfast-scenarios"];
 
 /// The file that gets a module for the mutants.
 const LIBRARY: &str = "core/src/lib.rs";
