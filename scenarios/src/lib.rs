@@ -20,4 +20,5 @@ mod workers;
 
 pub use catalogue::catalogue;
 pub use cli::command_line;
-pub use specimens::{CaughtBy, Specimen, specimens};
+pub use specimens::specimens;
+pub use steadfast_cli::{CaughtBy, Specimen};

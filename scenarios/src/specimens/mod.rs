@@ -14,11 +14,11 @@ mod broken_worker;
 mod heartbeats;
 mod operator_errors;
 mod separate_stores;
-mod specimen;
 mod uniform;
 
 use std::sync::Arc;
 
+use steadfast_cli as specimen;
 use steadfast_sim::Scenario;
 
 use crate::catalogue::flapping::{self, Limits};
@@ -27,7 +27,7 @@ use broken_supervisor::SupervisorBug;
 use broken_worker::WorkerBug;
 use heartbeats::MembershipBug;
 
-pub use specimen::{CaughtBy, Specimen};
+pub(crate) use specimen::{CaughtBy, Specimen};
 pub(crate) use uniform::Uniform;
 
 const fn specimen(scenario: Arc<dyn Scenario>, caught_by: CaughtBy) -> Specimen {
