@@ -4,6 +4,7 @@
 mod bystanders;
 mod catalogue;
 mod cli;
+mod command_line;
 mod commands;
 mod coordination;
 mod draw;
@@ -19,6 +20,6 @@ mod store;
 mod workers;
 
 pub use catalogue::catalogue;
-pub use cli::command_line;
+pub use command_line::command_line;
 pub use specimens::specimens;
 pub use steadfast_cli::{CaughtBy, Specimen};

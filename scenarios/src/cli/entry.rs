@@ -7,22 +7,22 @@ use clap::Parser;
 use steadfast_sim::Scenario;
 
 use super::arguments::Arguments;
-use super::subject::Subjects;
+use super::subject::{Builtins, Subjects};
+use crate::Specimen;
 use crate::commands::perform;
-use crate::specimens::Specimen;
 
-/// Runs the `steadfast` command with the given scenarios and specimens, whose names must be
-/// unique. Parses the process's arguments, executes the subcommand and returns its exit
-/// code. Call it from your own `main` to get the full command line for your own scenarios.
-///
-/// Call it before spawning any thread: each run is forked, and a multi-threaded process
-/// cannot be forked safely.
-pub fn command_line(
+/// Like `command_line`, for a program that may include Steadfast's built-in scenarios.
+#[doc(hidden)]
+pub fn command_line_with(
     scenarios: Vec<Arc<dyn Scenario>>,
     specimens: Vec<Specimen>,
+    builtins: Builtins,
 ) -> process::ExitCode {
     let arguments = Arguments::parse();
-    match perform(&arguments.command, &Subjects::new(scenarios, specimens)) {
+    match perform(
+        &arguments.command,
+        &Subjects::new(scenarios, specimens, builtins),
+    ) {
         Ok(code) => code.into(),
         Err(error) => {
             error.tell();

@@ -15,8 +15,9 @@ pub(crate) use arguments::{
     ShrinkArguments, TraceArguments, TraceFormat, World,
 };
 pub(crate) use config::Config;
-pub use entry::command_line;
+pub use entry::command_line_with;
 pub(crate) use error::CommandError;
 pub(crate) use interruption::Interruption;
 pub(crate) use output::Output;
+pub use subject::Builtins;
 pub(crate) use subject::{Subject, Subjects, program, program_name, quoted};

@@ -6,7 +6,7 @@ use std::sync::Arc;
 use steadfast_sim::Scenario;
 
 use super::error::CommandError;
-use crate::specimens::{CaughtBy, Specimen};
+use crate::{CaughtBy, Specimen};
 
 /// Minimum similarity for a name to be suggested.
 const SIMILARITY_MIN: f64 = 0.75;
@@ -17,7 +17,35 @@ const SIMILARITY_GAP_MAX: f64 = 0.1;
 /// Maximum number of suggested names.
 const PROPOSALS_MAX: usize = 3;
 
-/// A catalogue scenario or a specimen.
+/// The properties of Steadfast's built-in scenarios that commands depend on. Only
+/// `steadfast-scenarios` provides them; the default describes no scenario.
+#[doc(hidden)]
+pub struct Builtins {
+    /// The domains by which summaries group their rows, in display order.
+    pub domains: Vec<&'static str>,
+    /// Returns the domain of a scenario or specimen, which must be one of `domains`.
+    pub domain_of: fn(&str, Option<CaughtBy>) -> Option<&'static str>,
+    /// The specimen to suggest after a passing sweep, instead of the first one.
+    pub example_specimen: Option<&'static str>,
+    /// Returns the Rust expression through which a generated test finds a built-in scenario.
+    pub iterator_source: fn(&str) -> Option<&'static str>,
+    /// Returns a scenario with swarm testing disabled, as the baseline of `--compare`.
+    pub uniform: fn(Arc<dyn Scenario>) -> Arc<dyn Scenario>,
+}
+
+impl Default for Builtins {
+    fn default() -> Self {
+        Self {
+            domains: Vec::new(),
+            domain_of: |_, _| None,
+            example_specimen: None,
+            iterator_source: |_| None,
+            uniform: |scenario| scenario,
+        }
+    }
+}
+
+/// A scenario or a specimen.
 #[derive(Clone)]
 pub(crate) struct Subject {
     pub(crate) scenario: Arc<dyn Scenario>,
@@ -25,11 +53,19 @@ pub(crate) struct Subject {
     pub(crate) caught_by: Option<CaughtBy>,
 }
 
-/// All scenarios, then all specimens.
-pub(crate) struct Subjects(Vec<Subject>);
+/// The scenarios and specimens that the program passed to the command line.
+pub(crate) struct Subjects {
+    /// All scenarios, then all specimens.
+    entries: Vec<Subject>,
+    pub(crate) builtins: Builtins,
+}
 
 impl Subjects {
-    pub(crate) fn new(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>) -> Self {
+    pub(crate) fn new(
+        scenarios: Vec<Arc<dyn Scenario>>,
+        specimens: Vec<Specimen>,
+        builtins: Builtins,
+    ) -> Self {
         let scenarios = scenarios.into_iter().map(|scenario| Subject {
             scenario,
             caught_by: None,
@@ -38,11 +74,12 @@ impl Subjects {
             scenario: specimen.scenario,
             caught_by: Some(specimen.caught_by),
         });
-        Self(scenarios.chain(specimens).collect())
+        let entries = scenarios.chain(specimens).collect();
+        Self { entries, builtins }
     }
 
     pub(crate) fn iter(&self) -> impl Iterator<Item = &Subject> {
-        self.0.iter()
+        self.entries.iter()
     }
 
     /// Looks up a subject by name. `input` describes the source of the name in the error.

@@ -12,8 +12,8 @@ use steadfast_sim::{Outcome, Scenario};
 use super::run::{progress, sweep};
 use super::summary::write_lines;
 use super::table::Columns;
-use crate::cli::{CommandError, Interruption, Output, RunArguments};
-use crate::specimens::{CaughtBy, Uniform};
+use crate::CaughtBy;
+use crate::cli::{Builtins, CommandError, Interruption, Output, RunArguments};
 
 /// The number of runs that each search took with one strategy. All strategies perform the
 /// same searches.
@@ -75,13 +75,13 @@ pub(super) fn other_ways(
     expected: &[CaughtBy],
     hunts: &[Hunt],
     arguments: &RunArguments,
+    builtins: &Builtins,
     interruption: &Interruption,
 ) -> Result<Vec<OtherWays>, PoolError> {
     let mut ways = vec![OtherWays::default(); scenarios.len()];
     let is_caught = |scenario: usize, outcome: &Outcome| expected[scenario].matches(outcome);
     let bar = progress(2 * hunts.len() as u64);
-    let uniform = scenarios.iter().cloned();
-    let uniform: Vec<Arc<dyn Scenario>> = uniform.map(|it| Arc::new(Uniform(it)) as _).collect();
+    let uniform = scenarios.iter().cloned().map(builtins.uniform).collect();
     let mut begun = hunts.iter();
     let uniform = sweep(uniform, arguments).stopped_by(interruption.flag());
     uniform.hunt(

@@ -14,7 +14,9 @@ use super::kinds::{FailedRun, Kind, Kinds, SmallRun};
 use super::progress;
 use super::replay::further_commands;
 use super::shrink::write_test;
-use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, program, quoted};
+use crate::cli::{
+    Builtins, CommandError, Format, Interruption, Output, RunArguments, program, quoted,
+};
 
 /// Maximum number of capsules per sweep. The smallest runs of each distinct failure get a
 /// capsule even beyond this limit.
@@ -26,6 +28,7 @@ pub(super) const REPORTS_MAX: usize = 8;
 /// Writes capsules for failed runs, reports them and shrinks them.
 pub(super) struct Failures<'a> {
     arguments: &'a RunArguments,
+    builtins: &'a Builtins,
     folder: CapsuleFolder,
     build: Option<Build>,
     /// Number of capsules written.
@@ -36,10 +39,14 @@ pub(super) struct Failures<'a> {
 
 impl<'a> Failures<'a> {
     /// Opens the capsule directory, so that an unwritable one is detected before any run.
-    pub(super) fn open(arguments: &'a RunArguments) -> Result<Self, CommandError> {
+    pub(super) fn open(
+        arguments: &'a RunArguments,
+        builtins: &'a Builtins,
+    ) -> Result<Self, CommandError> {
         let folder = CapsuleFolder::open(arguments.out()).map_err(|error| unwritable(&error))?;
         Ok(Self {
             arguments,
+            builtins,
             folder,
             build: None,
             written: 0,
@@ -159,7 +166,7 @@ impl<'a> Failures<'a> {
         let test = capsule.as_deref();
         Ok(Some(SmallRun {
             seed: planned.plan.seed,
-            test: test.and_then(|capsule| write_test(&shrunk.planned, capsule)),
+            test: test.and_then(|capsule| write_test(&shrunk.planned, capsule, self.builtins)),
             capsule,
             shrunk,
         }))

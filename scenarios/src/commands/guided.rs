@@ -6,7 +6,7 @@ use std::ops::ControlFlow;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures};
 
-use super::domains::{Rows, domain};
+use super::domains::Rows;
 use super::failures::{Failures, REPORTS_MAX};
 use super::junit::JunitFile;
 use super::kinds::Kinds;
@@ -14,7 +14,9 @@ use super::results::Total;
 use super::run::{chosen, failed, progress, sweep};
 use super::summary::{Ending, Summary, write_all, write_lines};
 use super::table::{Columns, grouped};
-use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Shard, Subjects};
+use crate::cli::{
+    Builtins, CommandError, Format, Interruption, Output, RunArguments, Shard, Subjects,
+};
 use crate::exit_code::ExitCode;
 
 /// Default number of runs per scenario.
@@ -32,7 +34,7 @@ pub(super) fn run_guided(
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
-    let mut failures = Failures::open(arguments)?;
+    let mut failures = Failures::open(arguments, &subjects.builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
     junit.as_mut().map_or(Ok(()), JunitFile::begin)?;
@@ -92,9 +94,15 @@ pub(super) fn run_guided(
     let explored = names.iter().map(ToString::to_string).zip(explored);
     let explored: BTreeMap<_, _> = explored.collect();
     let summary = Summary::new(total, ending).with_explored(explored.clone());
-    write_all(&summary, arguments.format, junit, output)?;
+    write_all(
+        &summary,
+        arguments.format,
+        junit,
+        &subjects.builtins,
+        output,
+    )?;
     if arguments.format == Format::Text {
-        write_explored(&explored, arguments, output)?;
+        write_explored(&explored, arguments, &subjects.builtins, output)?;
     }
     Ok(summary.worst())
 }
@@ -115,12 +123,13 @@ fn exploration(arguments: &RunArguments) -> (Exploration, u64) {
 fn write_explored(
     explored: &BTreeMap<String, Explored>,
     arguments: &RunArguments,
+    builtins: &Builtins,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     output.line("")?;
     let scenarios: Vec<_> = explored.iter().collect();
-    let rows = Rows::new(&scenarios, arguments.verbose, |(name, _)| {
-        (name, domain(name))
+    let rows = Rows::new(&scenarios, arguments.verbose, builtins, |(name, _)| {
+        (name, None)
     });
     let first = if rows.are_grouped {
         "DOMAIN"

@@ -8,11 +8,12 @@ use super::junit::JunitFile;
 use super::results::Total;
 use super::runs::Runs;
 use super::summary::{Ending, Summary, write_all};
-use crate::cli::{CommandError, MergeArguments, Output};
+use crate::cli::{Builtins, CommandError, MergeArguments, Output};
 use crate::exit_code::ExitCode;
 
 pub(super) fn merge(
     arguments: &MergeArguments,
+    builtins: &Builtins,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let mut parts = Vec::new();
@@ -51,7 +52,7 @@ pub(super) fn merge(
         ..Ending::default()
     };
     let summary = Summary::new(Total::of(results.collect()), ending);
-    write_all(&summary, arguments.format, junit, output)?;
+    write_all(&summary, arguments.format, junit, builtins, output)?;
     Ok(summary.worst())
 }
 

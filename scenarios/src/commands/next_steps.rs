@@ -4,9 +4,6 @@ use super::summary::write_lines;
 use super::table::Columns;
 use crate::cli::{CommandError, Output, Subjects, program};
 
-/// A specimen that fails within a few seeds and has a short report.
-const EXAMPLE: &str = "early_acknowledgement";
-
 /// Prints the suggestions for a sweep of scenarios.
 pub(super) fn after_sweep(
     subjects: &Subjects,
@@ -15,7 +12,7 @@ pub(super) fn after_sweep(
 ) -> Result<(), CommandError> {
     let specimens = subjects.iter().filter(|it| it.caught_by.is_some());
     let names = specimens.map(|specimen| specimen.scenario.name());
-    let example = names.min_by_key(|name| *name != EXAMPLE);
+    let example = names.min_by_key(|name| Some(*name) != subjects.builtins.example_specimen);
     let example = example.map(|name| ("see a known bug fail", format!("{} run {name}", program())));
     let seeds = ("run more seeds", "use --seeds A..B or --for 10m".to_owned());
     write(example.into_iter().chain([seeds]), verbose, output)

@@ -24,7 +24,7 @@ pub(crate) fn perform(command: &Command, subjects: &Subjects) -> Result<ExitCode
                 run::run(arguments, subjects, &mut output)
             }
         }
-        Command::Merge(arguments) => merge::merge(arguments, &mut output),
+        Command::Merge(arguments) => merge::merge(arguments, &subjects.builtins, &mut output),
         Command::Replay(arguments) => replay::replay(arguments, subjects, &mut output),
         Command::Shrink(arguments) => shrink::shrink(arguments, subjects, &mut output),
         Command::Selftest(arguments) => selftest::selftest(arguments, subjects, &mut output),

@@ -46,7 +46,7 @@ pub(super) fn run(
         seeds: arguments.range(SEEDS_DEFAULT)?,
         shard: arguments.shard,
     };
-    let failures = Failures::open(arguments)?;
+    let failures = Failures::open(arguments, &subjects.builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
     let mut sweep = Sweeping::open(arguments, names, runs, failures)?;
@@ -80,7 +80,13 @@ pub(super) fn run(
         verbose: arguments.verbose,
     };
     let summary = Summary::new(Total::of(vec![sweep.results]), ending);
-    write_all(&summary, arguments.format, junit, output)?;
+    write_all(
+        &summary,
+        arguments.format,
+        junit,
+        &subjects.builtins,
+        output,
+    )?;
     if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
         next_steps::after_sweep(subjects, arguments.verbose, output)?;
     }

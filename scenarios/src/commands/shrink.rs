@@ -11,10 +11,8 @@ use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
 
 use super::failures::{capsule_command, current_build, unwritable};
 use super::target::{Target, source};
-use crate::catalogue;
-use crate::cli::{CommandError, Interruption, Output, ShrinkArguments, Subjects};
+use crate::cli::{Builtins, CommandError, Interruption, Output, ShrinkArguments, Subjects};
 use crate::exit_code::ExitCode;
-use crate::specimens::specimens;
 
 pub(super) fn shrink(
     arguments: &ShrinkArguments,
@@ -59,7 +57,7 @@ pub(super) fn shrink(
     let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| unwritable(&error))?;
-    tell(&shrunk, &capsule, output)?;
+    tell(&shrunk, &capsule, &subjects.builtins, output)?;
     Ok(ExitCode::of(outcome))
 }
 
@@ -85,7 +83,12 @@ fn failed_run(
     Ok(first)
 }
 
-fn tell(shrunk: &Shrunk, capsule: &Path, output: &mut Output) -> Result<(), CommandError> {
+fn tell(
+    shrunk: &Shrunk,
+    capsule: &Path,
+    builtins: &Builtins,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     output.line(FailureReport {
         planned: &shrunk.planned,
         capsule: Some(capsule),
@@ -98,7 +101,7 @@ fn tell(shrunk: &Shrunk, capsule: &Path, output: &mut Output) -> Result<(), Comm
     if !shrunk.finished {
         output.line("shrinking stopped early: a longer --time may give a smaller run")?;
     }
-    if let Some(test) = write_test(&shrunk.planned, capsule) {
+    if let Some(test) = write_test(&shrunk.planned, capsule, builtins) {
         output.line(format!("regression test: {}", test.display()))?;
     }
     Ok(())
@@ -106,10 +109,17 @@ fn tell(shrunk: &Shrunk, capsule: &Path, output: &mut Output) -> Result<(), Comm
 
 /// Writes a regression test next to its capsule and returns its path. Never overwrites a
 /// file.
-pub(super) fn write_test(planned: &PlannedRun, capsule: &Path) -> Option<PathBuf> {
+pub(super) fn write_test(
+    planned: &PlannedRun,
+    capsule: &Path,
+    builtins: &Builtins,
+) -> Option<PathBuf> {
     let path = capsule.with_extension("rs");
     let name = capsule.file_name()?.to_string_lossy();
-    let text = test_source(planned, scenarios(&planned.plan.scenario), &name);
+    let scenarios = (builtins.iterator_source)(&planned.plan.scenario);
+    // The fallback stands for the list that the program passed to `command_line`.
+    let scenarios = scenarios.unwrap_or("scenarios().into_iter()");
+    let text = test_source(planned, scenarios, &name);
     let written = match File::create_new(&path) {
         Ok(mut file) => file.write_all(text.as_bytes()),
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match fs::read(&path) {
@@ -123,16 +133,4 @@ pub(super) fn write_test(planned: &PlannedRun, capsule: &Path) -> Option<PathBuf
         return None;
     }
     Some(path)
-}
-
-/// Returns the Rust expression for the list that contains the scenario.
-fn scenarios(name: &str) -> &'static str {
-    if catalogue().iter().any(|it| it.name() == name) {
-        "steadfast_scenarios::catalogue().into_iter()"
-    } else if specimens().iter().any(|it| it.scenario.name() == name) {
-        "steadfast_scenarios::specimens().into_iter().map(|it| it.scenario)"
-    } else {
-        // The list that the caller passed to `command_line`.
-        "scenarios().into_iter()"
-    }
 }

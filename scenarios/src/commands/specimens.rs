@@ -8,14 +8,14 @@ use steadfast_sim::sweep::{Hunt, PlannedRun, SeedResult, Seeds};
 use steadfast_sim::{Outcome, Scenario};
 
 use super::comparison::{self, OtherWays, Row, Sizes, Way, other_ways, sizes};
-use super::domains::{Rows, specimen_domain};
+use super::domains::Rows;
 use super::next_steps;
 use super::run::{chosen, failed, progress, seeds_or, sweep};
 use super::summary::write_lines;
 use super::table::{Columns, counted};
-use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subjects};
+use crate::CaughtBy;
+use crate::cli::{Builtins, CommandError, Format, Interruption, Output, RunArguments, Subjects};
 use crate::exit_code::ExitCode;
-use crate::specimens::CaughtBy;
 
 /// Distance between the starting seeds of searches.
 const STRIDE: u64 = 1_000_000;
@@ -55,6 +55,7 @@ pub(super) fn run_specimens(
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let scenarios = chosen(arguments, subjects, |subject| subject.caught_by.is_some())?;
+    let builtins = &subjects.builtins;
     let mut hunted = Vec::new();
     for scenario in &scenarios {
         let subject = subjects.find(scenario.name(), "run --specimens")?;
@@ -88,7 +89,15 @@ pub(super) fn run_specimens(
     bar.finish_and_clear();
     let mut failure = swept.err().map(|error| failed(&error));
     if failure.is_none() && !interruption.is_wanted() {
-        failure = compare(&mut hunted, &scenarios, &hunts, arguments, &interruption).err();
+        failure = compare(
+            &mut hunted,
+            &scenarios,
+            &hunts,
+            arguments,
+            builtins,
+            &interruption,
+        )
+        .err();
     }
     let ended_early = interruption.is_wanted() || failure.is_some();
     if ended_early {
@@ -107,7 +116,7 @@ pub(super) fn run_specimens(
         error.tell();
         code = code.max(error.code);
     }
-    write(&hunted, arguments, output)?;
+    write(&hunted, arguments, builtins, output)?;
     let is_compared = arguments.compare || arguments.shrink_specimens().is_some();
     if is_compared && arguments.format == Format::Text {
         let rows: Vec<_> = hunted.iter().map(Hunted::row).collect();
@@ -145,11 +154,19 @@ fn compare(
     scenarios: &[Arc<dyn Scenario>],
     hunts: &[Hunt],
     arguments: &RunArguments,
+    builtins: &Builtins,
     interruption: &Interruption,
 ) -> Result<(), CommandError> {
     if arguments.compare {
         let expected: Vec<_> = hunted.iter().map(|specimen| specimen.expected).collect();
-        let ways = other_ways(scenarios, &expected, hunts, arguments, interruption);
+        let ways = other_ways(
+            scenarios,
+            &expected,
+            hunts,
+            arguments,
+            builtins,
+            interruption,
+        );
         for (specimen, way) in hunted.iter_mut().zip(ways.map_err(|error| failed(&error))?) {
             specimen.other = Some(way);
         }
@@ -232,6 +249,7 @@ impl Hunted {
 fn write(
     hunted: &[Hunted],
     arguments: &RunArguments,
+    builtins: &Builtins,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     if arguments.format == Format::Json {
@@ -243,7 +261,7 @@ fn write(
     if arguments.verbose {
         write_details(hunted.iter(), output)?;
     } else {
-        write_overview(hunted, output)?;
+        write_overview(hunted, builtins, output)?;
         if !missed.is_empty() {
             output.line("")?;
             write_details(missed.iter().copied(), output)?;
@@ -266,10 +284,13 @@ fn write(
 }
 
 /// Prints a row per domain, or per specimen if there are few.
-fn write_overview(hunted: &[Hunted], output: &mut Output) -> Result<(), CommandError> {
-    let Rows { are_grouped, rows } = Rows::new(hunted, false, |it| {
-        (it.name, specimen_domain(it.name, &it.caught_by))
-    });
+fn write_overview(
+    hunted: &[Hunted],
+    builtins: &Builtins,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    let Rows { are_grouped, rows } =
+        Rows::new(hunted, false, builtins, |it| (it.name, Some(it.expected)));
     let headings: &[&str] = match are_grouped {
         true => &["DOMAIN", "SPECIMENS", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
         false => &["SPECIMEN", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],

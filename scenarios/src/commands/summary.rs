@@ -9,13 +9,13 @@ use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
 use steadfast_sim::trace::Digest;
 
 use super::annotations;
-use super::domains::{Rows, domain};
+use super::domains::Rows;
 use super::failures::{capsule_command, report};
 use super::junit::JunitFile;
 use super::kinds::Kind;
 use super::results::Total;
 use super::table::{Columns, counted, grouped, short};
-use crate::cli::{CommandError, Format, Output, Shard, program};
+use crate::cli::{Builtins, CommandError, Format, Output, Shard, program};
 use crate::exit_code::ExitCode;
 
 const RED: Style = AnsiColor::Red.on_default().bold();
@@ -226,14 +226,14 @@ impl Summary {
         output.line(text)
     }
 
-    fn write_text(&self, output: &mut Output) -> Result<(), CommandError> {
+    fn write_text(&self, builtins: &Builtins, output: &mut Output) -> Result<(), CommandError> {
         for failure in self.failures.iter().take(self.ending.reports) {
             if let Some(report) = &failure.report {
                 output.line(report)?;
                 output.line("")?;
             }
         }
-        self.write_scenarios(output)?;
+        self.write_scenarios(builtins, output)?;
         if self.ending.verbose && !self.faults.is_empty() {
             output.line("")?;
             self.write_faults(output)?;
@@ -268,10 +268,15 @@ impl Summary {
         output.line(format!("{style}{verdict}{style:#}"))
     }
 
-    fn write_scenarios(&self, output: &mut Output) -> Result<(), CommandError> {
-        let Rows { are_grouped, rows } = Rows::new(&self.scenarios, self.ending.verbose, |it| {
-            (&it.name, domain(&it.name))
-        });
+    fn write_scenarios(
+        &self,
+        builtins: &Builtins,
+        output: &mut Output,
+    ) -> Result<(), CommandError> {
+        let Rows { are_grouped, rows } =
+            Rows::new(&self.scenarios, self.ending.verbose, builtins, |it| {
+                (&it.name, None)
+            });
         let mut headings = match are_grouped {
             true => vec!["DOMAIN", "SCENARIOS", "RUNS"],
             false => vec!["SCENARIO", "RUNS"],
@@ -348,10 +353,11 @@ pub(super) fn write_all(
     summary: &Summary,
     format: Format,
     junit: Option<JunitFile>,
+    builtins: &Builtins,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
-        Format::Text => summary.write_text(output)?,
+        Format::Text => summary.write_text(builtins, output)?,
         Format::Json => summary.write_json(output)?,
     }
     annotations::tell(summary);

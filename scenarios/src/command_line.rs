@@ -1,0 +1,115 @@
+//! The command line of `steadfast-cli`, extended with knowledge of the built-in scenarios.
+
+use std::process::ExitCode;
+use std::sync::Arc;
+
+use steadfast_cli::{CaughtBy, Specimen};
+use steadfast_sim::Scenario;
+
+use crate::catalogue;
+use crate::cli::{Builtins, command_line_with};
+use crate::specimens::{Uniform, specimens};
+
+/// Each domain, with the first words of the names of its scenarios, specimens and checkers.
+/// A specimen needs an entry only if its checker has none.
+const DOMAINS: [(&str, &str); 6] = [
+    (
+        "supervision",
+        "books boot bystanders child_order exits failure_model flapping_agent mailbox orphans \
+         panic_at_boot processes restart shutdown storm supervision supervisor supervisors task \
+         tasks wait_without_limit error_accounting ownership cluster remote",
+    ),
+    ("membership", "membership"),
+    (
+        "registry",
+        "blind_swap consistent_name half_bulk kept_metadata lost_joins owner_ignored registry \
+         replication subscription wide_clear",
+    ),
+    (
+        "store",
+        "etcd followers outages raft registers rolling_restart service state_machine store",
+    ),
+    (
+        "coordination",
+        "agreements assemblies barrier barriers counter counters crdt decisions elections fencing \
+         gates leaderships lock locks lost_wake_up observers session status_model zombie_request",
+    ),
+    (
+        "runtime",
+        "adapter early_acknowledgement journal node_crash request_model runtime",
+    ),
+];
+
+/// Runs the `steadfast` command with the given scenarios and specimens, whose names must be
+/// unique. Parses the process's arguments, executes the subcommand and returns its exit
+/// code.
+///
+/// Call it before spawning any thread: each run is forked, and a multi-threaded process
+/// cannot be forked safely.
+///
+/// If you run only your own scenarios, [`steadfast_cli::command_line()`] builds faster.
+pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>) -> ExitCode {
+    let builtins = Builtins {
+        domains: DOMAINS.map(|(domain, _)| domain).into(),
+        domain_of,
+        // It fails within a few seeds and has a short report.
+        example_specimen: Some("early_acknowledgement"),
+        iterator_source,
+        uniform: |scenario| Arc::new(Uniform(scenario)),
+    };
+    command_line_with(scenarios, specimens, builtins)
+}
+
+/// Returns the domain of a scenario or specimen. A specimen's checker takes precedence over
+/// its name.
+fn domain_of(name: &str, caught_by: Option<CaughtBy>) -> Option<&'static str> {
+    let key = caught_by.map(|it| it.to_string()).unwrap_or_default();
+    let checker = key.strip_prefix("violated/");
+    checker.and_then(domain).or_else(|| domain(name))
+}
+
+/// Returns the domain of a scenario or checker.
+fn domain(name: &str) -> Option<&'static str> {
+    let starts_name = |words: &str| {
+        let rest = name.strip_prefix(words);
+        rest.is_some_and(|rest| rest.is_empty() || rest.starts_with(['_', '/']))
+    };
+    let mut domains = DOMAINS.into_iter();
+    let found = domains.find(|(_, names)| names.split_whitespace().any(starts_name));
+    found.map(|(domain, _)| domain)
+}
+
+/// Returns the Rust expression for the built-in list that contains the scenario, if any.
+fn iterator_source(name: &str) -> Option<&'static str> {
+    if catalogue().iter().any(|it| it.name() == name) {
+        Some("steadfast_scenarios::catalogue().into_iter()")
+    } else if specimens().iter().any(|it| it.scenario.name() == name) {
+        Some("steadfast_scenarios::specimens().into_iter().map(|it| it.scenario)")
+    } else {
+        None
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_built_in_scenario_and_specimen_has_a_domain() {
+        let scenarios = catalogue().into_iter().map(|scenario| scenario.name());
+        let mut missing: Vec<_> = scenarios.filter(|name| domain(name).is_none()).collect();
+        for specimen in specimens() {
+            let name = specimen.scenario.name();
+            if domain_of(name, Some(specimen.caught_by)).is_none() {
+                missing.push(name);
+            }
+        }
+        assert!(missing.is_empty(), "add these to DOMAINS: {missing:?}");
+    }
+
+    #[test]
+    fn domain_matches_only_whole_words() {
+        assert_eq!(domain("lock_0"), Some("coordination"));
+        assert_eq!(domain("lockstep0"), None);
+    }
+}
