@@ -3,11 +3,10 @@
 use std::process::ExitCode;
 use std::sync::Arc;
 
-use steadfast_cli::{CaughtBy, Specimen};
+use steadfast_cli::{Builtins, CaughtBy, Specimen, command_line_with};
 use steadfast_sim::Scenario;
 
 use crate::catalogue;
-use crate::cli::{Builtins, command_line_with};
 use crate::specimens::{Uniform, specimens};
 
 /// Each domain, with the first words of the names of its scenarios, specimens and checkers.

@@ -3,12 +3,9 @@
 
 mod bystanders;
 mod catalogue;
-mod cli;
 mod command_line;
-mod commands;
 mod coordination;
 mod draw;
-mod exit_code;
 mod fault_profiles;
 mod handles;
 mod models;

@@ -117,7 +117,7 @@ mod tests {
 
     #[test]
     fn command_lines_in_the_manual_parse() {
-        let manual = include_str!("../../../../docs/sweeps.md");
+        let manual = include_str!("../../../../../docs/sweeps.md");
         let lines = manual
             .lines()
             .map(|line| line.trim_start_matches("- run: "));
