@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_help_lists_every_code_from_the_best_to_the_worst() {
+    fn help_lists_every_code_in_order_of_severity() {
         let codes = [
             ExitCode::Passed,
             ExitCode::Interrupted,

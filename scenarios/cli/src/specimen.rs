@@ -85,7 +85,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_catch_by_something_else_does_not_count() {
+    fn only_the_expected_failure_matches() {
         let violated = Outcome::Violated(Violation {
             checker: "orphans".to_owned(),
             invariant: "no task outlives its owner".to_owned(),

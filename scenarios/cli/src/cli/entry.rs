@@ -7,7 +7,7 @@ use clap::Parser;
 use steadfast_sim::Scenario;
 
 use super::arguments::Arguments;
-use super::subject::{Builtins, Subjects};
+use super::subject::{Builtins, Catalogue};
 use crate::Specimen;
 use crate::commands::perform;
 
@@ -19,13 +19,13 @@ pub fn command_line_with(
     builtins: Builtins,
 ) -> process::ExitCode {
     let arguments = Arguments::parse();
-    match perform(
+    match execute(
         &arguments.command,
-        &Subjects::new(scenarios, specimens, builtins),
+        &Catalogue::new(scenarios, specimens, builtins),
     ) {
         Ok(code) => code.into(),
         Err(error) => {
-            error.tell();
+            error.print();
             error.code.into()
         }
     }

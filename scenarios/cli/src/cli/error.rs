@@ -29,8 +29,8 @@ impl CommandError {
     }
 
     /// Creates an error for an internal failure of the harness.
-    pub(crate) fn internal(what: &str, error: &dyn Error) -> Self {
-        let mut message = format!("{what}: {error}");
+    pub(crate) fn internal(context: &str, error: &dyn Error) -> Self {
+        let mut message = format!("{context}: {error}");
         let mut cause = error.source();
         while let Some(error) = cause {
             write!(message, ": {error}").expect("writing to a String cannot fail");
@@ -44,7 +44,7 @@ impl CommandError {
     }
 
     /// Creates an error for a run that produced no trace.
-    pub(crate) fn lost(plan: &Plan, outcome: &Outcome) -> Self {
+    pub(crate) fn no_trace(plan: &Plan, outcome: &Outcome) -> Self {
         Self {
             code: ExitCode::of(outcome),
             message: format!(
@@ -67,7 +67,7 @@ impl CommandError {
 
     /// Prints the error to standard error. Write errors are ignored, because the exit code
     /// still reports the failure.
-    pub(crate) fn tell(&self) {
+    pub(crate) fn print(&self) {
         drop(io::stderr().write_all(self.text().as_bytes()));
     }
 

@@ -20,19 +20,19 @@ pub(crate) struct Interruption(Arc<AtomicBool>);
 
 impl Interruption {
     /// Installs the signal handlers.
-    pub(crate) fn awaited() -> Result<Self, CommandError> {
-        let wanted = Arc::new(AtomicBool::new(false));
+    pub(crate) fn install() -> Result<Self, CommandError> {
+        let requested = Arc::new(AtomicBool::new(false));
         let first_ms = Arc::new(AtomicU64::new(u64::MAX));
         let clock = Stopwatch::start();
         for signal in [SIGINT, SIGTERM] {
-            let (wanted, first_ms) = (wanted.clone(), first_ms.clone());
+            let (requested, first_ms) = (requested.clone(), first_ms.clone());
             let handler = move || {
                 let now_ms = clock.elapsed().as_millis() as u64;
                 let first_ms = first_ms.fetch_min(now_ms, Ordering::Relaxed);
                 if Duration::from_millis(now_ms.saturating_sub(first_ms)) >= SAME_REQUEST {
                     low_level::exit(ExitCode::Interrupted.number().into());
                 }
-                wanted.store(true, Ordering::Relaxed);
+                requested.store(true, Ordering::Relaxed);
             };
             // SAFETY: the handler only uses atomics, `clock_gettime` and `_exit`, which are
             // async-signal-safe. Starting the stopwatch has resolved the clock's symbol.
@@ -41,10 +41,10 @@ impl Interruption {
                 CommandError::internal("cannot install the signal handlers", &error)
             })?;
         }
-        Ok(Self(wanted))
+        Ok(Self(requested))
     }
 
-    pub(crate) fn is_wanted(&self) -> bool {
+    pub(crate) fn is_requested(&self) -> bool {
         self.0.load(Ordering::Relaxed)
     }
 

@@ -20,4 +20,4 @@ pub(crate) use error::CommandError;
 pub(crate) use interruption::Interruption;
 pub(crate) use output::Output;
 pub use subject::Builtins;
-pub(crate) use subject::{Subject, Subjects, program, program_name, quoted};
+pub(crate) use subject::{Catalogue, Entry, program, program_name, shell_quote};

@@ -18,7 +18,7 @@ pub(crate) struct Output {
 }
 
 impl Output {
-    pub(crate) fn standard() -> Self {
+    pub(crate) fn stdout() -> Self {
         Self {
             stream: BufWriter::new(AutoStream::auto(io::stdout().lock())),
             closed: false,
@@ -45,7 +45,7 @@ impl Output {
             return Ok(());
         }
         let written = write(&mut self.stream);
-        self.settle(written);
+        self.record_error(written);
         Ok(())
     }
 
@@ -55,16 +55,16 @@ impl Output {
             return Ok(());
         }
         let flushed = self.stream.flush();
-        self.settle(flushed);
+        self.record_error(flushed);
         Ok(())
     }
 
-    fn settle(&mut self, written: io::Result<()>) {
+    fn record_error(&mut self, written: io::Result<()>) {
         if let Err(error) = written {
             self.closed = true;
             if error.kind() != io::ErrorKind::BrokenPipe {
                 self.lost = true;
-                CommandError::internal("standard output cannot be written", &error).tell();
+                CommandError::internal("standard output cannot be written", &error).print();
             }
         }
     }

@@ -15,7 +15,7 @@ const SIMILARITY_MIN: f64 = 0.75;
 const SIMILARITY_GAP_MAX: f64 = 0.1;
 
 /// Maximum number of suggested names.
-const PROPOSALS_MAX: usize = 3;
+const SUGGESTIONS_MAX: usize = 3;
 
 /// The properties of Steadfast's built-in scenarios that commands depend on. Only
 /// `steadfast-scenarios` provides them; the default describes no scenario.
@@ -47,30 +47,30 @@ impl Default for Builtins {
 
 /// A scenario or a specimen.
 #[derive(Clone)]
-pub(crate) struct Subject {
+pub(crate) struct Entry {
     pub(crate) scenario: Arc<dyn Scenario>,
     /// The check that must catch it, if it is a specimen.
     pub(crate) caught_by: Option<CaughtBy>,
 }
 
 /// The scenarios and specimens that the program passed to the command line.
-pub(crate) struct Subjects {
+pub(crate) struct Catalogue {
     /// All scenarios, then all specimens.
-    entries: Vec<Subject>,
+    entries: Vec<Entry>,
     pub(crate) builtins: Builtins,
 }
 
-impl Subjects {
+impl Catalogue {
     pub(crate) fn new(
         scenarios: Vec<Arc<dyn Scenario>>,
         specimens: Vec<Specimen>,
         builtins: Builtins,
     ) -> Self {
-        let scenarios = scenarios.into_iter().map(|scenario| Subject {
+        let scenarios = scenarios.into_iter().map(|scenario| Entry {
             scenario,
             caught_by: None,
         });
-        let specimens = specimens.into_iter().map(|specimen| Subject {
+        let specimens = specimens.into_iter().map(|specimen| Entry {
             scenario: specimen.scenario,
             caught_by: Some(specimen.caught_by),
         });
@@ -78,18 +78,18 @@ impl Subjects {
         Self { entries, builtins }
     }
 
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Subject> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
         self.entries.iter()
     }
 
     /// Looks up a subject by name. `input` describes the source of the name in the error.
-    pub(crate) fn find(&self, name: &str, input: &str) -> Result<&Subject, CommandError> {
-        let named = self.iter().find(|subject| subject.scenario.name() == name);
+    pub(crate) fn find(&self, name: &str, input: &str) -> Result<&Entry, CommandError> {
+        let named = self.iter().find(|entry| entry.scenario.name() == name);
         named.ok_or_else(|| {
-            let names = self.iter().map(|subject| subject.scenario.name());
-            let hint = match proposals(name, names).as_slice() {
+            let names = self.iter().map(|entry| entry.scenario.name());
+            let hint = match suggestions(name, names).as_slice() {
                 [] => "run `list` to see all scenarios".to_owned(),
-                proposals => format!("did you mean {}?", proposals.join(" or ")),
+                suggestions => format!("did you mean {}?", suggestions.join(" or ")),
             };
             CommandError::usage(format!("{input}: no scenario named {name:?}"), hint)
         })
@@ -99,7 +99,7 @@ impl Subjects {
 /// Returns the program path as it was invoked, quoted for use in suggested commands.
 pub(crate) fn program() -> String {
     let program = std::env::args().next();
-    program.map_or_else(|| "steadfast".to_owned(), |program| quoted(&program))
+    program.map_or_else(|| "steadfast".to_owned(), |program| shell_quote(&program))
 }
 
 /// Returns the file name of the program.
@@ -113,7 +113,7 @@ pub(crate) fn program_name() -> String {
 }
 
 /// Quotes `word` for a shell, if necessary.
-pub(crate) fn quoted(word: &str) -> String {
+pub(crate) fn shell_quote(word: &str) -> String {
     let is_plain = |char: char| char.is_ascii_alphanumeric() || "_-./=:,@%+".contains(char);
     if !word.is_empty() && word.chars().all(is_plain) {
         return word.to_owned();
@@ -122,7 +122,7 @@ pub(crate) fn quoted(word: &str) -> String {
 }
 
 /// Returns the names most similar to `name`, best match first.
-fn proposals<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+fn suggestions<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
     let mut scored: Vec<_> = names
         .map(|known| (strsim::jaro_winkler(name, known), known))
         .filter(|(score, _)| *score >= SIMILARITY_MIN)
@@ -132,7 +132,7 @@ fn proposals<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a st
     scored
         .into_iter()
         .take_while(|(score, _)| best - score <= SIMILARITY_GAP_MAX)
-        .take(PROPOSALS_MAX)
+        .take(SUGGESTIONS_MAX)
         .map(|(_, known)| known)
         .collect()
 }
@@ -143,20 +143,23 @@ mod tests {
 
     #[test]
     fn words_with_spaces_and_quotes_are_quoted() {
-        assert_eq!(quoted("capsules/a-1.json"), "capsules/a-1.json");
-        assert_eq!(quoted("my caps/a.json"), "'my caps/a.json'");
-        assert_eq!(quoted("it's"), r"'it'\''s'");
-        assert_eq!(quoted(""), "''");
+        assert_eq!(shell_quote("capsules/a-1.json"), "capsules/a-1.json");
+        assert_eq!(shell_quote("my caps/a.json"), "'my caps/a.json'");
+        assert_eq!(shell_quote("it's"), r"'it'\''s'");
+        assert_eq!(shell_quote(""), "''");
     }
 
     #[test]
     fn similar_names_are_suggested() {
         let names = ["crash_storm", "restart_loop", "boot_order"];
-        assert_eq!(proposals("crashstorm", names.into_iter()), ["crash_storm"]);
         assert_eq!(
-            proposals("restrat_loop", names.into_iter()),
+            suggestions("crashstorm", names.into_iter()),
+            ["crash_storm"]
+        );
+        assert_eq!(
+            suggestions("restrat_loop", names.into_iter()),
             ["restart_loop"]
         );
-        assert!(proposals("zzz", names.into_iter()).is_empty());
+        assert!(suggestions("zzz", names.into_iter()).is_empty());
     }
 }

@@ -14,9 +14,9 @@ const ANNOTATIONS_MAX: usize = 10;
 /// Writes the annotations to standard error when running in GitHub Actions.
 #[expect(
     clippy::disallowed_methods,
-    reason = "GitHub Actions says by its environment alone that it is there"
+    reason = "only the environment identifies GitHub Actions"
 )]
-pub(super) fn tell(summary: &Summary) {
+pub(super) fn write(summary: &Summary) {
     if std::env::var(VARIABLE).is_ok_and(|value| value == "true") {
         // Ignore write errors: the exit code still reports the failure.
         drop(io::stderr().write_all(lines(summary).as_bytes()));
@@ -26,7 +26,7 @@ pub(super) fn tell(summary: &Summary) {
 fn lines(summary: &Summary) -> String {
     let mut lines = String::new();
     for failure in summary.failures().iter().take(ANNOTATIONS_MAX) {
-        let title = failure.in_short();
+        let title = failure.headline();
         let text = failure.report.as_deref().unwrap_or(&title);
         lines += &annotation(&title, text);
     }
@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn an_annotation_is_one_line_that_cannot_be_ended_early() {
+    fn annotation_escapes_newlines_and_delimiters() {
         assert_eq!(
             annotation("locks: a, b", "50%\r\n::error::x"),
             "::error title=locks%3A a%2C b::50%25%0D%0A::error::x\n"

@@ -15,16 +15,16 @@ use crate::cli::{CertificatesArguments, CommandError, Output};
 use crate::exit_code::ExitCode;
 
 /// Common name of the CA. Certificates that are added later use it as their issuer, too.
-const AUTHORITY: &str = "Steadfast development authority";
+const CA_NAME: &str = "Steadfast development authority";
 
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
 /// Validity period of the CA, which should outlive the certificates that it signs.
-const AUTHORITY_DAYS: u32 = 10 * 365;
+const CA_DAYS: u32 = 10 * 365;
 
 /// Returns the paths of the certificate and the private key of `name`.
 fn files(directory: &Path, name: &str) -> [PathBuf; 2] {
-    ["pem", "key"].map(|end| directory.join(format!("{name}.{end}")))
+    ["pem", "key"].map(|extension| directory.join(format!("{name}.{extension}")))
 }
 
 pub(super) fn certificates(
@@ -35,15 +35,15 @@ pub(super) fn certificates(
     let directory = &arguments.out;
     let numbers: BTreeSet<u32> = arguments.nodes.iter().copied().collect();
     let names: Vec<_> = numbers.iter().map(|number| format!("n{number}")).collect();
-    let wanted = names.iter().flat_map(|name| files(directory, name));
-    if let Some(present) = wanted.into_iter().find(|file| file.exists()) {
+    let paths = names.iter().flat_map(|name| files(directory, name));
+    if let Some(existing) = paths.into_iter().find(|file| file.exists()) {
         return Err(CommandError::usage(
-            format!("{} already exists", present.display()),
+            format!("{} already exists", existing.display()),
             "remove it or choose another directory; existing files are never overwritten",
         ));
     }
     fs::create_dir_all(directory).map_err(|error| CommandError::unwritable(directory, &error))?;
-    let authority = authority(directory)?;
+    let authority = load_or_create_ca(directory)?;
     for name in &names {
         let host = format!("{name}.{}", arguments.cluster);
         let signed = sign(&authority, &host, arguments.days);
@@ -54,11 +54,11 @@ pub(super) fn certificates(
         output.line(format_args!("{}: {host}", certificate_file.display()))?;
     }
     let authority = &files(directory, "authority")[0];
-    let of_node = files(directory, &names[0]);
+    let node_files = files(directory, &names[0]);
     output.line(format_args!(
         "\nDevelopment configuration for {}:\n\n[tls]\nauthority = {:?}\ncertificate = {:?}\nkey \
          = {:?}",
-        names[0], authority, of_node[0], of_node[1]
+        names[0], authority, node_files[0], node_files[1]
     ))?;
     Ok(ExitCode::Passed)
 }
@@ -79,7 +79,7 @@ fn check_cluster(cluster: &str) -> Result<(), CommandError> {
 }
 
 /// Loads the CA from `directory`, or creates it if there is none.
-fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError> {
+fn load_or_create_ca(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError> {
     let failed = |error: Error| CommandError::internal("cannot create the CA", &error);
     let [certificate_file, key_file] = files(directory, "authority");
     let mut parameters = CertificateParams::default();
@@ -88,7 +88,7 @@ fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError>
     parameters.distinguished_name = rcgen::DistinguishedName::new();
     parameters
         .distinguished_name
-        .push(DnType::CommonName, AUTHORITY);
+        .push(DnType::CommonName, CA_NAME);
     let key = if certificate_file.exists() {
         let unusable = |error: &dyn std::error::Error| {
             CommandError::usage(
@@ -100,7 +100,7 @@ fn authority(directory: &Path) -> Result<Issuer<'static, KeyPair>, CommandError>
         KeyPair::from_pem(&text).map_err(|error| unusable(&error))?
     } else {
         let key = KeyPair::generate().map_err(failed)?;
-        valid_for(&mut parameters, AUTHORITY_DAYS);
+        set_validity(&mut parameters, CA_DAYS);
         let certificate = parameters.self_signed(&key).map_err(failed)?;
         write(&key_file, &key.serialize_pem(), true)?;
         write(&certificate_file, &certificate.pem(), false)?;
@@ -120,7 +120,7 @@ fn sign(authority: &Issuer<'_, KeyPair>, host: &str, days: u16) -> Result<[Strin
         ExtendedKeyUsagePurpose::ServerAuth,
         ExtendedKeyUsagePurpose::ClientAuth,
     ];
-    valid_for(&mut parameters, u32::from(days));
+    set_validity(&mut parameters, u32::from(days));
     let key = KeyPair::generate()?;
     let certificate = parameters.signed_by(&key, authority)?;
     Ok([certificate.pem(), key.serialize_pem()])
@@ -130,9 +130,9 @@ fn sign(authority: &Issuer<'_, KeyPair>, host: &str, days: u16) -> Result<[Strin
 #[expect(
     clippy::disallowed_methods,
     clippy::disallowed_types,
-    reason = "a certificate is valid by the machine's clock"
+    reason = "certificates are validated against the system clock"
 )]
-fn valid_for(parameters: &mut CertificateParams, days: u32) {
+fn set_validity(parameters: &mut CertificateParams, days: u32) {
     let now = std::time::SystemTime::now().duration_since(std::time::SystemTime::UNIX_EPOCH);
     let now = date_time_ymd(1970, 1, 1) + now.unwrap_or_default();
     parameters.not_before = now - DAY;

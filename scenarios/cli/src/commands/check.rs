@@ -9,14 +9,14 @@ use steadfast::Label;
 use steadfast_sim::check::linearizability::{
     Bound, Bounds, CheckResult, Counter, CounterAnswer, CounterCall, EveryKey, ExactKv, Kv,
     KvState, Lock, Register, RegisterAnswer, RegisterCall, Verdict, WithInitialState, Witness,
-    check as check_once, check_every_key,
+    check as check_history, check_every_key,
 };
 use steadfast_sim::history::{
     Format as HistoryFormat, HistoryError, HistoryFile, HistoryLimits, HistoryOf, Outcome, Value,
     Vocabulary,
 };
 
-use super::table::grouped;
+use super::table::with_separators;
 use crate::cli::{CheckArguments, CommandError, Format, InputFormat, ModelName, Output};
 use crate::exit_code::ExitCode;
 
@@ -24,17 +24,17 @@ pub(super) fn check(
     arguments: &CheckArguments,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let judged = match arguments.model {
+    let report = match arguments.model {
         ModelName::Register => register(arguments)?,
         ModelName::Counter => counter(arguments)?,
         ModelName::Kv => kv(arguments)?,
         ModelName::Lock => lock(arguments)?,
     };
     match arguments.format {
-        Format::Json => judged.write_json(output)?,
-        Format::Text => judged.write_text(output)?,
+        Format::Json => report.write_json(output)?,
+        Format::Text => report.write_text(output)?,
     }
-    Ok(match judged.keys.judgement.verdict {
+    Ok(match report.keys.judgement.verdict {
         Verdict::Linearizable => ExitCode::Passed,
         Verdict::Illegal(_) => ExitCode::Violated,
         Verdict::Unknown(_) => ExitCode::Unknown,
@@ -42,21 +42,21 @@ pub(super) fn check(
 }
 
 /// A verdict and the details that are reported with it.
-struct Judged {
+struct Report {
     model: &'static str,
     input: HistoryFormat,
-    place: &'static str,
+    position_unit: &'static str,
     keys: EveryKey,
     /// A hint, if another interpretation of the file would change the verdict.
     hint: Option<String>,
 }
 
-impl Judged {
+impl Report {
     fn new<V: Vocabulary>(model: &'static str, file: &HistoryFile<V>, keys: EveryKey) -> Self {
         Self {
             model,
             input: file.format,
-            place: file.place,
+            position_unit: file.place,
             keys,
             hint: None,
         }
@@ -71,36 +71,36 @@ impl Judged {
     }
 }
 
-fn register(arguments: &CheckArguments) -> Result<Judged, CommandError> {
+fn register(arguments: &CheckArguments) -> Result<Report, CommandError> {
     let file = read(arguments, &Register)?;
     let initial = initial(arguments)?.unwrap_or_default();
     let bounds = bounds(arguments);
     let model = WithInitialState::new(Register, initial);
     let keys = check_every_key(&model, &file.history, bounds);
-    let mut judged = Judged::new("register", &file, keys);
-    let culprit = judged.culprit().and_then(|invoked| {
+    let mut report = Report::new("register", &file, keys);
+    let culprit = report.culprit().and_then(|invoked| {
         let mut operations = file.history.operations().iter();
         operations.find(|operation| operation.invoked.position == invoked)
     });
     // The observed value may have been the register's initial value.
-    let seen = culprit.and_then(|operation| match (&operation.call, &operation.outcome) {
+    let observed = culprit.and_then(|operation| match (&operation.call, &operation.outcome) {
         (RegisterCall::Read, Outcome::Ok(RegisterAnswer::Value(value))) => Some(value.clone()),
         (RegisterCall::Cas { old, .. }, Outcome::Ok(RegisterAnswer::Done)) => Some(old.clone()),
         _ => None,
     });
-    if let Some(seen) = seen {
-        let model = WithInitialState::new(Register, seen.clone());
-        if check_once(&model, &file.history, bounds).verdict == Verdict::Linearizable {
-            judged.hint = Some(format!(
-                "the history is linearizable if the registers start as {seen}: pass --initial {}",
-                crate::cli::quoted(&json(&seen)?)
+    if let Some(observed) = observed {
+        let model = WithInitialState::new(Register, observed.clone());
+        if check_history(&model, &file.history, bounds).verdict == Verdict::Linearizable {
+            report.hint = Some(format!(
+                "the history is linearizable if the registers start as {observed}: pass --initial {}",
+                crate::cli::shell_quote(&json(&observed)?)
             ));
         }
     }
-    Ok(judged)
+    Ok(report)
 }
 
-fn counter(arguments: &CheckArguments) -> Result<Judged, CommandError> {
+fn counter(arguments: &CheckArguments) -> Result<Report, CommandError> {
     let file = read(arguments, &Counter)?;
     let initial = match initial(arguments)? {
         None => 0,
@@ -109,30 +109,30 @@ fn counter(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     };
     let model = WithInitialState::new(Counter, initial);
     let keys = check_every_key(&model, &file.history, bounds(arguments));
-    let mut judged = Judged::new("counter", &file, keys);
-    if judged.culprit().is_some() && repeats_additions(&file.history) {
-        judged.hint = Some(
+    let mut report = Report::new("counter", &file, keys);
+    if report.culprit().is_some() && repeats_additions(&file.history) {
+        report.hint = Some(
             "every successful add returns its operand, which is read as the sum: if it is not \
              the sum, omit the value of ok"
                 .to_owned(),
         );
     }
-    Ok(judged)
+    Ok(report)
 }
 
 /// Returns `true` if there are at least two additions and each returned its own operand.
 fn repeats_additions(history: &HistoryOf<Counter>) -> bool {
-    let answers = history.operations().iter().filter_map(|operation| {
+    let repeats = history.operations().iter().filter_map(|operation| {
         match (&operation.call, &operation.outcome) {
             (CounterCall::Add(by), Outcome::Ok(CounterAnswer::Value(sum))) => Some(by == sum),
             _ => None,
         }
     });
-    let answers: Vec<bool> = answers.collect();
-    answers.len() > 1 && answers.into_iter().all(|repeated| repeated)
+    let repeats: Vec<bool> = repeats.collect();
+    repeats.len() > 1 && repeats.into_iter().all(|repeated| repeated)
 }
 
-fn kv(arguments: &CheckArguments) -> Result<Judged, CommandError> {
+fn kv(arguments: &CheckArguments) -> Result<Report, CommandError> {
     let file = read(arguments, &Kv)?;
     let initial = match initial(arguments)? {
         None | Some(Value::Null) => KvState(None),
@@ -150,21 +150,21 @@ fn kv(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     } else {
         check_every_key(&lenient, &file.history, bounds)
     };
-    let mut judged = Judged::new("kv", &file, keys);
+    let mut report = Report::new("kv", &file, keys);
     if exact
-        && judged.culprit().is_some()
-        && check_once(&lenient, &file.history, bounds).verdict == Verdict::Linearizable
+        && report.culprit().is_some()
+        && check_history(&lenient, &file.history, bounds).verdict == Verdict::Linearizable
     {
-        judged.hint = Some(
+        report.hint = Some(
             "the history is linearizable if an empty string can mean a missing key: pass \
              --empty-is-missing"
                 .to_owned(),
         );
     }
-    Ok(judged)
+    Ok(report)
 }
 
-fn lock(arguments: &CheckArguments) -> Result<Judged, CommandError> {
+fn lock(arguments: &CheckArguments) -> Result<Report, CommandError> {
     if let Some(value) = initial(arguments)? {
         return Err(bad_initial(
             "a lock starts unlocked and takes no initial value",
@@ -173,7 +173,7 @@ fn lock(arguments: &CheckArguments) -> Result<Judged, CommandError> {
     }
     let file = read(arguments, &Lock)?;
     let keys = check_every_key(&Lock, &file.history, bounds(arguments));
-    Ok(Judged::new("lock", &file, keys))
+    Ok(Report::new("lock", &file, keys))
 }
 
 fn bounds(arguments: &CheckArguments) -> Bounds {
@@ -252,7 +252,7 @@ fn unreadable(path: &Path, error: &HistoryError) -> CommandError {
 
 /// The JSON form of a verdict.
 #[derive(Serialize)]
-struct ForPrograms<'a> {
+struct JsonReport<'a> {
     verdict: &'static str,
     model: &'static str,
     input: &'static str,
@@ -279,18 +279,18 @@ struct ForPrograms<'a> {
     unexplained_keys: &'a [Label],
 }
 
-impl Judged {
+impl Report {
     fn write_text(&self, output: &mut Output) -> Result<(), CommandError> {
-        let judgement = &self.keys.judgement;
-        let word = judgement.verdict.word();
-        match &judgement.verdict {
+        let result = &self.keys.judgement;
+        let word = result.verdict.word();
+        match &result.verdict {
             Verdict::Linearizable => output.line(word)?,
             Verdict::Illegal(witness) => {
                 output.line(word)?;
-                output.line(witness.text(self.place))?;
+                output.line(witness.text(self.position_unit))?;
                 for witness in &self.keys.others {
                     output.line("")?;
-                    output.line(witness.text(self.place))?;
+                    output.line(witness.text(self.position_unit))?;
                 }
                 let more = self.keys.unexplained.len();
                 if let Some(first) = self.keys.unexplained.first() {
@@ -310,49 +310,49 @@ impl Judged {
         if let Some(hint) = &self.hint {
             output.line(format!("hint: {hint}"))?;
         }
-        output.line(counts(judgement))
+        output.line(counts(result))
     }
 
     fn write_json(&self, output: &mut Output) -> Result<(), CommandError> {
-        let judgement = &self.keys.judgement;
-        let (reason, witness) = match &judgement.verdict {
+        let result = &self.keys.judgement;
+        let (reason, witness) = match &result.verdict {
             Verdict::Linearizable => (None, None),
             Verdict::Illegal(witness) => (None, Some(&**witness)),
             Verdict::Unknown(reason) => (Some(reason.to_string()), None),
         };
-        let judged = ForPrograms {
-            verdict: judgement.verdict.word(),
+        let report = JsonReport {
+            verdict: result.verdict.word(),
             model: self.model,
             input: self.input.word(),
-            operations: judgement.operations,
-            failed: judgement.failed,
-            unknown: judgement.unknown,
-            keys: judgement.keys,
-            steps: judgement.steps,
-            memory_bytes: judgement.memory_bytes,
+            operations: result.operations,
+            failed: result.failed,
+            unknown: result.unknown,
+            keys: result.keys,
+            steps: result.steps,
+            memory_bytes: result.memory_bytes,
             reason,
             hint: self.hint.as_deref(),
-            place: witness.map(|_| self.place),
+            place: witness.map(|_| self.position_unit),
             witness,
             more_witnesses: &self.keys.others,
             unexplained_keys: &self.keys.unexplained,
         };
-        let text = serde_json::to_string_pretty(&judged)
+        let text = serde_json::to_string_pretty(&report)
             .map_err(|error| CommandError::internal("cannot serialize the verdict", &error))?;
         output.line(text)
     }
 }
 
-fn counts(judgement: &CheckResult) -> String {
-    let count = |count: usize| grouped(count as u64);
+fn counts(result: &CheckResult) -> String {
+    let count = |count: usize| with_separators(count as u64);
     format!(
         "{} operations ({} failed, {} indeterminate), {} keys, {} steps, {} KiB",
-        count(judgement.operations),
-        count(judgement.failed),
-        count(judgement.unknown),
-        count(judgement.keys),
-        grouped(judgement.steps),
-        count(judgement.memory_bytes.div_ceil(1 << 10)),
+        count(result.operations),
+        count(result.failed),
+        count(result.unknown),
+        count(result.keys),
+        with_separators(result.steps),
+        count(result.memory_bytes.div_ceil(1 << 10)),
     )
 }
 

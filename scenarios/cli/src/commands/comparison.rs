@@ -9,28 +9,29 @@ use steadfast_sim::shrink::{PlanSize, ShrinkLimits, shrink};
 use steadfast_sim::sweep::{Hunt, PlannedRun, PoolError, Watchdog};
 use steadfast_sim::{Outcome, Scenario};
 
-use super::run::{progress, sweep};
+use super::run::{configured_sweep, counter};
 use super::summary::write_lines;
-use super::table::Columns;
+use super::table::Table;
 use crate::CaughtBy;
 use crate::cli::{Builtins, CommandError, Interruption, Output, RunArguments};
 
 /// The number of runs that each search took with one strategy. All strategies perform the
 /// same searches.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct Way {
-    hunts: u64,
+pub(super) struct SearchCosts {
+    #[serde(rename = "hunts")]
+    searches: u64,
     /// One entry per search that caught the specimen, in ascending order.
     runs: Vec<u64>,
 }
 
 /// The results of the alternative strategies for one specimen.
 #[derive(Debug, Clone, Default, Serialize)]
-pub(super) struct OtherWays {
+pub(super) struct Alternatives {
     /// Uniform plans, without a per-seed mix of operations and faults.
-    uniform: Way,
+    uniform: SearchCosts,
     /// Coverage-guided plans.
-    guided: Way,
+    guided: SearchCosts,
 }
 
 /// The plan size of a run that caught a specimen, before and after shrinking.
@@ -44,18 +45,18 @@ pub(super) struct Sizes {
 /// One row of the table.
 pub(super) struct Row<'a> {
     pub(super) name: &'static str,
-    pub(super) swarm: Way,
-    pub(super) other: Option<&'a OtherWays>,
+    pub(super) swarm: SearchCosts,
+    pub(super) alternatives: Option<&'a Alternatives>,
     pub(super) sizes: Option<&'a Sizes>,
 }
 
-impl Way {
-    pub(super) fn new(hunts: u64, runs: Vec<u64>) -> Self {
-        Self { hunts, runs }
+impl SearchCosts {
+    pub(super) fn new(searches: u64, runs: Vec<u64>) -> Self {
+        Self { searches, runs }
     }
 
-    fn take(&mut self, runs: u64, is_caught: bool) {
-        self.hunts += 1;
+    fn record(&mut self, runs: u64, is_caught: bool) {
+        self.searches += 1;
         if is_caught {
             self.runs.push(runs);
             self.runs.sort_unstable();
@@ -64,53 +65,53 @@ impl Way {
 
     /// Returns the median over all searches, or `None` if more than half of them missed.
     fn median(&self) -> Option<u64> {
-        let middle = self.hunts.saturating_sub(1) / 2;
-        self.runs.get(middle as usize).copied()
+        let median = self.searches.saturating_sub(1) / 2;
+        self.runs.get(median as usize).copied()
     }
 }
 
 /// Searches for each specimen's bug with the alternative strategies.
-pub(super) fn other_ways(
+pub(super) fn search_with_alternatives(
     scenarios: &[Arc<dyn Scenario>],
     expected: &[CaughtBy],
-    hunts: &[Hunt],
+    searches: &[Hunt],
     arguments: &RunArguments,
     builtins: &Builtins,
     interruption: &Interruption,
-) -> Result<Vec<OtherWays>, PoolError> {
-    let mut ways = vec![OtherWays::default(); scenarios.len()];
+) -> Result<Vec<Alternatives>, PoolError> {
+    let mut alternatives = vec![Alternatives::default(); scenarios.len()];
     let is_caught = |scenario: usize, outcome: &Outcome| expected[scenario].matches(outcome);
-    let bar = progress(2 * hunts.len() as u64);
+    let bar = counter(2 * searches.len() as u64);
     let uniform = scenarios.iter().cloned().map(builtins.uniform).collect();
-    let mut begun = hunts.iter();
-    let uniform = sweep(uniform, arguments).stopped_by(interruption.flag());
+    let mut started = searches.iter();
+    let uniform = configured_sweep(uniform, arguments).stopped_by(interruption.flag());
     uniform.hunt(
-        hunts.iter().copied(),
+        searches.iter().copied(),
         |_| bar.inc(1),
         |result| {
             let outcome = &result.planned.run.report.outcome;
-            if let Some(hunt) = begun.next() {
-                let runs = result.seed - hunt.first + 1;
-                let caught = is_caught(hunt.scenario, outcome);
-                ways[hunt.scenario].uniform.take(runs, caught);
+            if let Some(search) = started.next() {
+                let runs = result.seed - search.first + 1;
+                let caught = is_caught(search.scenario, outcome);
+                alternatives[search.scenario].uniform.record(runs, caught);
             }
             ControlFlow::Continue(())
         },
     )?;
-    let guided = sweep(scenarios.to_vec(), arguments).stopped_by(interruption.flag());
+    let guided = configured_sweep(scenarios.to_vec(), arguments).stopped_by(interruption.flag());
     guided.hunt_guided(
-        hunts.iter().copied(),
+        searches.iter().copied(),
         |_| bar.inc(1),
         |covered| {
             let scenario = covered.result.scenario;
             let outcome = &covered.result.planned.run.report.outcome;
             let caught = is_caught(scenario, outcome);
-            ways[scenario].guided.take(covered.run, caught);
+            alternatives[scenario].guided.record(covered.run, caught);
             ControlFlow::Continue(())
         },
     )?;
     bar.finish_and_clear();
-    Ok(ways)
+    Ok(alternatives)
 }
 
 /// Shrinks one run and returns its plan sizes.
@@ -134,63 +135,69 @@ pub(super) fn sizes(
 /// Prints the table, with the medians over all specimens as its last row.
 pub(super) fn write(rows: &[Row<'_>], output: &mut Output) -> Result<(), CommandError> {
     let headings = ["SPECIMEN", "UNIFORM", "SWARM", "GUIDED", "BEFORE", "AFTER"];
-    let mut columns = Columns::new(&headings, 1..headings.len());
-    let runs = |way: Option<&Way>| match way {
-        Some(way) => way
+    let mut table = Table::new(&headings, 1..headings.len());
+    let runs = |costs: Option<&SearchCosts>| match costs {
+        Some(costs) => costs
             .median()
             .map_or_else(|| "missed".to_owned(), |runs| runs.to_string()),
         None => String::new(),
     };
     let size = |size: PlanSize| format!("{}+{}", size.episodes, size.operations);
     for row in rows {
-        columns.row([
+        table.row([
             row.name.to_owned(),
-            runs(row.other.map(|other| &other.uniform)),
+            runs(row.alternatives.map(|alternatives| &alternatives.uniform)),
             runs(Some(&row.swarm)),
-            runs(row.other.map(|other| &other.guided)),
+            runs(row.alternatives.map(|alternatives| &alternatives.guided)),
             row.sizes
                 .map_or_else(String::new, |sizes| size(sizes.before)),
             row.sizes
                 .map_or_else(String::new, |sizes| size(sizes.after)),
         ]);
     }
-    let middle = |numbers: Vec<u64>| {
+    let median = |numbers: Vec<u64>| {
         let mut numbers = numbers;
         numbers.sort_unstable();
-        let middle = numbers.len().saturating_sub(1) / 2;
-        match numbers.get(middle) {
+        let median = numbers.len().saturating_sub(1) / 2;
+        match numbers.get(median) {
             Some(&u64::MAX) => "missed".to_owned(),
             Some(number) => number.to_string(),
             None => String::new(),
         }
     };
-    let of_runs = |way: &dyn Fn(&Row<'_>) -> Option<Way>| {
-        let medians = rows.iter().filter_map(way);
-        middle(
+    let of_runs = |costs: &dyn Fn(&Row<'_>) -> Option<SearchCosts>| {
+        let medians = rows.iter().filter_map(costs);
+        median(
             medians
-                .map(|way| way.median().unwrap_or(u64::MAX))
+                .map(|costs| costs.median().unwrap_or(u64::MAX))
                 .collect(),
         )
     };
     let of_sizes = |of: &dyn Fn(&Sizes) -> PlanSize| {
         let sizes = || rows.iter().filter_map(|row| row.sizes).map(of);
-        let episodes = middle(sizes().map(|size| size.episodes).collect());
-        let operations = middle(sizes().map(|size| size.operations).collect());
+        let episodes = median(sizes().map(|size| size.episodes).collect());
+        let operations = median(sizes().map(|size| size.operations).collect());
         match episodes.is_empty() {
             true => String::new(),
             false => format!("{episodes}+{operations}"),
         }
     };
-    columns.row([
+    table.row([
         "median".to_owned(),
-        of_runs(&|row| row.other.map(|other| other.uniform.clone())),
+        of_runs(&|row| {
+            row.alternatives
+                .map(|alternatives| alternatives.uniform.clone())
+        }),
         of_runs(&|row| Some(row.swarm.clone())),
-        of_runs(&|row| row.other.map(|other| other.guided.clone())),
+        of_runs(&|row| {
+            row.alternatives
+                .map(|alternatives| alternatives.guided.clone())
+        }),
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);
     output.line("")?;
-    write_lines(columns, output)?;
+    write_lines(table, output)?;
     output.line("")?;
     output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen")?;
     output.line("with uniform plans, the default swarm plans and coverage-guided plans.")?;
@@ -203,7 +210,7 @@ mod tests {
 
     #[test]
     fn median_includes_unsuccessful_searches() {
-        let mut way = Way::default();
+        let mut costs = SearchCosts::default();
         for (runs, is_caught) in [
             (9, true),
             (1_000, false),
@@ -211,11 +218,11 @@ mod tests {
             (1_000, false),
             (5, true),
         ] {
-            way.take(runs, is_caught);
+            costs.record(runs, is_caught);
         }
-        assert_eq!(way.median(), Some(9));
-        way.take(1_000, false);
-        way.take(1_000, false);
-        assert_eq!(way.median(), None);
+        assert_eq!(costs.median(), Some(9));
+        costs.record(1_000, false);
+        costs.record(1_000, false);
+        assert_eq!(costs.median(), None);
     }
 }

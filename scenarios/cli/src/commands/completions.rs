@@ -6,18 +6,18 @@ use clap::builder::PossibleValuesParser;
 use clap_mangen::Man;
 
 use crate::cli::{
-    Arguments, CommandError, CompletionsArguments, ManArguments, Output, Subjects, program_name,
+    Arguments, Catalogue, CommandError, CompletionsArguments, ManArguments, Output, program_name,
 };
 use crate::exit_code::ExitCode;
 
 /// Prints a shell completion script for commands, options and scenarios.
 pub(super) fn completions(
     arguments: &CompletionsArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let names: Vec<_> = (subjects.iter())
-        .map(|subject| subject.scenario.name())
+    let names: Vec<_> = (catalogue.iter())
+        .map(|entry| entry.scenario.name())
         .collect();
     let mut command = Arguments::command().mut_subcommand("run", |run| {
         run.mut_arg("scenarios", |scenarios| {
@@ -32,20 +32,19 @@ pub(super) fn completions(
 
 /// Prints the manual page of the program or of one subcommand.
 pub(super) fn man(arguments: &ManArguments, output: &mut Output) -> Result<ExitCode, CommandError> {
-    let mut whole = Arguments::command();
-    whole.build();
+    let mut root = Arguments::command();
+    root.build();
     let page = match &arguments.command {
-        None => whole,
+        None => root,
         Some(name) => {
-            let shown = || {
-                whole
-                    .get_subcommands()
+            let visible = || {
+                root.get_subcommands()
                     .filter(|command| !command.is_hide_set())
             };
-            let names = || shown().map(clap::Command::get_name);
-            let known = whole.find_subcommand(name);
+            let names = || visible().map(clap::Command::get_name);
+            let found = root.find_subcommand(name);
             // The page is named `steadfast-run`, like `git-log` for `git log`.
-            known.cloned().ok_or_else(|| {
+            found.cloned().ok_or_else(|| {
                 CommandError::usage(
                     format!("man: unknown command {name:?}"),
                     format!(

@@ -8,11 +8,11 @@ use steadfast_sim::Outcome;
 use steadfast_sim::coverage::{Cell, Coverage, ProtocolPhase};
 use steadfast_sim::sweep::{Exploration, Watchdog};
 
-use super::run::{failed, named_or_all, progress, sweep_by};
+use super::run::{counter, named_or_all, new_sweep, sweep_error};
 use super::summary::write_lines;
-use super::table::{Columns, grouped};
+use super::table::{Table, with_separators};
 use crate::cli::{
-    CommandError, CoverageArguments, Format, Interruption, Output, Subjects, program,
+    Catalogue, CommandError, CoverageArguments, Format, Interruption, Output, program,
 };
 use crate::exit_code::ExitCode;
 
@@ -32,17 +32,17 @@ struct Report {
 
 pub(super) fn coverage(
     arguments: &CoverageArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = named_or_all(&arguments.scenarios, subjects, "coverage", |subject| {
-        subject.caught_by.is_none()
+    let scenarios = named_or_all(&arguments.scenarios, catalogue, "coverage", |entry| {
+        entry.caught_by.is_none()
     })?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
-    let interruption = Interruption::awaited()?;
-    let bar = progress(names.len() as u64 * arguments.seeds.count());
+    let interruption = Interruption::install()?;
+    let bar = counter(names.len() as u64 * arguments.seeds.count());
     let watchdog = Watchdog::new(arguments.watchdog.limit());
-    let sweep = sweep_by(scenarios, arguments.jobs, watchdog);
+    let sweep = new_sweep(scenarios, arguments.jobs, watchdog);
     let mut coverage = Coverage::new();
     let (mut code, mut failures) = (ExitCode::Passed, 0);
     let explored = sweep.stopped_by(interruption.flag()).explore(
@@ -58,13 +58,13 @@ pub(super) fn coverage(
         },
     );
     bar.finish_and_clear();
-    if interruption.is_wanted() {
+    if interruption.is_requested() {
         code = code.max(ExitCode::Interrupted);
     }
     if let Err(error) = explored {
         // Still report the coverage collected before the error.
-        let error = failed(&error);
-        error.tell();
+        let error = sweep_error(&error);
+        error.print();
         code = code.max(error.code);
     }
     let never = coverage.events_never_seen();
@@ -124,18 +124,18 @@ impl Report {
                 "{} event kinds never occurred:",
                 self.events_never_seen.len()
             ))?;
-            for line in wrapped(&self.events_never_seen) {
+            for line in wrap(&self.events_never_seen) {
                 output.line(line)?;
             }
             output.line("")?;
         }
         output.line(format!(
             "{} runs of seeds {}",
-            grouped(self.runs),
+            with_separators(self.runs),
             self.seeds
         ))?;
         if self.failed > 0 {
-            let failed = grouped(self.failed);
+            let failed = with_separators(self.failed);
             output.line(format!(
                 "FAILED: {failed} runs; see them with: {} run",
                 program()
@@ -148,17 +148,17 @@ impl Report {
     fn write_cells(&self, output: &mut Output) -> Result<(), CommandError> {
         let mut headings = vec!["FAULT"];
         headings.extend(ProtocolPhase::ALL.map(ProtocolPhase::word));
-        let mut columns = Columns::new(&headings, 1..headings.len()).narrow();
+        let mut table = Table::new(&headings, 1..headings.len()).narrow();
         for row in self.cells.chunks(ProtocolPhase::ALL.len()) {
             let fault = row.first().map_or("", |cell| &cell.fault).to_owned();
-            columns.row([fault].into_iter().chain(row.iter().map(short)));
+            table.row([fault].into_iter().chain(row.iter().map(format_cell)));
         }
-        write_lines(columns, output)
+        write_lines(table, output)
     }
 }
 
 /// Formats a cell in at most 4 characters.
-fn short(cell: &Cell) -> String {
+fn format_cell(cell: &Cell) -> String {
     match cell.effective {
         0 if cell.possible_in.is_empty() => String::new(),
         count @ 0..10_000 => count.to_string(),
@@ -168,7 +168,7 @@ fn short(cell: &Cell) -> String {
 }
 
 /// Wraps `words` to the maximum line width.
-fn wrapped(words: &[String]) -> Vec<String> {
+fn wrap(words: &[String]) -> Vec<String> {
     let mut lines = vec![String::from(" ")];
     for word in words {
         let last = lines.last().map_or(0, String::len);

@@ -10,7 +10,7 @@ use steadfast_sim::trace::file;
 use steadfast_sim::{Outcome, Run, RunReport};
 
 use super::target::{Target, source};
-use crate::cli::{CommandError, DiffArguments, Output, Subjects};
+use crate::cli::{Catalogue, CommandError, DiffArguments, Output};
 use crate::exit_code::ExitCode;
 
 /// A run and its display name.
@@ -21,11 +21,11 @@ struct Side {
 
 pub(super) fn diff(
     arguments: &DiffArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let resolve =
-        |name: &str, seed: Option<u64>| Target::resolve(subjects, name, seed, arguments.any_build);
+        |name: &str, seed: Option<u64>| Target::resolve(catalogue, name, seed, arguments.any_build);
     let watchdog = Watchdog::new(arguments.watchdog.limit());
     let first = resolve(&arguments.left, arguments.seeds.first().copied())?;
     let second = match (&arguments.right, arguments.seeds.as_slice()) {
@@ -39,20 +39,20 @@ pub(super) fn diff(
             ));
         }
     };
-    let left = side(&arguments.left, &first, watchdog)?;
+    let left = load_side(&arguments.left, &first, watchdog)?;
     let right = match &second {
-        Some(target) => side(
+        Some(target) => load_side(
             arguments.right.as_ref().unwrap_or(&arguments.left),
             target,
             watchdog,
         )?,
         None => nearest(&first, &left, watchdog, output)?,
     };
-    tell(&left, &right, output)
+    write_difference(&left, &right, output)
 }
 
 /// Runs the target, or reads it if it is a trace file.
-fn side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
+fn load_side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
     let watchdog = watchdog.with_model(target.model());
     let planned = match source(target) {
         Some((scenario, source)) => run_isolated(scenario, source, Keep::Trace, watchdog)
@@ -60,7 +60,7 @@ fn side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, Command
         None => read(Path::new(name))?,
     };
     if planned.run.trace.is_empty() {
-        return Err(CommandError::lost(
+        return Err(CommandError::no_trace(
             &planned.plan,
             &planned.run.report.outcome,
         ));
@@ -138,7 +138,11 @@ fn nearest(
     })
 }
 
-fn tell(left: &Side, right: &Side, output: &mut Output) -> Result<ExitCode, CommandError> {
+fn write_difference(
+    left: &Side,
+    right: &Side,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
     let traces = (&left.planned.run.trace, &right.planned.run.trace);
     let Some(parting) = parting(traces.0, traces.1) else {
         output.line(format!("no difference in {} records", traces.0.len()))?;

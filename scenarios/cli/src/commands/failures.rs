@@ -10,12 +10,12 @@ use steadfast_sim::{
     Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Scenario,
 };
 
-use super::kinds::{FailedRun, Kind, Kinds, SmallRun};
+use super::groups::{FailedRun, FailureGroup, FailureGroups, ShrunkRun};
 use super::progress;
 use super::replay::further_commands;
 use super::shrink::write_test;
 use crate::cli::{
-    Builtins, CommandError, Format, Interruption, Output, RunArguments, program, quoted,
+    Builtins, CommandError, Format, Interruption, Output, RunArguments, program, shell_quote,
 };
 
 /// Maximum number of capsules per sweep. The smallest runs of each distinct failure get a
@@ -26,7 +26,7 @@ const CAPSULES_MAX: u64 = 1_000;
 pub(super) const REPORTS_MAX: usize = 8;
 
 /// Writes capsules for failed runs, reports them and shrinks them.
-pub(super) struct Failures<'a> {
+pub(super) struct FailureHandler<'a> {
     arguments: &'a RunArguments,
     builtins: &'a Builtins,
     folder: CapsuleFolder,
@@ -37,13 +37,13 @@ pub(super) struct Failures<'a> {
     unwritten: u64,
 }
 
-impl<'a> Failures<'a> {
+impl<'a> FailureHandler<'a> {
     /// Opens the capsule directory, so that an unwritable one is detected before any run.
     pub(super) fn open(
         arguments: &'a RunArguments,
         builtins: &'a Builtins,
     ) -> Result<Self, CommandError> {
-        let folder = CapsuleFolder::open(arguments.out()).map_err(|error| unwritable(&error))?;
+        let folder = CapsuleFolder::open(arguments.out()).map_err(|error| capsule_error(&error))?;
         Ok(Self {
             arguments,
             builtins,
@@ -54,20 +54,20 @@ impl<'a> Failures<'a> {
         })
     }
 
-    /// Writes the capsule of a failed run and returns the entry to add to `kinds`, or
-    /// `None` if the run passed. `is_drawn` is `true` if the plan is the one generated from
+    /// Writes the capsule of a failed run and returns the entry to add to `groups`, or
+    /// `None` if the run passed. `is_from_seed` is `true` if the plan is the one generated from
     /// its seed.
-    pub(super) fn take(
+    pub(super) fn record(
         &mut self,
         planned: &PlannedRun,
-        is_drawn: bool,
-        kinds: &Kinds,
+        is_from_seed: bool,
+        groups: &FailureGroups,
     ) -> Option<FailedRun> {
         if planned.run.report.outcome == Outcome::Passed {
             return None;
         }
-        let mut failed = FailedRun::new(planned, is_drawn);
-        let is_kept = kinds.would_keep(&failed);
+        let mut failed = FailedRun::new(planned, is_from_seed);
+        let is_kept = groups.would_keep(&failed);
         if is_kept {
             failed.planned = Some(Box::new(planned.clone()));
         }
@@ -103,32 +103,32 @@ impl<'a> Failures<'a> {
     }
 
     /// Shrinks the smallest run of each of the first [`REPORTS_MAX`] kinds of failure and
-    /// passes each result to `hand_over`.
+    /// passes each result to `on_shrunk`.
     pub(super) fn shrink(
         &mut self,
-        kinds: &mut Kinds,
+        groups: &mut FailureGroups,
         scenarios: &[Arc<dyn Scenario>],
         interruption: &Interruption,
-        mut hand_over: impl FnMut(&SmallRun) -> Result<(), CommandError>,
+        mut on_shrunk: impl FnMut(&ShrunkRun) -> Result<(), CommandError>,
     ) -> Result<(), CommandError> {
-        let count = kinds.len().min(REPORTS_MAX);
+        let count = groups.len().min(REPORTS_MAX);
         if self.arguments.shrink().is_zero() || count == 0 {
             return Ok(());
         }
         let bar = progress::bar(count as u64, "shrinking {msg}, {pos} of {len} done");
-        for kind in kinds.iter_mut().take(count) {
+        for group in groups.iter_mut().take(count) {
             let mut scenarios = scenarios.iter();
-            let scenario = scenarios.find(|scenario| scenario.name() == kind.scenario);
-            if let (Some(scenario), None) = (scenario, &kind.small)
-                && !interruption.is_wanted()
+            let scenario = scenarios.find(|scenario| scenario.name() == group.scenario);
+            if let (Some(scenario), None) = (scenario, &group.shrunk)
+                && !interruption.is_requested()
             {
-                bar.set_message(kind.scenario.clone());
-                if let Some(small) = self.small(&**scenario, kind, interruption)? {
+                bar.set_message(group.scenario.clone());
+                if let Some(shrunk) = self.shrink_group(&**scenario, group, interruption)? {
                     // Do not record an interrupted shrink: a resumed sweep may get further.
-                    if !interruption.is_wanted() {
-                        hand_over(&small)?;
+                    if !interruption.is_requested() {
+                        on_shrunk(&shrunk)?;
                     }
-                    kind.small = Some(small);
+                    group.shrunk = Some(shrunk);
                 }
             }
             bar.inc(1);
@@ -137,15 +137,15 @@ impl<'a> Failures<'a> {
         Ok(())
     }
 
-    /// Shrinks the smallest run of `kind`. Skips killed runs, because every attempt would
+    /// Shrinks the smallest run of `group`. Skips killed runs, because every attempt would
     /// take as long, and nondeterministic runs, because they cannot be compared.
-    fn small(
+    fn shrink_group(
         &mut self,
         scenario: &dyn Scenario,
-        kind: &Kind,
+        group: &FailureGroup,
         interruption: &Interruption,
-    ) -> Result<Option<SmallRun>, CommandError> {
-        let smallest = kind.smallest.first();
+    ) -> Result<Option<ShrunkRun>, CommandError> {
+        let smallest = group.smallest.first();
         let Some(planned) = smallest.and_then(|run| run.planned.as_deref()) else {
             return Ok(None);
         };
@@ -164,11 +164,11 @@ impl<'a> Failures<'a> {
             folder.write_shrunk(capsule, &origin)
         });
         let test = capsule.as_deref();
-        Ok(Some(SmallRun {
+        Ok(Some(ShrunkRun {
             seed: planned.plan.seed,
             test: test.and_then(|capsule| write_test(&shrunk.planned, capsule, self.builtins)),
             capsule,
-            shrunk,
+            result: shrunk,
         }))
     }
 
@@ -184,14 +184,14 @@ impl<'a> Failures<'a> {
         };
         let written = build.and_then(|build| {
             let capsule = Capsule::new(build, planned.plan.clone(), &planned.run);
-            write(&self.folder, &capsule).map_err(|error| unwritable(&error))
+            write(&self.folder, &capsule).map_err(|error| capsule_error(&error))
         });
         match written {
             Ok(path) => Some(path),
             Err(error) => {
                 self.unwritten += 1;
                 if self.unwritten == 1 {
-                    error.tell();
+                    error.print();
                 }
                 None
             }
@@ -200,10 +200,10 @@ impl<'a> Failures<'a> {
 
     /// Reports the number of capsules that could not be written, if there was more than
     /// one.
-    pub(super) fn tell_unwritten(&self) {
+    pub(super) fn report_unwritten(&self) {
         if self.unwritten > 1 {
             let text = format!("{} capsules could not be written", self.unwritten);
-            CommandError::usage(text, "you can still replay each failure by its seed").tell();
+            CommandError::usage(text, "you can still replay each failure by its seed").print();
         }
     }
 }
@@ -214,31 +214,36 @@ pub(super) fn current_build() -> Result<Build, CommandError> {
         .map_err(|error| CommandError::internal("cannot read the current executable", &error))
 }
 
-/// Returns the command line that runs subcommand `verb` on a capsule.
-pub(super) fn capsule_command(verb: &str, capsule: &Path) -> String {
-    let file = quoted(&capsule.to_string_lossy());
-    format!("{} {verb} {file}", program())
+/// Returns the command line that runs subcommand `subcommand` on a capsule.
+pub(super) fn capsule_command(subcommand: &str, capsule: &Path) -> String {
+    let file = shell_quote(&capsule.to_string_lossy());
+    format!("{} {subcommand} {file}", program())
 }
 
 /// Returns the report for a kind of failure, at most 40 lines long. It describes the shrunk
 /// run if there is one, and otherwise the smallest failed run.
-pub(super) fn report(kind: &Kind) -> Option<String> {
-    if let Some(small) = &kind.small
-        && let Some(capsule) = &small.capsule
+pub(super) fn failure_report(group: &FailureGroup) -> Option<String> {
+    if let Some(shrunk) = &group.shrunk
+        && let Some(capsule) = &shrunk.capsule
     {
         let report = FailureReport {
-            planned: &small.shrunk.planned,
+            planned: &shrunk.result.planned,
             capsule: Some(capsule),
             trace: Some(&format!("{} --numbers", capsule_command("trace", capsule))),
             command: &capsule_command("replay", capsule),
         };
-        let mut more = vec![format!("shrunk: {}", small.shrunk)];
-        more.extend((small.test.iter()).map(|test| format!("regression test: {}", test.display())));
+        let mut more = vec![format!("shrunk: {}", shrunk.result)];
+        more.extend(
+            (shrunk.test.iter()).map(|test| format!("regression test: {}", test.display())),
+        );
         let stem = capsule.file_stem().unwrap_or_default().to_string_lossy();
-        more.extend(further_commands(&quoted(&capsule.to_string_lossy()), &stem));
+        more.extend(further_commands(
+            &shell_quote(&capsule.to_string_lossy()),
+            &stem,
+        ));
         return Some(report.text_with(&more));
     }
-    let failed = kind.smallest.first()?;
+    let failed = group.smallest.first()?;
     let report = FailureReport {
         planned: failed.planned.as_deref()?,
         capsule: failed.capsule.as_deref(),
@@ -264,7 +269,7 @@ fn headline(outcome: &Outcome) -> String {
     }
 }
 
-pub(super) fn unwritable(error: &CapsuleWriteError) -> CommandError {
+pub(super) fn capsule_error(error: &CapsuleWriteError) -> CommandError {
     CommandError::usage(
         error.to_string(),
         "choose a writable directory with --out DIR; existing files are never overwritten",

@@ -82,7 +82,7 @@ pub(super) const EXTENDED: [(ExtendedFault, &str); 7] = [
 ];
 
 /// Returns a one-line description of a fault.
-pub(super) const fn story(fault: &Fault) -> &'static str {
+pub(super) const fn description(fault: &Fault) -> &'static str {
     match fault {
         Fault::Drop { .. } => "messages are lost",
         Fault::Delay(Delay::Uniform { .. }) => "messages are delayed, with a uniform distribution",
@@ -112,11 +112,11 @@ mod tests {
 
     #[test]
     fn every_fault_has_a_unique_name_and_description() {
-        let mut words = ALL.map(|fault| fault.word());
-        words.sort_unstable();
-        assert!(words.windows(2).all(|pair| pair[0] != pair[1]));
-        let mut stories = ALL.map(|fault| story(&fault));
-        stories.sort_unstable();
-        assert!(stories.windows(2).all(|pair| pair[0] != pair[1]));
+        let mut names = ALL.map(|fault| fault.word());
+        names.sort_unstable();
+        assert!(names.windows(2).all(|pair| pair[0] != pair[1]));
+        let mut descriptions = ALL.map(|fault| description(&fault));
+        descriptions.sort_unstable();
+        assert!(descriptions.windows(2).all(|pair| pair[0] != pair[1]));
     }
 }

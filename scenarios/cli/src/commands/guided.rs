@@ -7,15 +7,15 @@ use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures};
 
 use super::domains::Rows;
-use super::failures::{Failures, REPORTS_MAX};
+use super::failures::{FailureHandler, REPORTS_MAX};
+use super::groups::FailureGroups;
 use super::junit::JunitFile;
-use super::kinds::Kinds;
-use super::results::Total;
-use super::run::{chosen, failed, progress, sweep};
-use super::summary::{Ending, Summary, write_all, write_lines};
-use super::table::{Columns, grouped};
+use super::results::Totals;
+use super::run::{configured_sweep, counter, selected, sweep_error};
+use super::summary::{Summary, SummaryOptions, write_all, write_lines};
+use super::table::{Table, with_separators};
 use crate::cli::{
-    Builtins, CommandError, Format, Interruption, Output, RunArguments, Shard, Subjects,
+    Builtins, Catalogue, CommandError, Format, Interruption, Output, RunArguments, Shard,
 };
 use crate::exit_code::ExitCode;
 
@@ -27,82 +27,82 @@ const STABLE_RUNS_DEFAULT: u64 = 100_000;
 
 pub(super) fn run_guided(
     arguments: &RunArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = chosen(arguments, subjects, |subject| subject.caught_by.is_none())?;
+    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
-    let mut failures = Failures::open(arguments, &subjects.builtins)?;
+    let mut failures = FailureHandler::open(arguments, &catalogue.builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
-    junit.as_mut().map_or(Ok(()), JunitFile::begin)?;
-    let interruption = Interruption::awaited()?;
+    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let interruption = Interruption::install()?;
     let planned = names.len() as u64 * seeds.count();
-    let bar = progress(planned);
+    let bar = counter(planned);
     let mut figures = Figures::new(names.iter().copied());
-    let mut kinds = Kinds::default();
-    let mut trouble = None;
+    let mut groups = FailureGroups::default();
+    let mut failure = None;
     let since = Stopwatch::start();
-    let sweep = sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
-    let tick = |_: &CoveredResult| bar.inc(1);
-    let explored = sweep.explore(exploration, seeds, tick, |covered| {
+    let sweep = configured_sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
+    let on_progress = |_: &CoveredResult| bar.inc(1);
+    let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
         figures.add(&covered.result);
         let planned = &covered.result.planned;
-        let Some(failed) = failures.take(planned, covered.is_drawn, &kinds) else {
+        let Some(failed) = failures.record(planned, covered.is_drawn, &groups) else {
             return ControlFlow::Continue(());
         };
         let command = failed.command("replay");
-        if kinds.add(failed) && kinds.len() <= REPORTS_MAX && !arguments.fail_fast {
-            let told = bar.suspend(|| failures.announce(planned, &command, output));
-            trouble = told.err();
+        if groups.add(failed) && groups.len() <= REPORTS_MAX && !arguments.fail_fast {
+            let written = bar.suspend(|| failures.announce(planned, &command, output));
+            failure = written.err();
         }
-        match trouble.is_some() || arguments.fail_fast {
+        match failure.is_some() || arguments.fail_fast {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
     });
     bar.finish_and_clear();
     let wall = since.elapsed();
-    let shrunk = failures.shrink(&mut kinds, &scenarios, &interruption, |_| Ok(()));
-    failures.tell_unwritten();
+    let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));
+    failures.report_unwritten();
     let (explored, error) = match explored {
-        Ok(explored) => (explored, trouble.or(shrunk.err())),
-        Err(error) => (Vec::new(), Some(failed(&error))),
+        Ok(explored) => (explored, failure.or(shrunk.err())),
+        Err(error) => (Vec::new(), Some(sweep_error(&error))),
     };
     if let Some(error) = &error {
         // Still report the results collected before the error.
-        error.tell();
+        error.print();
     }
-    let total = Total {
+    let total = Totals {
         seeds,
         shard: Shard::WHOLE,
         digest: figures.digest(),
         scenarios: figures.scenarios,
         faults: figures.faults,
-        kinds,
+        groups,
         wall,
     };
-    let ending = Ending {
-        planned: interruption.is_wanted().then_some(planned),
-        was_interrupted: interruption.is_wanted(),
+    let options = SummaryOptions {
+        planned: interruption.is_requested().then_some(planned),
+        was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
         reports: REPORTS_MAX,
         verbose: arguments.verbose,
     };
     let explored = names.iter().map(ToString::to_string).zip(explored);
     let explored: BTreeMap<_, _> = explored.collect();
-    let summary = Summary::new(total, ending).with_explored(explored.clone());
+    let summary = Summary::new(total, options).with_explored(explored.clone());
     write_all(
         &summary,
         arguments.format,
         junit,
-        &subjects.builtins,
+        &catalogue.builtins,
         output,
     )?;
     if arguments.format == Format::Text {
-        write_explored(&explored, arguments, &subjects.builtins, output)?;
+        write_explored(&explored, arguments, &catalogue.builtins, output)?;
     }
     Ok(summary.worst())
 }
@@ -136,32 +136,32 @@ fn write_explored(
     } else {
         "SCENARIO"
     };
-    let mut columns = Columns::new(
+    let mut table = Table::new(
         &[first, "RUNS", "FEATURES", "RUNS SINCE NEW COVERAGE"],
         1..4,
     );
     for (label, members) in rows.rows {
         let all = || members.iter().map(|(_, explored)| explored);
-        columns.row([
+        table.row([
             label.to_owned(),
-            grouped(all().map(|it| it.runs).sum()),
-            grouped(all().map(|it| it.features).sum()),
-            grouped(all().map(|it| it.runs_without_news).min().unwrap_or(0)),
+            with_separators(all().map(|it| it.runs).sum()),
+            with_separators(all().map(|it| it.features).sum()),
+            with_separators(all().map(|it| it.runs_without_news).min().unwrap_or(0)),
         ]);
     }
-    write_lines(columns, output)?;
+    write_lines(table, output)?;
     let Some(runs) = arguments.until_stable else {
         return Ok(());
     };
-    let moving = explored
+    let unstable = explored
         .values()
         .filter(|explored| !explored.is_stable)
         .count();
     output.line("")?;
-    output.line(match moving {
+    output.line(match unstable {
         0 => format!("stable: the last {runs} runs of each scenario found no new coverage"),
         _ => format!(
-            "not stable: {moving} of {} scenarios still found new coverage",
+            "not stable: {unstable} of {} scenarios still found new coverage",
             explored.len()
         ),
     })

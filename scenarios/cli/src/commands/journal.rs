@@ -15,16 +15,16 @@ use serde::{Deserialize, Serialize};
 use steadfast_sim::Build;
 use steadfast_sim::sweep::Seeds;
 
-use super::kinds::SmallRun;
-use super::results::{Portion, Results};
-use super::runs::Runs;
+use super::groups::ShrunkRun;
+use super::results::{Batch, Results};
+use super::runs::RunSet;
 use crate::cli::{CommandError, Shard};
 
 /// Maximum length of a line.
 const LINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
 
 /// The prefix of every journal.
-const START: &[u8] = b"{\"header\":{\"journal_version\":";
+const PREFIX: &[u8] = b"{\"header\":{\"journal_version\":";
 
 /// The format version that is written and read.
 const VERSION: u32 = 1;
@@ -45,15 +45,17 @@ pub(super) struct Header {
 #[serde(rename_all = "snake_case")]
 enum Line {
     Header(Header),
-    Runs(Portion),
+    #[serde(rename = "runs")]
+    Batch(Batch),
     /// The result of shrinking a failure.
-    Small(Box<SmallRun>),
+    #[serde(rename = "small")]
+    Shrunk(Box<ShrunkRun>),
     /// The sweep stopped before this seed, as requested.
     EndedBefore(u64),
 }
 
 /// The parsed contents of a journal.
-pub(super) struct Stored {
+pub(super) struct JournalContents {
     pub(super) header: Header,
     pub(super) results: Results,
     /// Total length of the complete lines, in bytes.
@@ -67,7 +69,7 @@ pub(super) struct Journal {
 }
 
 impl Header {
-    pub(super) fn new(build: Build, scenarios: Vec<String>, runs: Runs) -> Self {
+    pub(super) fn new(build: Build, scenarios: Vec<String>, runs: RunSet) -> Self {
         Self {
             journal_version: VERSION,
             build,
@@ -77,9 +79,9 @@ impl Header {
         }
     }
 
-    fn runs(&self) -> Result<Runs, String> {
+    fn runs(&self) -> Result<RunSet, String> {
         let seeds: Seeds = self.seeds.parse().map_err(|error| format!("{error}"))?;
-        Ok(Runs {
+        Ok(RunSet {
             scenarios: self.scenarios.len(),
             seeds,
             shard: self.shard,
@@ -98,7 +100,12 @@ impl Header {
             }
         };
         if self.build != other.build {
-            return Some(told("the build", names, &self.build, &other.build));
+            return Some(describe_mismatch(
+                "the build",
+                names,
+                &self.build,
+                &other.build,
+            ));
         }
         if self.scenarios == other.scenarios {
             return None;
@@ -107,14 +114,19 @@ impl Header {
         if left == right {
             return Some("the scenarios are in a different order".to_owned());
         }
-        Some(told("scenarios only", names, &left, &right))
+        Some(describe_mismatch("scenarios only", names, &left, &right))
     }
 }
 
 /// Formats the values that two journals have for the same field.
-fn told(what: &str, names: [&str; 2], left: &dyn Display, right: &dyn Display) -> String {
+fn describe_mismatch(
+    field: &str,
+    names: [&str; 2],
+    left: &dyn Display,
+    right: &dyn Display,
+) -> String {
     let [first, second] = names;
-    format!("{what} {first}: {left}; {second}: {right}")
+    format!("{field} {first}: {left}; {second}: {right}")
 }
 
 impl Journal {
@@ -137,10 +149,10 @@ impl Journal {
                 "wait for that sweep to finish, or choose another file",
             ));
         }
-        let stored = read_from(path, &file)?;
-        let bytes = stored.as_ref().map_or(0, |stored| stored.bytes);
-        if let Some(stored) = &stored {
-            stored.check(path, header)?;
+        let contents = read_from(path, &file)?;
+        let bytes = contents.as_ref().map_or(0, |contents| contents.bytes);
+        if let Some(contents) = &contents {
+            contents.check(path, header)?;
         }
         // Truncate any partial line that a killed writer left behind.
         file.set_len(bytes)
@@ -148,8 +160,8 @@ impl Journal {
             .map_err(unusable)?;
         let path = path.to_owned();
         let mut journal = Self { path, file };
-        let results = match stored {
-            Some(stored) => stored.results,
+        let results = match contents {
+            Some(contents) => contents.results,
             None => {
                 journal.write(&Line::Header(header.clone()))?;
                 let names = header.scenarios.iter().map(String::as_str);
@@ -162,12 +174,12 @@ impl Journal {
         Ok((journal, results))
     }
 
-    pub(super) fn add(&mut self, portion: &Portion) -> Result<(), CommandError> {
-        self.write(&Line::Runs(portion.clone()))
+    pub(super) fn add(&mut self, batch: &Batch) -> Result<(), CommandError> {
+        self.write(&Line::Batch(batch.clone()))
     }
 
-    pub(super) fn add_small(&mut self, small: &SmallRun) -> Result<(), CommandError> {
-        self.write(&Line::Small(Box::new(small.clone())))
+    pub(super) fn add_shrunk(&mut self, shrunk: &ShrunkRun) -> Result<(), CommandError> {
+        self.write(&Line::Shrunk(Box::new(shrunk.clone())))
     }
 
     /// Records that the sweep stopped before `seed`, as requested.
@@ -176,19 +188,19 @@ impl Journal {
     }
 
     fn write(&mut self, line: &Line) -> Result<(), CommandError> {
-        let what = format!("journal {}", self.path.display());
+        let context = format!("journal {}", self.path.display());
         let mut bytes =
-            serde_json::to_vec(line).map_err(|error| CommandError::internal(&what, &error))?;
+            serde_json::to_vec(line).map_err(|error| CommandError::internal(&context, &error))?;
         bytes.push(b'\n');
         // Sync each line before writing the next, so that only the last one can be corrupt.
         self.file
             .write_all(&bytes)
             .and_then(|()| self.file.sync_data())
-            .map_err(|error| CommandError::internal(&what, &error))
+            .map_err(|error| CommandError::internal(&context, &error))
     }
 }
 
-impl Stored {
+impl JournalContents {
     /// Reads a journal without opening it for writing.
     pub(super) fn read(path: &Path) -> Result<Self, CommandError> {
         let unreadable = |error: io::Error| {
@@ -205,12 +217,17 @@ impl Stored {
     fn check(&self, path: &Path, header: &Header) -> Result<(), CommandError> {
         let names = ["in the journal", "in this sweep"];
         let difference = self.header.difference(header, names).or_else(|| {
-            let (theirs, ours) = (&self.header, header);
-            if theirs.seeds != ours.seeds {
-                return Some(told("the seeds", names, &theirs.seeds, &ours.seeds));
+            let (existing, current) = (&self.header, header);
+            if existing.seeds != current.seeds {
+                return Some(describe_mismatch(
+                    "the seeds",
+                    names,
+                    &existing.seeds,
+                    &current.seeds,
+                ));
             }
-            let differ = theirs.shard != ours.shard;
-            differ.then(|| told("the shard", names, &theirs.shard, &ours.shard))
+            let differ = existing.shard != current.shard;
+            differ.then(|| describe_mismatch("the shard", names, &existing.shard, &current.shard))
         });
         match difference {
             None => Ok(()),
@@ -226,7 +243,7 @@ impl Stored {
 }
 
 /// Reads all complete lines. Returns `None` if the file has no header.
-fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
+fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, CommandError> {
     let failed = |error: io::Error| {
         CommandError::usage(
             format!("journal {}: {error}", path.display()),
@@ -234,13 +251,13 @@ fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
         )
     };
     let mut reader = BufReader::new(file);
-    let mut stored: Option<Stored> = None;
+    let mut contents: Option<JournalContents> = None;
     let mut line = Vec::new();
     for number in 1_u64.. {
         line.clear();
         let mut limited = reader.by_ref().take(LINE_BYTES_MAX);
         let bytes = limited.read_until(b'\n', &mut line).map_err(failed)? as u64;
-        let is_known = line.starts_with(START) || START.starts_with(&line);
+        let is_known = line.starts_with(PREFIX) || PREFIX.starts_with(&line);
         if number == 1 && !is_known {
             return Err(CommandError::usage(
                 format!("{} is not a journal file", path.display()),
@@ -257,27 +274,27 @@ fn read_from(path: &Path, file: &File) -> Result<Option<Stored>, CommandError> {
             }
             break;
         }
-        let taken = serde_json::from_slice(&line)
+        let applied = serde_json::from_slice(&line)
             .map_err(|error| error.to_string())
-            .and_then(|line| take(&mut stored, line));
-        match taken {
+            .and_then(|line| apply(&mut contents, line));
+        match applied {
             Ok(()) => {}
             // After a crash, the end of the last line may be on disk without its beginning.
             Err(_) if number > 1 && reader.fill_buf().map_err(failed)?.is_empty() => break,
             Err(error) => return Err(damaged(path, number, &error)),
         }
-        if let Some(stored) = &mut stored {
-            stored.bytes += bytes;
+        if let Some(contents) = &mut contents {
+            contents.bytes += bytes;
         }
     }
-    Ok(stored)
+    Ok(contents)
 }
 
-fn take(stored: &mut Option<Stored>, line: Line) -> Result<(), String> {
-    match (&mut *stored, line) {
+fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), String> {
+    match (&mut *contents, line) {
         (None, Line::Header(header)) if header.journal_version == VERSION => {
             let names = header.scenarios.iter().map(String::as_str);
-            *stored = Some(Stored {
+            *contents = Some(JournalContents {
                 results: Results::new(header.runs()?, names),
                 header,
                 bytes: 0,
@@ -288,12 +305,12 @@ fn take(stored: &mut Option<Stored>, line: Line) -> Result<(), String> {
             "journal_version is {}, but this build reads {VERSION}",
             header.journal_version
         )),
-        (Some(stored), Line::Runs(portion)) => stored.results.absorb(portion),
-        (Some(stored), Line::Small(small)) => {
-            stored.results.kinds.add_small(*small);
+        (Some(contents), Line::Batch(batch)) => contents.results.add_batch(batch),
+        (Some(contents), Line::Shrunk(shrunk)) => {
+            contents.results.groups.add_shrunk(*shrunk);
             Ok(())
         }
-        (Some(stored), Line::EndedBefore(seed)) => stored.results.end_before(seed),
+        (Some(contents), Line::EndedBefore(seed)) => contents.results.end_before(seed),
         (None, _) | (Some(_), Line::Header(_)) => {
             Err("the header must be the first line".to_owned())
         }

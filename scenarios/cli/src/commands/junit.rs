@@ -37,9 +37,9 @@ impl JunitFile {
     }
 
     /// Truncates the file at the start of the sweep.
-    pub(super) fn begin(&mut self) -> Result<(), CommandError> {
+    pub(super) fn truncate(&mut self) -> Result<(), CommandError> {
         self.is_new = false;
-        let emptied = self.file.metadata().and_then(|metadata| {
+        let truncated = self.file.metadata().and_then(|metadata| {
             // Only regular files need truncating; the path may be a pipe.
             let is_file = metadata.is_file();
             if is_file {
@@ -48,7 +48,7 @@ impl JunitFile {
                 Ok(())
             }
         });
-        emptied.map_err(|error| unwritable(&self.path, &error))
+        truncated.map_err(|error| unwritable(&self.path, &error))
     }
 
     pub(super) fn write(mut self, summary: &Summary) -> Result<(), CommandError> {
@@ -87,23 +87,23 @@ fn document(summary: &Summary) -> String {
         if scenario.passed > 0 {
             cases += &case(name, "seeds", "system-out", &[], &text);
         }
-        let of_suite = Count {
+        let suite_count = Count {
             tests: failures.len() + usize::from(scenario.passed > 0),
             failures: failures.len(),
             errors: 0,
         };
-        suites += &suite(name, of_suite, &cases);
-        count.add(of_suite);
+        suites += &suite(name, suite_count, &cases);
+        count.add(suite_count);
     }
     if let Some(shortfall) = &shortfall {
         let case = case("sweep", "complete", "error", &[("message", shortfall)], "");
-        let of_suite = Count {
+        let suite_count = Count {
             tests: 1,
             failures: 0,
             errors: 1,
         };
-        suites += &suite("sweep", of_suite, &case);
-        count.add(of_suite);
+        suites += &suite("sweep", suite_count, &case);
+        count.add(suite_count);
     }
     format!(
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
@@ -153,7 +153,7 @@ fn failed_case(failure: &Failure) -> String {
         .outcome
         .split_once('/')
         .unwrap_or((&failure.outcome, ""));
-    let message = failure.in_short();
+    let message = failure.headline();
     let attributes = [("type", word), ("message", &*message)];
     let report = failure.report.as_deref().unwrap_or_default();
     case(
@@ -167,13 +167,13 @@ fn failed_case(failure: &Failure) -> String {
 
 /// Returns a test case that contains one element.
 fn case(class: &str, name: &str, element: &str, attributes: &[(&str, &str)], text: &str) -> String {
-    let mut opened = element.to_owned();
+    let mut start_tag = element.to_owned();
     for (attribute, value) in attributes {
-        write!(opened, " {attribute}=\"{}\"", escaped(value))
+        write!(start_tag, " {attribute}=\"{}\"", escaped(value))
             .expect("writing to a String cannot fail");
     }
     format!(
-        "    <testcase classname=\"{}\" name=\"{}\">\n      <{opened}>{}</{element}>\n    \
+        "    <testcase classname=\"{}\" name=\"{}\">\n      <{start_tag}>{}</{element}>\n    \
          </testcase>\n",
         escaped(class),
         escaped(name),

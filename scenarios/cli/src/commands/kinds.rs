@@ -10,7 +10,7 @@ use super::failures::capsule_command;
 use crate::cli::program;
 
 /// Maximum number of distinct failures that are listed.
-const KINDS_MAX: usize = 100;
+const GROUPS_MAX: usize = 100;
 
 /// Maximum number of seeds per failure in JSON output.
 const SEEDS_MAX: usize = 1_000;
@@ -29,7 +29,8 @@ pub(super) struct FailedRun {
     size: u64,
     pub(super) capsule: Option<PathBuf>,
     /// Whether the plan is the one generated from the seed.
-    is_drawn: bool,
+    #[serde(rename = "is_drawn")]
+    is_from_seed: bool,
     /// The run itself, if it was among the smallest of its kind when it was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(super) planned: Option<Box<PlannedRun>>,
@@ -37,10 +38,11 @@ pub(super) struct FailedRun {
 
 /// The result of shrinking a failed run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) struct SmallRun {
+pub(super) struct ShrunkRun {
     /// The seed whose run was shrunk.
     pub(super) seed: u64,
-    pub(super) shrunk: Shrunk,
+    #[serde(rename = "shrunk")]
+    pub(super) result: Shrunk,
     pub(super) capsule: Option<PathBuf>,
     /// Path of the generated test that replays the capsule.
     pub(super) test: Option<PathBuf>,
@@ -48,7 +50,7 @@ pub(super) struct SmallRun {
 
 /// Runs of one scenario that failed the same way.
 #[derive(Debug, Clone)]
-pub(super) struct Kind {
+pub(super) struct FailureGroup {
     pub(super) scenario: String,
     /// The key of the outcome.
     pub(super) outcome: String,
@@ -63,16 +65,16 @@ pub(super) struct Kind {
     /// The smallest few runs, in ascending order of size.
     pub(super) smallest: Vec<FailedRun>,
     /// The result of shrinking the smallest run.
-    pub(super) small: Option<SmallRun>,
+    pub(super) shrunk: Option<ShrunkRun>,
 }
 
 /// The distinct failures of a sweep, in order of discovery.
 #[derive(Debug, Clone, Default)]
-pub(super) struct Kinds(Vec<Kind>);
+pub(super) struct FailureGroups(Vec<FailureGroup>);
 
 impl FailedRun {
     /// Creates an entry with `capsule` and `planned` unset.
-    pub(super) fn new(planned: &PlannedRun, is_drawn: bool) -> Self {
+    pub(super) fn new(planned: &PlannedRun, is_from_seed: bool) -> Self {
         let plan = &planned.plan;
         Self {
             scenario: plan.scenario.to_string(),
@@ -80,17 +82,17 @@ impl FailedRun {
             outcome: planned.run.report.outcome.key(),
             size: size(PlanSize::of(plan)),
             capsule: None,
-            is_drawn,
+            is_from_seed,
             planned: None,
         }
     }
 
-    /// Returns the command line that runs subcommand `verb` on this run.
-    pub(super) fn command(&self, verb: &str) -> String {
+    /// Returns the command line that runs subcommand `subcommand` on this run.
+    pub(super) fn command(&self, subcommand: &str) -> String {
         match &self.capsule {
-            Some(capsule) if !self.is_drawn => capsule_command(verb, capsule),
+            Some(capsule) if !self.is_from_seed => capsule_command(subcommand, capsule),
             _ => format!(
-                "{} {verb} {} --seed {}",
+                "{} {subcommand} {} --seed {}",
                 program(),
                 self.scenario,
                 self.seed
@@ -104,12 +106,12 @@ const fn size(plan: PlanSize) -> u64 {
     plan.episodes + plan.operations + plan.nodes as u64
 }
 
-impl Kinds {
-    pub(super) fn iter(&self) -> impl Iterator<Item = &Kind> {
+impl FailureGroups {
+    pub(super) fn iter(&self) -> impl Iterator<Item = &FailureGroup> {
         self.0.iter()
     }
 
-    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut Kind> {
+    pub(super) fn iter_mut(&mut self) -> impl Iterator<Item = &mut FailureGroup> {
         self.0.iter_mut()
     }
 
@@ -117,30 +119,30 @@ impl Kinds {
         self.0.len()
     }
 
-    fn find(&mut self, scenario: &str, outcome: &str) -> Option<&mut Kind> {
-        self.0.iter_mut().find(|kind| kind.is(scenario, outcome))
+    fn find(&mut self, scenario: &str, outcome: &str) -> Option<&mut FailureGroup> {
+        self.0.iter_mut().find(|group| group.is(scenario, outcome))
     }
 
     /// Returns `true` if this run would be among the smallest of its kind.
     pub(super) fn would_keep(&self, failed: &FailedRun) -> bool {
-        let mut kinds = self.0.iter();
-        match kinds.find(|kind| kind.is(&failed.scenario, &failed.outcome)) {
-            Some(kind) => kind.place(failed) < SMALLEST_MAX,
-            None => self.0.len() < KINDS_MAX,
+        let mut groups = self.0.iter();
+        match groups.find(|group| group.is(&failed.scenario, &failed.outcome)) {
+            Some(group) => group.rank(failed) < SMALLEST_MAX,
+            None => self.0.len() < GROUPS_MAX,
         }
     }
 
     /// Adds a failed run. Returns `true` if it is the first of its kind.
     pub(super) fn add(&mut self, failed: FailedRun) -> bool {
-        let is_full = self.0.len() >= KINDS_MAX;
-        if let Some(kind) = self.find(&failed.scenario, &failed.outcome) {
-            kind.add(failed);
+        let is_full = self.0.len() >= GROUPS_MAX;
+        if let Some(group) = self.find(&failed.scenario, &failed.outcome) {
+            group.add(failed);
             return false;
         }
         if is_full {
             return false;
         }
-        let mut kind = Kind {
+        let mut group = FailureGroup {
             scenario: failed.scenario.clone(),
             outcome: failed.outcome.clone(),
             count: 0,
@@ -148,49 +150,49 @@ impl Kinds {
             capsule: failed.capsule.clone(),
             command: failed.command("replay"),
             smallest: Vec::new(),
-            small: None,
+            shrunk: None,
         };
-        kind.add(failed);
-        self.0.push(kind);
+        group.add(failed);
+        self.0.push(group);
         true
     }
 
     /// Records a shrunk run, unless a smaller one is already known.
-    pub(super) fn add_small(&mut self, small: SmallRun) {
-        let planned = &small.shrunk.planned;
+    pub(super) fn add_shrunk(&mut self, shrunk: ShrunkRun) {
+        let planned = &shrunk.result.planned;
         let outcome = planned.run.report.outcome.key();
-        if let Some(kind) = self.find(&planned.plan.scenario, &outcome) {
-            kind.keep_small(small);
+        if let Some(group) = self.find(&planned.plan.scenario, &outcome) {
+            group.keep_shrunk(shrunk);
         }
     }
 
     /// Merges in the failures of another part of the same sweep. The result is ordered as
     /// in an undivided sweep: by first seed, then by position in `scenarios`.
-    pub(super) fn absorb(&mut self, other: Self, scenarios: &[String]) {
-        for theirs in other.0 {
-            let is_full = self.0.len() >= KINDS_MAX;
-            match self.find(&theirs.scenario, &theirs.outcome) {
-                Some(kind) => kind.absorb(theirs),
+    pub(super) fn merge(&mut self, other: Self, scenarios: &[String]) {
+        for incoming in other.0 {
+            let is_full = self.0.len() >= GROUPS_MAX;
+            match self.find(&incoming.scenario, &incoming.outcome) {
+                Some(group) => group.merge(incoming),
                 None if is_full => {}
-                None => self.0.push(theirs),
+                None => self.0.push(incoming),
             }
         }
-        let place = |name: &str| scenarios.iter().position(|known| known == name);
+        let rank = |name: &str| scenarios.iter().position(|existing| existing == name);
         self.0
-            .sort_by_key(|kind| (kind.seeds.first().copied(), place(&kind.scenario)));
+            .sort_by_key(|group| (group.seeds.first().copied(), rank(&group.scenario)));
     }
 }
 
-impl Kind {
+impl FailureGroup {
     fn is(&self, scenario: &str, outcome: &str) -> bool {
         self.scenario == scenario && self.outcome == outcome
     }
 
     /// Returns the index that the run would have among the smallest runs.
-    fn place(&self, failed: &FailedRun) -> usize {
+    fn rank(&self, failed: &FailedRun) -> usize {
         let order = |failed: &FailedRun| (failed.size, failed.seed);
         self.smallest
-            .partition_point(|known| order(known) < order(failed))
+            .partition_point(|existing| order(existing) < order(failed))
     }
 
     fn add(&mut self, failed: FailedRun) {
@@ -202,15 +204,15 @@ impl Kind {
     }
 
     fn keep(&mut self, failed: FailedRun) {
-        let place = self.place(&failed);
-        if place < SMALLEST_MAX {
-            self.smallest.insert(place, failed);
+        let rank = self.rank(&failed);
+        if rank < SMALLEST_MAX {
+            self.smallest.insert(rank, failed);
             self.smallest.truncate(SMALLEST_MAX);
         }
     }
 
-    fn absorb(&mut self, other: Self) {
-        let first = |kind: &Self| kind.seeds.first().copied();
+    fn merge(&mut self, other: Self) {
+        let first = |group: &Self| group.seeds.first().copied();
         if first(&other) < first(self) {
             self.capsule = other.capsule;
             self.command = other.command;
@@ -222,19 +224,19 @@ impl Kind {
         for failed in other.smallest {
             self.keep(failed);
         }
-        if let Some(small) = other.small {
-            self.keep_small(small);
+        if let Some(shrunk) = other.shrunk {
+            self.keep_shrunk(shrunk);
         }
     }
 
-    fn keep_small(&mut self, small: SmallRun) {
-        let size = |small: &SmallRun| size(small.shrunk.after);
+    fn keep_shrunk(&mut self, shrunk: ShrunkRun) {
+        let size = |shrunk: &ShrunkRun| size(shrunk.result.after);
         if self
-            .small
+            .shrunk
             .as_ref()
-            .is_none_or(|known| size(&small) < size(known))
+            .is_none_or(|existing| size(&shrunk) < size(existing))
         {
-            self.small = Some(small);
+            self.shrunk = Some(shrunk);
         }
     }
 }

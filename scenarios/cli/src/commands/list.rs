@@ -5,8 +5,8 @@ use std::io::{self, IsTerminal as _};
 use serde::Serialize;
 
 use super::faults;
-use super::table::Columns;
-use crate::cli::{CommandError, Format, ListArguments, Output, Subject, Subjects};
+use super::table::Table;
+use crate::cli::{Catalogue, CommandError, Entry, Format, ListArguments, Output};
 use crate::exit_code::ExitCode;
 
 /// Line width on a terminal. Redirected output has one line per entry.
@@ -14,25 +14,26 @@ const WIDTH: u16 = 80;
 
 #[derive(Serialize)]
 struct Listing {
-    scenarios: Vec<Named>,
-    specimens: Vec<Named>,
-    faults: Vec<Named>,
+    scenarios: Vec<Item>,
+    specimens: Vec<Item>,
+    faults: Vec<Item>,
 }
 
 #[derive(Serialize)]
-struct Named {
+struct Item {
     name: &'static str,
-    story: &'static str,
+    #[serde(rename = "story")]
+    description: &'static str,
     #[serde(skip_serializing_if = "Option::is_none")]
     caught_by: Option<String>,
 }
 
 pub(super) fn list(
     arguments: &ListArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let listing = listing(subjects);
+    let listing = listing(catalogue);
     match arguments.format {
         Format::Json => {
             let text = serde_json::to_string_pretty(&listing)
@@ -50,58 +51,60 @@ pub(super) fn list(
     Ok(ExitCode::Passed)
 }
 
-fn listing(subjects: &Subjects) -> Listing {
-    let named = |subject: &Subject| Named {
-        name: subject.scenario.name(),
-        story: subject.scenario.story(),
-        caught_by: subject.caught_by.map(|caught_by| caught_by.to_string()),
+fn listing(catalogue: &Catalogue) -> Listing {
+    let item = |entry: &Entry| Item {
+        name: entry.scenario.name(),
+        description: entry.scenario.story(),
+        caught_by: entry.caught_by.map(|caught_by| caught_by.to_string()),
     };
-    let (specimens, scenarios) = subjects
+    let (specimens, scenarios) = catalogue
         .iter()
-        .map(named)
-        .partition(|named| named.caught_by.is_some());
+        .map(item)
+        .partition(|item| item.caught_by.is_some());
     Listing {
         scenarios,
         specimens,
         faults: (faults::ALL.iter())
-            .map(|fault| (fault.word(), faults::story(fault)))
+            .map(|fault| (fault.word(), faults::description(fault)))
             .chain(faults::ON_DISKS)
-            .chain(faults::EXTENDED.map(|(fault, story)| (fault.to_fault().word(), story)))
-            .map(|(name, story)| Named {
+            .chain(
+                faults::EXTENDED.map(|(fault, description)| (fault.to_fault().word(), description)),
+            )
+            .map(|(name, description)| Item {
                 name,
-                story,
+                description,
                 caught_by: None,
             })
             .collect(),
     }
 }
 
-fn section(output: &mut Output, heading: &str, entries: &[Named]) -> Result<(), CommandError> {
+fn section(output: &mut Output, heading: &str, items: &[Item]) -> Result<(), CommandError> {
     // Wrap the descriptions on a terminal.
     let is_narrow = io::stdout().is_terminal();
-    let catches = entries.iter().any(|entry| entry.caught_by.is_some());
-    let headings: &[&str] = if catches && !is_narrow {
+    let has_caught_by = items.iter().any(|item| item.caught_by.is_some());
+    let headings: &[&str] = if has_caught_by && !is_narrow {
         &[heading, "CAUGHT BY", ""]
     } else {
         &[heading, ""]
     };
-    let mut columns = Columns::new(headings, 0..0);
-    for entry in entries {
-        match &entry.caught_by {
+    let mut table = Table::new(headings, 0..0);
+    for item in items {
+        match &item.caught_by {
             Some(caught_by) if is_narrow => {
-                columns.row([
-                    entry.name,
-                    &format!("{}; caught by {caught_by}", entry.story),
+                table.row([
+                    item.name,
+                    &format!("{}; caught by {caught_by}", item.description),
                 ]);
             }
-            Some(caught_by) => columns.row([entry.name, caught_by, entry.story]),
-            None => columns.row([entry.name, entry.story]),
+            Some(caught_by) => table.row([item.name, caught_by, item.description]),
+            None => table.row([item.name, item.description]),
         }
     }
     if is_narrow {
-        columns = columns.wrapped(WIDTH);
+        table = table.wrapped(WIDTH);
     }
-    for line in columns.lines() {
+    for line in table.lines() {
         output.line(line)?;
     }
     Ok(())

@@ -3,11 +3,11 @@
 use std::path::PathBuf;
 
 use super::failures::REPORTS_MAX;
-use super::journal::Stored;
+use super::journal::JournalContents;
 use super::junit::JunitFile;
-use super::results::Total;
-use super::runs::Runs;
-use super::summary::{Ending, Summary, write_all};
+use super::results::Totals;
+use super::runs::RunSet;
+use super::summary::{Summary, SummaryOptions, write_all};
 use crate::cli::{Builtins, CommandError, MergeArguments, Output};
 use crate::exit_code::ExitCode;
 
@@ -18,14 +18,14 @@ pub(super) fn merge(
 ) -> Result<ExitCode, CommandError> {
     let mut parts = Vec::new();
     for path in &arguments.files {
-        parts.push((path, Stored::read(path)?));
+        parts.push((path, JournalContents::read(path)?));
     }
     let (first_path, first) = &parts[0];
     for (path, part) in &parts {
         let names = [first_path, path].map(|path| format!("in {}", path.display()));
         let names = [&*names[0], &*names[1]];
         if let Some(difference) = first.header.difference(&part.header, names) {
-            return Err(refused(format!(
+            return Err(mismatched_journals(format!(
                 "the journals belong to different sweeps: {difference}"
             )));
         }
@@ -41,29 +41,29 @@ pub(super) fn merge(
         name: path.display().to_string(),
         runs: part.results.runs(),
     });
-    check(ranges.collect()).map_err(refused)?;
+    check(ranges.collect()).map_err(mismatched_journals)?;
     let junit: Option<&PathBuf> = arguments.junit.as_ref();
     let mut junit = junit.map(|path| JunitFile::open(path)).transpose()?;
-    junit.as_mut().map_or(Ok(()), JunitFile::begin)?;
+    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
     let results = parts.into_iter().map(|(_, part)| part.results);
-    let ending = Ending {
+    let options = SummaryOptions {
         reports: REPORTS_MAX,
         verbose: arguments.verbose,
-        ..Ending::default()
+        ..SummaryOptions::default()
     };
-    let summary = Summary::new(Total::of(results.collect()), ending);
+    let summary = Summary::new(Totals::of(results.collect()), options);
     write_all(&summary, arguments.format, junit, builtins, output)?;
     Ok(summary.worst())
 }
 
-fn refused(message: String) -> CommandError {
+fn mismatched_journals(message: String) -> CommandError {
     CommandError::usage(message, "pass every journal of one sweep exactly once")
 }
 
 /// The runs that one journal covers.
 struct Part {
     name: String,
-    runs: Runs,
+    runs: RunSet,
 }
 
 /// Returns an error if the parts overlap or leave a gap.
@@ -73,15 +73,15 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
         (seeds.start, seeds.end, part.runs.shard)
     });
     let mut groups = parts.chunk_by(|left, right| left.runs.seeds == right.runs.seeds);
-    let mut before: Option<&Part> = None;
+    let mut previous: Option<&Part> = None;
     groups.try_for_each(|shards| {
         let (first, seeds) = (&shards[0], shards[0].runs.seeds);
-        if let Some(before) = before {
-            let (end, start) = (before.runs.seeds.range().end, seeds.range().start);
+        if let Some(previous) = previous {
+            let (end, start) = (previous.runs.seeds.range().end, seeds.range().start);
             if start < end {
                 return Err(format!(
                     "{} has seeds {}, and {} has {seeds}: they overlap",
-                    before.name, before.runs.seeds, first.name
+                    previous.name, previous.runs.seeds, first.name
                 ));
             }
             if end < start {
@@ -90,7 +90,7 @@ fn check(mut parts: Vec<Part>) -> Result<(), String> {
                 ));
             }
         }
-        before = Some(first);
+        previous = Some(first);
         check_shards(shards)
     })
 }
@@ -112,7 +112,7 @@ fn check_shards(parts: &[Part]) -> Result<(), String> {
     let numbers = parts.iter().map(|part| part.runs.shard.number());
     let missing = (1..=count)
         .zip(numbers.chain([0]))
-        .find(|(wanted, found)| wanted != found);
+        .find(|(expected, found)| expected != found);
     match missing {
         None => Ok(()),
         Some((number, _)) => Err(format!(
@@ -125,13 +125,13 @@ fn check_shards(parts: &[Part]) -> Result<(), String> {
 mod tests {
     use super::*;
 
-    fn judged(parts: &[(&str, &str)]) -> Result<(), String> {
+    fn checked(parts: &[(&str, &str)]) -> Result<(), String> {
         let parts = parts
             .iter()
             .enumerate()
             .map(|(index, (seeds, shard))| Part {
                 name: format!("file {index}"),
-                runs: Runs {
+                runs: RunSet {
                     scenarios: 3,
                     seeds: seeds.parse().unwrap(),
                     shard: shard.parse().unwrap(),
@@ -141,16 +141,16 @@ mod tests {
     }
 
     #[test]
-    fn parts_fit_if_every_run_is_in_one_of_them() {
-        assert_eq!(judged(&[("0..9", "1/1")]), Ok(()));
-        assert_eq!(judged(&[("0..9", "2/2"), ("0..9", "1/2")]), Ok(()));
+    fn parts_that_cover_every_run_once_are_accepted() {
+        assert_eq!(checked(&[("0..9", "1/1")]), Ok(()));
+        assert_eq!(checked(&[("0..9", "2/2"), ("0..9", "1/2")]), Ok(()));
         let ranges = [("9..12", "1/1"), ("0..9", "2/2"), ("0..9", "1/2")];
-        assert_eq!(judged(&ranges), Ok(()));
+        assert_eq!(checked(&ranges), Ok(()));
     }
 
     #[test]
-    fn overlaps_and_gaps_are_named() {
-        for (parts, complaint) in [
+    fn overlaps_and_gaps_are_reported() {
+        for (parts, message) in [
             (
                 &[("0..9", "1/2"), ("0..9", "1/2")][..],
                 "file 0 has shard 1/2 of seeds 0..9, and file 1 has 1/2: they overlap",
@@ -176,7 +176,7 @@ mod tests {
                 "seeds 9..10 are missing from the journals",
             ),
         ] {
-            assert_eq!(judged(parts), Err(complaint.to_owned()));
+            assert_eq!(checked(parts), Err(message.to_owned()));
         }
     }
 }

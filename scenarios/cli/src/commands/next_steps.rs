@@ -1,18 +1,18 @@
 //! Suggestions that follow a sweep in which every run passed.
 
 use super::summary::write_lines;
-use super::table::Columns;
-use crate::cli::{CommandError, Output, Subjects, program};
+use super::table::Table;
+use crate::cli::{Catalogue, CommandError, Output, program};
 
 /// Prints the suggestions for a sweep of scenarios.
 pub(super) fn after_sweep(
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     verbose: bool,
     output: &mut Output,
 ) -> Result<(), CommandError> {
-    let specimens = subjects.iter().filter(|it| it.caught_by.is_some());
+    let specimens = catalogue.iter().filter(|it| it.caught_by.is_some());
     let names = specimens.map(|specimen| specimen.scenario.name());
-    let example = names.min_by_key(|name| Some(*name) != subjects.builtins.example_specimen);
+    let example = names.min_by_key(|name| Some(*name) != catalogue.builtins.example_specimen);
     let example = example.map(|name| ("see a known bug fail", format!("{} run {name}", program())));
     let seeds = ("run more seeds", "use --seeds A..B or --for 10m".to_owned());
     write(example.into_iter().chain([seeds]), verbose, output)
@@ -39,10 +39,10 @@ fn write(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let tables = (!verbose).then(|| ("show details", "add --verbose".to_owned()));
-    let mut columns = Columns::new(&["Next steps:", ""], 0..0);
+    let mut table = Table::new(&["Next steps:", ""], 0..0);
     for (purpose, instruction) in steps.into_iter().chain(tables) {
-        columns.row([format!("  {purpose}"), instruction]);
+        table.row([format!("  {purpose}"), instruction]);
     }
     output.line("")?;
-    write_lines(columns, output)
+    write_lines(table, output)
 }

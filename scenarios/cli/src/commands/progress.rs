@@ -9,10 +9,10 @@ use steadfast_sim::Outcome;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::SeedResult;
 
-use super::table::grouped;
+use super::table::with_separators;
 
 /// Maximum number of distinct failures that are counted.
-const KINDS_MAX: usize = 100;
+const GROUPS_MAX: usize = 100;
 
 /// Interval between progress lines when there is no terminal. Some CI systems kill a job
 /// that prints nothing for 10 minutes.
@@ -25,7 +25,7 @@ pub(super) struct Progress {
     time: Option<(Stopwatch, Duration)>,
     done: u64,
     failed: u64,
-    kinds: BTreeSet<(usize, String)>,
+    groups: BTreeSet<(usize, String)>,
     /// Time since the last progress line.
     since: Stopwatch,
 }
@@ -52,7 +52,7 @@ impl Progress {
             time,
             done,
             failed: 0,
-            kinds: BTreeSet::new(),
+            groups: BTreeSet::new(),
             since: Stopwatch::start(),
         }
     }
@@ -63,13 +63,13 @@ impl Progress {
     }
 
     /// Records a completed run.
-    pub(super) fn take(&mut self, result: &SeedResult) {
+    pub(super) fn record(&mut self, result: &SeedResult) {
         self.done += 1;
         let outcome = &result.planned.run.report.outcome;
         if *outcome != Outcome::Passed {
             self.failed += 1;
-            if self.kinds.len() < KINDS_MAX {
-                self.kinds.insert((result.scenario, outcome.key()));
+            if self.groups.len() < GROUPS_MAX {
+                self.groups.insert((result.scenario, outcome.key()));
             }
         }
         match &self.time {
@@ -80,7 +80,7 @@ impl Progress {
             }
         }
         if self.failed > 0 || self.time.is_some() {
-            self.bar.set_message(self.found());
+            self.bar.set_message(self.status());
         }
         if self.bar.is_hidden() && self.since.elapsed() >= LINE_INTERVAL {
             self.since = Stopwatch::start();
@@ -93,30 +93,33 @@ impl Progress {
     fn line(&self) -> String {
         match self.time {
             None => {
-                let (done, count) = (grouped(self.done), self.bar.length().map(grouped));
+                let (done, count) = (
+                    with_separators(self.done),
+                    self.bar.length().map(with_separators),
+                );
                 let count = count.unwrap_or_default();
-                format!("{done} of {count} runs done{}", self.found())
+                format!("{done} of {count} runs done{}", self.status())
             }
             Some((since, time)) => {
                 let (elapsed, time) = (since.elapsed().as_secs(), time.as_secs());
-                format!("{elapsed} s of {time} s elapsed{}", self.found())
+                format!("{elapsed} s of {time} s elapsed{}", self.status())
             }
         }
     }
 
     /// Summarizes the results so far.
-    fn found(&self) -> String {
+    fn status(&self) -> String {
         let runs = match self.time {
             None => String::new(),
-            Some(_) => format!(", {} runs", grouped(self.done)),
+            Some(_) => format!(", {} runs", with_separators(self.done)),
         };
-        let kinds = self.kinds.len();
+        let groups = self.groups.len();
         match self.failed {
             0 => runs,
             failed => format!(
-                "{runs}, {} FAILED in {kinds} {}",
-                grouped(failed),
-                if kinds == 1 { "way" } else { "ways" }
+                "{runs}, {} FAILED in {groups} {}",
+                with_separators(failed),
+                if groups == 1 { "way" } else { "ways" }
             ),
         }
     }
@@ -159,15 +162,15 @@ mod tests {
             live: Vec::new(),
         };
         let mut progress = Progress::of_runs(2_000, 1_000);
-        progress.take(&result(0, Outcome::Passed));
+        progress.record(&result(0, Outcome::Passed));
         assert_eq!(progress.line(), "1,001 of 2,000 runs done");
-        progress.take(&result(0, stalled()));
+        progress.record(&result(0, stalled()));
         assert_eq!(
             progress.line(),
             "1,002 of 2,000 runs done, 1 FAILED in 1 way"
         );
-        progress.take(&result(0, stalled()));
-        progress.take(&result(1, stalled()));
+        progress.record(&result(0, stalled()));
+        progress.record(&result(1, stalled()));
         assert_eq!(
             progress.line(),
             "1,004 of 2,000 runs done, 3 FAILED in 2 ways"

@@ -17,10 +17,10 @@ use steadfast_sim::trace::file::{self, Footer, Header};
 use steadfast_sim::{EpisodeReport, Outcome, Plan, Scenario};
 
 use super::failures::current_build;
-use super::run::chosen;
-use super::table::{Columns, counted, grouped};
+use super::run::selected;
+use super::table::{Table, pluralize, with_separators};
 use crate::cli::{
-    CommandError, Format, Interruption, NODE, Output, RunArguments, Subjects, program, quoted,
+    Catalogue, CommandError, Format, Interruption, NODE, Output, RunArguments, program, shell_quote,
 };
 use crate::exit_code::ExitCode;
 
@@ -53,18 +53,18 @@ struct Faults {
 }
 
 #[derive(Serialize)]
-struct Told {
+struct Report {
     runs: Vec<RealRun>,
     /// The reason for each selected scenario that was skipped as simulation-only.
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    not_played: Vec<String>,
+    #[serde(skip_serializing_if = "Vec::is_empty", rename = "not_played")]
+    skipped: Vec<String>,
 }
 
 /// Runs this process as a single node.
-pub(super) fn node(subjects: &Subjects) -> Result<ExitCode, CommandError> {
+pub(super) fn node(catalogue: &Catalogue) -> Result<ExitCode, CommandError> {
     let find = |name: &str| {
-        let found = subjects.find(name, "the plan").ok();
-        found.map(|subject| subject.scenario.clone())
+        let found = catalogue.find(name, "the plan").ok();
+        found.map(|entry| entry.scenario.clone())
     };
     run_node(find)
         .map(|()| ExitCode::Passed)
@@ -73,10 +73,10 @@ pub(super) fn node(subjects: &Subjects) -> Result<ExitCode, CommandError> {
 
 pub(super) fn run_real(
     arguments: &RunArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = chosen(arguments, subjects, |subject| subject.caught_by.is_none())?;
+    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
     let seeds = arguments.seeds.unwrap_or_else(|| {
         Seeds::new(0..SEEDS_DEFAULT).expect("the default seed range is not empty")
     });
@@ -84,21 +84,21 @@ pub(super) fn run_real(
         time: arguments.time,
         nodes: arguments.world.nodes,
     };
-    let (playable, not_played) = playable(arguments, scenarios, length)?;
+    let (runnable, skipped) = runnable(arguments, scenarios, length)?;
     if arguments.world.namespace {
         enter_network_namespace().map_err(|error| {
             let problem = format!("cannot create a network namespace: {error}");
             CommandError::usage(problem, "omit --namespace, or see docs/real-processes.md")
         })?;
     }
-    let interruption = Interruption::awaited()?;
+    let interruption = Interruption::install()?;
     let stop = interruption.flag();
     let (mut runs, mut worst) = (Vec::new(), ExitCode::Passed);
     'seeds: for seed in seeds.range() {
-        for scenario in &playable {
+        for scenario in &runnable {
             let plan = length
                 .plan(&**scenario, seed)
-                .map_err(|error| refused(&error))?;
+                .map_err(|error| length_error(&error))?;
             let played = play(&**scenario, plan, &[NODE], &stop).map_err(|error| {
                 CommandError::internal("cannot execute a run on real processes", &error)
             })?;
@@ -107,7 +107,7 @@ pub(super) fn run_real(
                 break 'seeds;
             };
             worst = worst.max(ExitCode::of(&planned.run.report.outcome));
-            let run = told(arguments, &planned, figures, output)?;
+            let run = report_run(arguments, &planned, figures, output)?;
             let has_failed = run.trace.is_some();
             runs.push(run);
             if has_failed && arguments.fail_fast {
@@ -115,40 +115,40 @@ pub(super) fn run_real(
             }
         }
     }
-    let all = Told { runs, not_played };
+    let report = Report { runs, skipped };
     match arguments.format {
         Format::Json => {
-            let text = serde_json::to_string_pretty(&all)
+            let text = serde_json::to_string_pretty(&report)
                 .map_err(|error| CommandError::internal("cannot serialize the results", &error))?;
             output.line(text)?;
         }
-        Format::Text => summary(&all, worst, output)?,
+        Format::Text => write_summary(&report, worst, output)?,
     }
     Ok(worst)
 }
 
 /// The scenarios that can run on real processes, and the reasons why the others cannot.
-type Playable = (Vec<Arc<dyn Scenario>>, Vec<String>);
+type Runnable = (Vec<Arc<dyn Scenario>>, Vec<String>);
 
 /// Selects the scenarios that can run on real processes. Fails if one that was explicitly
 /// named cannot.
-fn playable(
+fn runnable(
     arguments: &RunArguments,
     scenarios: Vec<Arc<dyn Scenario>>,
     length: Length,
-) -> Result<Playable, CommandError> {
-    let (mut playable, mut not_played) = (Vec::new(), Vec::new());
+) -> Result<Runnable, CommandError> {
+    let (mut runnable, mut skipped) = (Vec::new(), Vec::new());
     for scenario in scenarios {
         match length.plan(&*scenario, 0) {
-            Ok(_) => playable.push(scenario),
-            Err(error) if arguments.scenarios.is_empty() => not_played.push(error.to_string()),
-            Err(error) => return Err(refused(&error)),
+            Ok(_) => runnable.push(scenario),
+            Err(error) if arguments.scenarios.is_empty() => skipped.push(error.to_string()),
+            Err(error) => return Err(length_error(&error)),
         }
     }
-    Ok((playable, not_played))
+    Ok((runnable, skipped))
 }
 
-fn refused(error: &LengthError) -> CommandError {
+fn length_error(error: &LengthError) -> CommandError {
     let hint = if matches!(error, LengthError::SimulatedOnly { .. }) {
         "omit --world real"
     } else {
@@ -158,7 +158,7 @@ fn refused(error: &LengthError) -> CommandError {
 }
 
 /// Reports a run immediately, and writes its trace if it failed.
-fn told(
+fn report_run(
     arguments: &RunArguments,
     planned: &PlannedRun,
     figures: Figures,
@@ -177,12 +177,16 @@ fn told(
             plan.scenario, plan.seed
         ))?;
         if let Some(trace) = &trace {
-            let shown = format!("{} trace {}", program(), quoted(&trace.to_string_lossy()));
+            let trace_command = format!(
+                "{} trace {}",
+                program(),
+                shell_quote(&trace.to_string_lossy())
+            );
             let report = FailureReport {
                 planned,
                 capsule: None,
-                trace: Some(&shown),
-                command: &again(arguments, plan),
+                trace: Some(&trace_command),
+                command: &rerun_command(arguments, plan),
             };
             output.line(format!("{report}\n"))?;
         }
@@ -210,7 +214,7 @@ fn told(
 }
 
 /// Returns the command that reruns a plan. The rerun is not deterministic.
-fn again(arguments: &RunArguments, plan: &Plan) -> String {
+fn rerun_command(arguments: &RunArguments, plan: &Plan) -> String {
     let mut command = format!(
         "{} run --world real {} --seeds {}",
         program(),
@@ -259,7 +263,11 @@ fn write_trace(folder: &Path, planned: &PlannedRun) -> Result<PathBuf, CommandEr
     unreachable!("a directory cannot hold this many files")
 }
 
-fn summary(all: &Told, worst: ExitCode, output: &mut Output) -> Result<(), CommandError> {
+fn write_summary(
+    report: &Report,
+    worst: ExitCode,
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let headings = [
         "SCENARIO",
         "SEED",
@@ -274,19 +282,19 @@ fn summary(all: &Told, worst: ExitCode, output: &mut Output) -> Result<(), Comma
         "MEMORY",
         "FILES",
     ];
-    let mut columns = Columns::new(&headings, 1..12);
-    for run in &all.runs {
+    let mut table = Table::new(&headings, 1..12);
+    for run in &report.runs {
         let figures = &run.figures;
         let operations = figures.operations;
-        columns.row([
+        table.row([
             run.scenario.clone(),
             run.seed.to_string(),
             run.nodes.to_string(),
             run.outcome.clone(),
-            grouped(operations.attempted),
-            grouped(operations.acknowledged),
-            grouped(operations.refused),
-            grouped(run.unknown),
+            with_separators(operations.attempted),
+            with_separators(operations.acknowledged),
+            with_separators(operations.refused),
+            with_separators(run.unknown),
             format!("{} of {}", run.faults.effective, run.faults.planned),
             figures.processes.to_string(),
             quarters(figures, |it| it.memory >> 20) + " MiB",
@@ -294,20 +302,20 @@ fn summary(all: &Told, worst: ExitCode, output: &mut Output) -> Result<(), Comma
         ]);
     }
     output.line("")?;
-    for line in columns.lines() {
+    for line in table.lines() {
         output.line(line)?;
     }
-    say_faults(all, output)?;
-    for reason in &all.not_played {
+    write_faults(report, output)?;
+    for reason in &report.skipped {
         output.line(reason)?;
     }
-    let time: Duration = all.runs.iter().map(|run| run.figures.time).sum();
-    let left: u64 = all.runs.iter().map(|run| run.figures.left).sum();
+    let time: Duration = report.runs.iter().map(|run| run.figures.time).sum();
+    let left: u64 = report.runs.iter().map(|run| run.figures.left).sum();
     output.line(format!(
         "{} in {:.0} s; {} left",
-        counted(all.runs.len() as u64, "run"),
+        pluralize(report.runs.len() as u64, "run"),
         time.as_secs_f64(),
-        counted(left, "process"),
+        pluralize(left, "process"),
     ))?;
     output.line(if worst == ExitCode::Passed {
         "passed"
@@ -318,9 +326,9 @@ fn summary(all: &Told, worst: ExitCode, output: &mut Output) -> Result<(), Comma
     })
 }
 
-fn say_faults(all: &Told, output: &mut Output) -> Result<(), CommandError> {
+fn write_faults(report: &Report, output: &mut Output) -> Result<(), CommandError> {
     let mut kinds = BTreeMap::<&str, u64>::new();
-    for (kind, count) in all.runs.iter().flat_map(|run| &run.faults.kinds) {
+    for (kind, count) in report.runs.iter().flat_map(|run| &run.faults.kinds) {
         *kinds.entry(kind).or_default() += count;
     }
     let kinds = kinds.iter().map(|(kind, count)| format!("{count} {kind}"));
@@ -328,7 +336,7 @@ fn say_faults(all: &Told, output: &mut Output) -> Result<(), CommandError> {
         "effective faults: {}",
         kinds.collect::<Vec<_>>().join(", ")
     ))?;
-    let left_out = all.runs.iter().flat_map(|run| &run.figures.left_out);
+    let left_out = report.runs.iter().flat_map(|run| &run.figures.left_out);
     let mut left_out: Vec<_> = left_out.cloned().collect();
     left_out.sort();
     left_out.dedup();

@@ -12,16 +12,16 @@ use steadfast_sim::{Build, Outcome, Run, RunReport};
 
 use super::reseed::reseed;
 use super::target::{Target, source};
-use crate::cli::{CommandError, Output, ReplayArguments, Subjects, program, quoted};
+use crate::cli::{Catalogue, CommandError, Output, ReplayArguments, program, shell_quote};
 use crate::exit_code::ExitCode;
 
 pub(super) fn replay(
     arguments: &ReplayArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     let target = Target::resolve(
-        subjects,
+        catalogue,
         &arguments.target,
         arguments.seed,
         arguments.any_build,
@@ -45,24 +45,32 @@ pub(super) fn replay(
     };
     let mut first = run()?;
     let second = match first.run.report.known_digest() {
-        Some(_) => run_elsewhere(&first, arguments)?,
+        Some(_) => run_in_new_process(&first, arguments)?,
         // Without a trace, only the outcomes can be compared.
         None => run()?,
     };
     let mut difference = compare(&first, &second);
     // An aborted run has no digest to compare, and its outcome already gives the reason.
-    let ended = first.run.report.known_digest().is_some();
-    if let (None, true, Target::Capsule { capsule, ours, .. }) = (&difference, ended, &target)
-        && *ours
+    let has_digest = first.run.report.known_digest().is_some();
+    if let (
+        None,
+        true,
+        Target::Capsule {
+            capsule,
+            is_same_build,
+            ..
+        },
+    ) = (&difference, has_digest, &target)
+        && *is_same_build
     {
         difference = compare_with_capsule(capsule, &first);
     }
-    tell(arguments, &mut first, difference, output)
+    write_result(arguments, &mut first, difference, output)
 }
 
 /// Repeats the run in a newly executed process, which shares no state with this one, not
 /// even its address space layout.
-fn run_elsewhere(
+fn run_in_new_process(
     first: &PlannedRun,
     arguments: &ReplayArguments,
 ) -> Result<PlannedRun, CommandError> {
@@ -70,7 +78,7 @@ fn run_elsewhere(
         CommandError::internal("cannot run the second process", error)
     };
     let mut command = Command::new(Build::executable_file().map_err(|error| failed(&error))?);
-    command.arg("trace").args(words(arguments));
+    command.arg("trace").args(target_arguments(arguments));
     command.args(["--format", "json"]);
     let mut process = command
         .stdout(Stdio::piped())
@@ -110,7 +118,7 @@ fn run_elsewhere(
 }
 
 /// Returns the arguments that select the same target with the same options.
-fn words(arguments: &ReplayArguments) -> Vec<String> {
+fn target_arguments(arguments: &ReplayArguments) -> Vec<String> {
     let mut words = vec![arguments.target.clone()];
     if let Some(seed) = arguments.seed {
         words.extend(["--seed".to_owned(), seed.to_string()]);
@@ -125,37 +133,43 @@ fn words(arguments: &ReplayArguments) -> Vec<String> {
     words
 }
 
-/// Returns the shell command that runs subcommand `verb` on the same target.
-fn again(verb: &str, arguments: &ReplayArguments) -> String {
-    let words: Vec<_> = words(arguments).iter().map(|word| quoted(word)).collect();
-    format!("{} {verb} {}", program(), words.join(" "))
+/// Returns the shell command that runs subcommand `subcommand` on the same target.
+fn command_for(subcommand: &str, arguments: &ReplayArguments) -> String {
+    let words: Vec<_> = target_arguments(arguments)
+        .iter()
+        .map(|word| shell_quote(word))
+        .collect();
+    format!("{} {subcommand} {}", program(), words.join(" "))
 }
 
 /// Returns report lines that suggest further commands for a failed run. `target` identifies
 /// the run on the command line, and `stem` is the prefix of output file names.
 pub(super) fn further_commands(target: &str, stem: &str) -> [String; 2] {
     let program = program();
-    let page = quoted(&format!("{stem}.html"));
+    let page = shell_quote(&format!("{stem}.html"));
     [
         format!("view as HTML: {program} trace {target} --format html --output {page}"),
         format!("compare with a passing run: {program} diff {target}"),
     ]
 }
 
-fn tell(
+fn write_result(
     arguments: &ReplayArguments,
     first: &mut PlannedRun,
     difference: Option<Outcome>,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let same = difference.is_none();
+    let is_same = difference.is_none();
     if let Some(diverged) = difference {
         first.run.report.outcome = diverged;
     }
     let report = &first.run.report;
-    let (command, trace) = (again("replay", arguments), again("trace", arguments));
+    let (command, trace) = (
+        command_for("replay", arguments),
+        command_for("trace", arguments),
+    );
     let trace = format!("{trace} --numbers");
-    if same {
+    if is_same {
         output.line(match report.known_digest() {
             Some(digest) => format!(
                 "same digest in two processes: {digest}, {} records",
@@ -178,7 +192,10 @@ fn tell(
         };
         let plan = &first.plan;
         let stem = format!("{}-{}", plan.scenario, plan.seed);
-        let target: Vec<_> = words(arguments).iter().map(|word| quoted(word)).collect();
+        let target: Vec<_> = target_arguments(arguments)
+            .iter()
+            .map(|word| shell_quote(word))
+            .collect();
         let target = target.join(" ");
         let mut more = Vec::new();
         // The other commands need a trace.

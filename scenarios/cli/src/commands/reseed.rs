@@ -14,7 +14,7 @@ use crate::exit_code::ExitCode;
 const EVENTS_MAX: usize = 12;
 
 /// Width of the bar for a probability of 1.
-const BAR: f64 = 20.0;
+const BAR_WIDTH: f64 = 20.0;
 
 /// Repeats a failed run, reseeding it at time `after`, or at several times if `after` is
 /// `None`.
@@ -50,12 +50,12 @@ pub(super) fn reseed(
     let runs = arguments.runs;
     if let Some(after) = after {
         let point = chance_after(scenario, &first, after, runs, watchdog).map_err(failed)?;
-        output.line(line(&point))?;
+        output.line(format_point(&point))?;
         return Ok(ExitCode::Passed);
     }
     let points = curve(scenario, &first, runs, watchdog).map_err(failed)?;
     for point in &points {
-        output.line(line(point))?;
+        output.line(format_point(point))?;
     }
     let Some(step) = steepest(&points) else {
         output.line(
@@ -75,10 +75,10 @@ pub(super) fn reseed(
     Ok(ExitCode::Passed)
 }
 
-fn line(point: &CurvePoint) -> String {
-    let width = (point.probability() * BAR).round();
+fn format_point(point: &CurvePoint) -> String {
+    let width = (point.probability() * BAR_WIDTH).round();
     let bar: String = (0..20)
-        .map(|place| if f64::from(place) < width { '#' } else { '.' })
+        .map(|column| if f64::from(column) < width { '#' } else { '.' })
         .collect();
     format!(
         "  +{:<14} {bar} {:>3} of {}",

@@ -11,13 +11,13 @@ use steadfast_sim::sweep::{
 };
 use steadfast_sim::trace::Digest;
 
-use super::kinds::{FailedRun, Kinds};
-use super::runs::{OneRun, Runs};
+use super::groups::{FailedRun, FailureGroups};
+use super::runs::{RunId, RunSet};
 use crate::cli::Shard;
 
 /// A batch of consecutive runs, stored as one line of a journal.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(super) struct Portion {
+pub(super) struct Batch {
     /// The digests of the runs, in run order.
     digests: Digests,
     /// The failed runs, in run order.
@@ -34,7 +34,7 @@ pub(super) struct Portion {
 struct Digests(Vec<Digest>);
 
 /// Collects runs into a batch.
-pub(super) struct Collector {
+pub(super) struct BatchBuilder {
     names: Vec<&'static str>,
     figures: Figures,
     digests: Vec<Digest>,
@@ -44,15 +44,15 @@ pub(super) struct Collector {
 /// The results of all completed runs of a sweep.
 pub(super) struct Results {
     /// The planned runs.
-    runs: Runs,
+    runs: RunSet,
     /// The last completed run. All earlier runs are complete, too.
-    last: Option<OneRun>,
+    last: Option<RunId>,
     pub(super) done: u64,
     /// The seed before which the sweep stopped as requested. All earlier runs are complete.
     ended_before: Option<u64>,
     scenarios: Vec<ScenarioFigures>,
     faults: BTreeMap<String, FaultFigures>,
-    pub(super) kinds: Kinds,
+    pub(super) groups: FailureGroups,
     pub(super) wall: Duration,
     /// The digests of each scenario, in ascending order of seed.
     digests: Vec<Vec<Digest>>,
@@ -61,17 +61,17 @@ pub(super) struct Results {
 }
 
 /// The combined results of all parts of a sweep.
-pub(super) struct Total {
+pub(super) struct Totals {
     pub(super) seeds: Seeds,
     pub(super) shard: Shard,
     pub(super) scenarios: Vec<ScenarioFigures>,
     pub(super) faults: BTreeMap<String, FaultFigures>,
-    pub(super) kinds: Kinds,
+    pub(super) groups: FailureGroups,
     pub(super) wall: Duration,
     pub(super) digest: Digest,
 }
 
-impl Collector {
+impl BatchBuilder {
     pub(super) fn new(names: Vec<&'static str>) -> Self {
         Self {
             figures: Figures::new(names.iter().copied()),
@@ -93,10 +93,10 @@ impl Collector {
     }
 
     /// Takes the runs collected since the previous batch.
-    pub(super) fn portion(&mut self, wall: Duration) -> Portion {
+    pub(super) fn take_batch(&mut self, wall: Duration) -> Batch {
         let names = self.names.iter().copied();
         let figures = mem::replace(&mut self.figures, Figures::new(names));
-        Portion {
+        Batch {
             digests: Digests(mem::take(&mut self.digests)),
             failed: mem::take(&mut self.failed),
             scenarios: (figures.scenarios.into_iter())
@@ -110,7 +110,7 @@ impl Collector {
 
 impl Results {
     /// Creates empty results.
-    pub(super) fn new<'a>(runs: Runs, names: impl IntoIterator<Item = &'a str>) -> Self {
+    pub(super) fn new<'a>(runs: RunSet, names: impl IntoIterator<Item = &'a str>) -> Self {
         let figures = Figures::new(names);
         Self {
             runs,
@@ -120,36 +120,36 @@ impl Results {
             digests: vec![Vec::new(); figures.scenarios.len()],
             scenarios: figures.scenarios,
             faults: figures.faults,
-            kinds: Kinds::default(),
+            groups: FailureGroups::default(),
             wall: Duration::ZERO,
             outcomes: BTreeMap::new(),
         }
     }
 
     /// Returns the last completed run.
-    pub(super) const fn last(&self) -> Option<OneRun> {
+    pub(super) const fn last(&self) -> Option<RunId> {
         self.last
     }
 
     /// Returns the planned runs.
-    pub(super) const fn planned(&self) -> Runs {
+    pub(super) const fn planned(&self) -> RunSet {
         self.runs
     }
 
     /// Removes the seeds that a time-limited sweep never started from the planned runs.
-    pub(super) fn forget_rest(&mut self) {
-        let begun = self.last.map_or(0, |last| last.seed.saturating_add(1));
-        self.runs = self.runs.before(begun);
+    pub(super) fn drop_unstarted_seeds(&mut self) {
+        let started = self.last.map_or(0, |last| last.seed.saturating_add(1));
+        self.runs = self.runs.before(started);
     }
 
     /// Returns the planned runs, up to the seed at which the sweep stopped, if any.
-    pub(super) fn runs(&self) -> Runs {
+    pub(super) fn runs(&self) -> RunSet {
         self.ended_before
             .map_or(self.runs, |seed| self.runs.before(seed))
     }
 
     /// Returns `true` if no run is missing.
-    pub(super) fn are_complete(&self) -> bool {
+    pub(super) fn is_complete(&self) -> bool {
         self.done == self.runs().count()
     }
 
@@ -164,9 +164,9 @@ impl Results {
     }
 
     /// Adds the next batch. Fails if the batch does not belong to this sweep.
-    pub(super) fn absorb(&mut self, portion: Portion) -> Result<(), String> {
+    pub(super) fn add_batch(&mut self, batch: Batch) -> Result<(), String> {
         let mut order = self.runs.after(self.last);
-        for digest in &portion.digests.0 {
+        for digest in &batch.digests.0 {
             let run = order
                 .next()
                 .ok_or("the batch has more runs than the sweep")?;
@@ -175,22 +175,22 @@ impl Results {
             self.done += 1;
             self.ended_before = None;
         }
-        self.wall += portion.wall;
-        for failed in portion.failed {
+        self.wall += batch.wall;
+        for failed in batch.failed {
             let mut names = self.scenarios.iter().map(|scenario| &scenario.name);
             let scenario = names.position(|name| *name == failed.scenario);
             let scenario = scenario.ok_or("the batch has a scenario that is not in the sweep")?;
             let outcome = failed.outcome.clone();
             self.outcomes.insert((scenario, failed.seed), outcome);
-            self.kinds.add(failed);
+            self.groups.add(failed);
         }
-        add_up(&mut self.scenarios, &portion.scenarios);
-        add_up_faults(&mut self.faults, &portion.faults);
+        accumulate(&mut self.scenarios, &batch.scenarios);
+        accumulate_faults(&mut self.faults, &batch.faults);
         Ok(())
     }
 }
 
-impl Total {
+impl Totals {
     /// Combines the parts of one sweep. `parts` must not be empty.
     pub(super) fn of(parts: Vec<Results>) -> Self {
         let digest = digest(&parts);
@@ -209,7 +209,7 @@ impl Total {
             shard,
             scenarios: first.scenarios,
             faults: first.faults,
-            kinds: first.kinds,
+            groups: first.groups,
             wall: first.wall,
             digest,
         };
@@ -217,9 +217,9 @@ impl Total {
             .map(|scenario| scenario.name.clone())
             .collect();
         for part in parts {
-            add_up(&mut total.scenarios, &part.scenarios);
-            add_up_faults(&mut total.faults, &part.faults);
-            total.kinds.absorb(part.kinds, &names);
+            accumulate(&mut total.scenarios, &part.scenarios);
+            accumulate_faults(&mut total.faults, &part.faults);
+            total.groups.merge(part.groups, &names);
             total.wall += part.wall;
         }
         total
@@ -234,7 +234,7 @@ impl Total {
 }
 
 /// Adds `figures` to the totals of the matching scenarios.
-fn add_up(sums: &mut [ScenarioFigures], figures: &[ScenarioFigures]) {
+fn accumulate(sums: &mut [ScenarioFigures], figures: &[ScenarioFigures]) {
     for scenario in figures {
         if let Some(sum) = sums.iter_mut().find(|sum| sum.name == scenario.name) {
             sum.absorb(scenario);
@@ -243,7 +243,7 @@ fn add_up(sums: &mut [ScenarioFigures], figures: &[ScenarioFigures]) {
 }
 
 /// Adds `figures` to the totals of the matching faults.
-fn add_up_faults(
+fn accumulate_faults(
     sums: &mut BTreeMap<String, FaultFigures>,
     figures: &BTreeMap<String, FaultFigures>,
 ) {
@@ -303,7 +303,7 @@ mod tests {
 
     const NAMES: [&str; 3] = ["a", "b", "c"];
 
-    fn result(run: OneRun) -> SeedResult {
+    fn result(run: RunId) -> SeedResult {
         let outcome = match (run.seed + run.scenario as u64) % 4 {
             0 => Outcome::Stalled {
                 bound: "liveness".to_owned(),
@@ -331,30 +331,32 @@ mod tests {
     }
 
     /// Completes all runs, in small batches.
-    fn done(runs: Runs) -> Results {
+    fn done(runs: RunSet) -> Results {
         let mut results = Results::new(runs, NAMES);
-        let mut collector = Collector::new(NAMES.to_vec());
+        let mut builder = BatchBuilder::new(NAMES.to_vec());
         for run in runs.after(None) {
             let result = result(run);
             let has_failed = result.planned.run.report.outcome != Outcome::Passed;
             let failed = has_failed.then(|| FailedRun::new(&result.planned, true));
-            collector.add(&result, failed);
-            if collector.count() == 4 {
-                let portion = collector.portion(Duration::from_secs(1));
+            builder.add(&result, failed);
+            if builder.count() == 4 {
+                let batch = builder.take_batch(Duration::from_secs(1));
                 // Round-trip through the journal format.
-                let line = serde_json::to_string(&portion).unwrap();
-                assert_eq!(serde_json::from_str::<Portion>(&line).unwrap(), portion);
-                results.absorb(portion).unwrap();
+                let line = serde_json::to_string(&batch).unwrap();
+                assert_eq!(serde_json::from_str::<Batch>(&line).unwrap(), batch);
+                results.add_batch(batch).unwrap();
             }
         }
-        results.absorb(collector.portion(Duration::ZERO)).unwrap();
-        assert!(results.are_complete());
+        results
+            .add_batch(builder.take_batch(Duration::ZERO))
+            .unwrap();
+        assert!(results.is_complete());
         results
     }
 
     #[test]
-    fn the_digest_is_that_of_runs_in_the_order_of_scenarios_and_seeds() {
-        let runs = |shard: &str| Runs {
+    fn digest_is_independent_of_sharding_and_execution_order() {
+        let runs = |shard: &str| RunSet {
             scenarios: NAMES.len(),
             seeds: "5..16".parse().unwrap(),
             shard: shard.parse().unwrap(),
@@ -362,39 +364,45 @@ mod tests {
         let mut figures = Figures::new(NAMES);
         for scenario in 0..NAMES.len() {
             for seed in 5..16 {
-                figures.add(&result(OneRun { seed, scenario }));
+                figures.add(&result(RunId { seed, scenario }));
             }
         }
-        let whole = Total::of(vec![done(runs("1/1"))]);
+        let whole = Totals::of(vec![done(runs("1/1"))]);
         let shards = ["4/4", "1/4", "3/4", "2/4"].map(|shard| done(runs(shard)));
-        let merged = Total::of(shards.into());
+        let merged = Totals::of(shards.into());
         for total in [whole, merged] {
             assert_eq!(total.digest, figures.digest());
             assert_eq!(total.scenarios, figures.scenarios);
-            let kinds = total.kinds.iter();
-            let kinds: Vec<_> = kinds.map(|kind| (&*kind.scenario, &*kind.seeds)).collect();
+            let groups = total.groups.iter();
+            let groups: Vec<_> = groups
+                .map(|group| (&*group.scenario, &*group.seeds))
+                .collect();
             let expected: [(&str, &[u64]); 3] =
                 [("c", &[6, 10, 14]), ("b", &[7, 11, 15]), ("a", &[8, 12])];
-            assert_eq!(kinds, expected);
+            assert_eq!(groups, expected);
         }
     }
 
     #[test]
     fn batch_of_another_sweep_is_rejected() {
-        let runs = Runs {
+        let runs = RunSet {
             scenarios: NAMES.len(),
             seeds: "0..1".parse().unwrap(),
             shard: Shard::WHOLE,
         };
         let mut results = done(runs);
-        let mut collector = Collector::new(NAMES.to_vec());
-        collector.add(
-            &result(OneRun {
+        let mut builder = BatchBuilder::new(NAMES.to_vec());
+        builder.add(
+            &result(RunId {
                 seed: 1,
                 scenario: 0,
             }),
             None,
         );
-        assert!(results.absorb(collector.portion(Duration::ZERO)).is_err());
+        assert!(
+            results
+                .add_batch(builder.take_batch(Duration::ZERO))
+                .is_err()
+        );
     }
 }

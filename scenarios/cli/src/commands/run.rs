@@ -13,15 +13,15 @@ use steadfast_sim::Scenario;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{Hunt, PoolError, SeedResult, Seeds, Sweep, Watchdog};
 
-use super::failures::{Failures, REPORTS_MAX, current_build};
+use super::failures::{FailureHandler, REPORTS_MAX, current_build};
 use super::journal::{Header, Journal};
 use super::junit::JunitFile;
 use super::next_steps;
 use super::progress::{self, Progress};
-use super::results::{Collector, Results, Total};
-use super::runs::{OneRun, Runs};
-use super::summary::{Ending, Summary, write_all};
-use crate::cli::{CommandError, Format, Interruption, Output, RunArguments, Subject, Subjects};
+use super::results::{BatchBuilder, Results, Totals};
+use super::runs::{RunId, RunSet};
+use super::summary::{Summary, SummaryOptions, write_all};
+use crate::cli::{Catalogue, CommandError, Entry, Format, Interruption, Output, RunArguments};
 use crate::exit_code::ExitCode;
 
 /// Default number of seeds per scenario.
@@ -31,86 +31,86 @@ const SEEDS_DEFAULT: u64 = 100;
 const RUNS_MAX: u64 = 100_000_000;
 
 /// Number of runs, and time, after which a batch is written to the journal.
-const PORTION_RUNS_MAX: usize = 10_000;
-const PORTION_TIME: Duration = Duration::from_secs(5);
+const BATCH_RUNS_MAX: usize = 10_000;
+const BATCH_INTERVAL: Duration = Duration::from_secs(5);
 
 pub(super) fn run(
     arguments: &RunArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = chosen(arguments, subjects, |subject| subject.caught_by.is_none())?;
+    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
-    let runs = Runs {
+    let runs = RunSet {
         scenarios: scenarios.len(),
         seeds: arguments.range(SEEDS_DEFAULT)?,
         shard: arguments.shard,
     };
-    let failures = Failures::open(arguments, &subjects.builtins)?;
+    let failures = FailureHandler::open(arguments, &catalogue.builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
-    let mut sweep = Sweeping::open(arguments, names, runs, failures)?;
-    junit.as_mut().map_or(Ok(()), JunitFile::begin)?;
-    let interruption = Interruption::awaited()?;
+    let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
+    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let interruption = Interruption::install()?;
     let error = sweep.run(&scenarios, &interruption, output);
-    let Sweeping {
+    let SeedSweep {
         results,
         failures,
         journal,
         ..
     } = &mut sweep;
-    let shrunk = failures.shrink(&mut results.kinds, &scenarios, &interruption, |small| {
-        journal.as_mut().map_or(Ok(()), |it| it.add_small(small))
+    let shrunk = failures.shrink(&mut results.groups, &scenarios, &interruption, |shrunk| {
+        journal.as_mut().map_or(Ok(()), |it| it.add_shrunk(shrunk))
     });
-    failures.tell_unwritten();
+    failures.report_unwritten();
     let error = error.or(shrunk.err());
     if let Some(error) = &error {
         // Still report the results collected before the error.
-        error.tell();
+        error.print();
     }
-    let is_complete = sweep.results.are_complete();
+    let is_complete = sweep.results.is_complete();
     if !is_complete && arguments.time.is_some() {
-        sweep.results.forget_rest();
+        sweep.results.drop_unstarted_seeds();
     }
-    let ending = Ending {
+    let options = SummaryOptions {
         planned: (!is_complete).then(|| sweep.results.planned().count()),
-        was_interrupted: interruption.is_wanted(),
+        was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
         reports: REPORTS_MAX,
         verbose: arguments.verbose,
     };
-    let summary = Summary::new(Total::of(vec![sweep.results]), ending);
+    let summary = Summary::new(Totals::of(vec![sweep.results]), options);
     write_all(
         &summary,
         arguments.format,
         junit,
-        &subjects.builtins,
+        &catalogue.builtins,
         output,
     )?;
     if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
-        next_steps::after_sweep(subjects, arguments.verbose, output)?;
+        next_steps::after_sweep(catalogue, arguments.verbose, output)?;
     }
     Ok(summary.worst())
 }
 
 /// A sweep in progress.
-struct Sweeping<'a> {
+struct SeedSweep<'a> {
     arguments: &'a RunArguments,
-    collector: Collector,
+    builder: BatchBuilder,
     results: Results,
     journal: Option<Journal>,
-    failures: Failures<'a>,
+    failures: FailureHandler<'a>,
     /// Time since the last batch.
     since: Stopwatch,
 }
 
-impl<'a> Sweeping<'a> {
+impl<'a> SeedSweep<'a> {
     /// Opens the journal, if any, and loads the runs that are already complete.
     fn open(
         arguments: &'a RunArguments,
         names: Vec<&'static str>,
-        runs: Runs,
-        failures: Failures<'a>,
+        runs: RunSet,
+        failures: FailureHandler<'a>,
     ) -> Result<Self, CommandError> {
         let (journal, results) = match &arguments.journal {
             None => (None, Results::new(runs, names.iter().copied())),
@@ -123,7 +123,7 @@ impl<'a> Sweeping<'a> {
         };
         Ok(Self {
             arguments,
-            collector: Collector::new(names),
+            builder: BatchBuilder::new(names),
             results,
             journal,
             failures,
@@ -138,7 +138,7 @@ impl<'a> Sweeping<'a> {
         interruption: &Interruption,
         output: &mut Output,
     ) -> Option<CommandError> {
-        if self.is_over() {
+        if self.should_stop() {
             return None;
         }
         let runs = self.results.planned();
@@ -153,65 +153,66 @@ impl<'a> Sweeping<'a> {
         let bar = progress.bar();
         let since = Stopwatch::start();
         let last = self.results.last();
-        let boundary = Boundary::after(last, self.results.done);
+        let cutoff = Cutoff::after(last, self.results.done);
         let is_time_over = || time.is_some_and(|time| since.elapsed() >= time);
         let hunts = runs
             .after(last)
-            .take_while(|run| boundary.passes(*run, is_time_over))
+            .take_while(|run| cutoff.admits(*run, is_time_over))
             .map(|run| Hunt {
                 scenario: run.scenario,
                 first: run.seed,
                 seeds_max: 1,
             });
-        let sweep = sweep(scenarios.to_vec(), self.arguments).stopped_by(interruption.flag());
-        let mut trouble = None;
+        let sweep =
+            configured_sweep(scenarios.to_vec(), self.arguments).stopped_by(interruption.flag());
+        let mut failure = None;
         self.since = Stopwatch::start();
         let swept = sweep.hunt(
             hunts,
-            |result| progress.take(result),
-            |result| match bar.suspend(|| self.take(&result, output)) {
+            |result| progress.record(result),
+            |result| match bar.suspend(|| self.record(&result, output)) {
                 Ok(flow) => flow,
                 Err(error) => {
-                    trouble = Some(error);
+                    failure = Some(error);
                     ControlFlow::Break(())
                 }
             },
         );
         bar.finish_and_clear();
-        let trouble = trouble.or_else(|| swept.err().map(|error| failed(&error)));
-        trouble.or_else(|| self.finish(&boundary).err())
+        let failure = failure.or_else(|| swept.err().map(|error| sweep_error(&error)));
+        failure.or_else(|| self.finish(&cutoff).err())
     }
 
     /// Returns `true` if no more runs should be started.
-    fn is_over(&self) -> bool {
-        let has_failed = self.results.kinds.len() > 0;
+    fn should_stop(&self) -> bool {
+        let has_failed = self.results.groups.len() > 0;
         self.results.done == self.results.planned().count()
             || (self.arguments.fail_fast && has_failed)
     }
 
     /// Processes the next result.
-    fn take(
+    fn record(
         &mut self,
         result: &SeedResult,
         output: &mut Output,
     ) -> Result<ControlFlow<()>, CommandError> {
         let planned = &result.planned;
-        let Some(failed) = self.failures.take(planned, true, &self.results.kinds) else {
-            self.collector.add(result, None);
-            let is_due = self.since.elapsed() >= PORTION_TIME;
-            if is_due || self.collector.count() >= PORTION_RUNS_MAX {
+        let Some(failed) = self.failures.record(planned, true, &self.results.groups) else {
+            self.builder.add(result, None);
+            let is_due = self.since.elapsed() >= BATCH_INTERVAL;
+            if is_due || self.builder.count() >= BATCH_RUNS_MAX {
                 self.flush()?;
             }
             return Ok(ControlFlow::Continue(()));
         };
         let command = failed.command("replay");
-        let known = self.results.kinds.len();
-        self.collector.add(result, Some(failed));
+        let known = self.results.groups.len();
+        self.builder.add(result, Some(failed));
         self.flush()?;
         if self.arguments.fail_fast {
             return Ok(ControlFlow::Break(()));
         }
-        let is_new = self.results.kinds.len() > known;
+        let is_new = self.results.groups.len() > known;
         if is_new && known < REPORTS_MAX {
             self.failures.announce(planned, &command, output)?;
         }
@@ -220,39 +221,39 @@ impl<'a> Sweeping<'a> {
 
     /// Adds the collected batch to the journal and the results.
     fn flush(&mut self) -> Result<(), CommandError> {
-        if self.collector.count() == 0 {
+        if self.builder.count() == 0 {
             return Ok(());
         }
-        let portion = self.collector.portion(self.since.elapsed());
+        let batch = self.builder.take_batch(self.since.elapsed());
         self.since = Stopwatch::start();
         let written = match &mut self.journal {
-            Some(journal) => journal.add(&portion),
+            Some(journal) => journal.add(&batch),
             None => Ok(()),
         };
         if written.is_err() {
             // Nothing may be appended after a partially written line.
             self.journal = None;
         }
-        let absorbed = self.results.absorb(portion).map_err(|error| {
+        let added = self.results.add_batch(batch).map_err(|error| {
             CommandError::internal(
                 "cannot record the sweep's results",
                 &io::Error::other(error),
             )
         });
-        written.and(absorbed)
+        written.and(added)
     }
 
     /// Flushes the last batch and records where the sweep stopped.
-    fn finish(&mut self, boundary: &Boundary) -> Result<(), CommandError> {
+    fn finish(&mut self, cutoff: &Cutoff) -> Result<(), CommandError> {
         self.flush()?;
-        if let Some(seed) = boundary.ended_before.get()
+        if let Some(seed) = cutoff.ended_before.get()
             // Fails if the sweep was interrupted before its last runs completed.
             && self.results.end_before(seed).is_ok()
             && let Some(journal) = &mut self.journal
         {
             journal.end_before(seed)?;
         }
-        if boundary.has_hit_bound.get() {
+        if cutoff.has_hit_limit.get() {
             return Err(CommandError::usage(
                 format!("a sweep is limited to {RUNS_MAX} runs; the remaining seeds were skipped"),
                 "run the remaining seeds separately, or split the sweep with --shard",
@@ -264,89 +265,92 @@ impl<'a> Sweeping<'a> {
 
 /// Stops a sweep early only between seeds, so that the result equals that of a sweep over
 /// fewer seeds.
-struct Boundary {
+struct Cutoff {
     /// The most recently started seed.
-    begun: Cell<Option<u64>>,
+    started: Cell<Option<u64>>,
     runs: Cell<u64>,
     ended_before: Cell<Option<u64>>,
-    has_hit_bound: Cell<bool>,
+    has_hit_limit: Cell<bool>,
 }
 
-impl Boundary {
-    fn after(last: Option<OneRun>, done: u64) -> Self {
+impl Cutoff {
+    fn after(last: Option<RunId>, done: u64) -> Self {
         Self {
-            begun: Cell::new(last.map(|last| last.seed)),
+            started: Cell::new(last.map(|last| last.seed)),
             runs: Cell::new(done),
             ended_before: Cell::new(None),
-            has_hit_bound: Cell::new(false),
+            has_hit_limit: Cell::new(false),
         }
     }
 
-    /// Returns `true` if `run` should be started. `is_over` returns `true` once the sweep
+    /// Returns `true` if `run` should be started. `should_stop` returns `true` once the sweep
     /// should stop.
-    fn passes(&self, run: OneRun, is_over: impl Fn() -> bool) -> bool {
-        let begins = self.begun.replace(Some(run.seed)) != Some(run.seed);
+    fn admits(&self, run: RunId, should_stop: impl Fn() -> bool) -> bool {
+        let starts_seed = self.started.replace(Some(run.seed)) != Some(run.seed);
         let is_first = self.runs.get() == 0;
         self.runs.set(self.runs.get() + 1);
-        if !begins || is_first {
+        if !starts_seed || is_first {
             return true;
         }
-        self.has_hit_bound.set(self.runs.get() > RUNS_MAX);
-        let passes = !self.has_hit_bound.get() && !is_over();
-        if !passes {
+        self.has_hit_limit.set(self.runs.get() > RUNS_MAX);
+        let admits = !self.has_hit_limit.get() && !should_stop();
+        if !admits {
             self.ended_before.set(Some(run.seed));
         }
-        passes
+        admits
     }
 }
 
-/// Returns the named scenarios, or all that match `kind` if none is named.
-pub(super) fn chosen(
+/// Returns the named scenarios, or all that match `filter` if none is named.
+pub(super) fn selected(
     arguments: &RunArguments,
-    subjects: &Subjects,
-    kind: impl Fn(&Subject) -> bool,
+    catalogue: &Catalogue,
+    filter: impl Fn(&Entry) -> bool,
 ) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
-    named_or_all(&arguments.scenarios, subjects, "run", kind)
+    named_or_all(&arguments.scenarios, catalogue, "run", filter)
 }
 
-/// Like [`chosen`], but for any command.
+/// Like [`selected`], but for any command.
 pub(super) fn named_or_all(
     names: &[String],
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     command: &str,
-    kind: impl Fn(&Subject) -> bool,
+    filter: impl Fn(&Entry) -> bool,
 ) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
     if names.is_empty() {
-        let all = subjects.iter().filter(|subject| kind(subject));
-        let all: Vec<_> = all.map(|subject| subject.scenario.clone()).collect();
+        let all = catalogue.iter().filter(|entry| filter(entry));
+        let all: Vec<_> = all.map(|entry| entry.scenario.clone()).collect();
         if all.is_empty() {
             return Err(CommandError::usage("there is nothing to run", "see `list`"));
         }
         return Ok(all);
     }
-    let mut chosen: Vec<Arc<dyn Scenario>> = Vec::new();
+    let mut selected: Vec<Arc<dyn Scenario>> = Vec::new();
     for name in names {
-        let subject = subjects.find(name, command)?;
-        if chosen.iter().all(|scenario| scenario.name() != name) {
-            chosen.push(subject.scenario.clone());
+        let entry = catalogue.find(name, command)?;
+        if selected.iter().all(|scenario| scenario.name() != name) {
+            selected.push(entry.scenario.clone());
         }
     }
-    Ok(chosen)
+    Ok(selected)
 }
 
-pub(super) fn seeds_or(arguments: &RunArguments, count: u64) -> Seeds {
+pub(super) fn seeds_or_first(arguments: &RunArguments, count: u64) -> Seeds {
     arguments
         .seeds
         .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"))
 }
 
-pub(super) fn sweep(scenarios: Vec<Arc<dyn Scenario>>, arguments: &RunArguments) -> Sweep {
+pub(super) fn configured_sweep(
+    scenarios: Vec<Arc<dyn Scenario>>,
+    arguments: &RunArguments,
+) -> Sweep {
     let watchdog = Watchdog::new(arguments.watchdog.limit());
-    sweep_by(scenarios, arguments.jobs, watchdog)
+    new_sweep(scenarios, arguments.jobs, watchdog)
 }
 
 /// Creates a sweep with `jobs` workers, by default one per CPU.
-pub(super) fn sweep_by(
+pub(super) fn new_sweep(
     scenarios: Vec<Arc<dyn Scenario>>,
     jobs: Option<usize>,
     watchdog: Watchdog,
@@ -356,10 +360,10 @@ pub(super) fn sweep_by(
 }
 
 /// Creates a progress bar for `total` items.
-pub(super) fn progress(total: u64) -> ProgressBar {
+pub(super) fn counter(total: u64) -> ProgressBar {
     progress::bar(total, "{bar:40} {pos}/{len} {per_sec} {eta} left")
 }
 
-pub(super) fn failed(error: &PoolError) -> CommandError {
+pub(super) fn sweep_error(error: &PoolError) -> CommandError {
     CommandError::internal("the sweep failed", error)
 }

@@ -6,7 +6,7 @@ use crate::cli::Shard;
 
 /// Every combination of seed and scenario, or one shard of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Runs {
+pub(super) struct RunSet {
     /// Number of scenarios.
     pub(super) scenarios: usize,
     pub(super) seeds: Seeds,
@@ -15,27 +15,27 @@ pub(super) struct Runs {
 
 /// One run: a seed and a scenario index. Runs are executed in ascending order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct OneRun {
+pub(super) struct RunId {
     pub(super) seed: u64,
     pub(super) scenario: usize,
 }
 
-impl Runs {
+impl RunSet {
     /// Returns the runs after `last`, or all runs, in execution order. Each seed is run
     /// with all scenarios before the next seed, so the first runs cover every scenario.
-    pub(super) fn after(self, last: Option<OneRun>) -> impl Iterator<Item = OneRun> {
+    pub(super) fn after(self, last: Option<RunId>) -> impl Iterator<Item = RunId> {
         let range = self.seeds.range();
         let first = last.map_or(range.start, |last| last.seed);
         let runs = (first..range.end).flat_map(move |seed| {
-            (0..self.scenarios).map(move |scenario| OneRun { seed, scenario })
+            (0..self.scenarios).map(move |scenario| RunId { seed, scenario })
         });
-        runs.filter(move |run| Some(*run) > last && self.has(*run))
+        runs.filter(move |run| Some(*run) > last && self.contains(*run))
     }
 
     /// Returns the seeds of one scenario, in ascending order.
     pub(super) fn seeds_of(self, scenario: usize) -> impl Iterator<Item = u64> {
         let range = self.seeds.range();
-        let first = range.start.saturating_add(self.first_of(scenario));
+        let first = range.start.saturating_add(self.offset_of(scenario));
         let step = usize::try_from(self.shard.count()).unwrap_or(usize::MAX);
         (first..range.end).step_by(step)
     }
@@ -51,7 +51,7 @@ impl Runs {
     /// Returns the number of runs.
     pub(super) fn count(self) -> u64 {
         let of_scenario = |scenario| {
-            let seeds = self.seeds.count().saturating_sub(self.first_of(scenario));
+            let seeds = self.seeds.count().saturating_sub(self.offset_of(scenario));
             seeds.div_ceil(self.shard.count())
         };
         (0..self.scenarios)
@@ -61,14 +61,14 @@ impl Runs {
 
     /// Returns the offset of the scenario's first seed in this shard from the start of the
     /// range.
-    const fn first_of(self, scenario: usize) -> u64 {
+    const fn offset_of(self, scenario: usize) -> u64 {
         let shards = self.shard.count();
         (self.shard.number() - 1 + shards - scenario as u64 % shards) % shards
     }
 
     /// Returns `true` if the run is in this shard. Each scenario starts at a different
     /// shard, so both scenarios and seeds are spread evenly across shards.
-    fn has(self, run: OneRun) -> bool {
+    fn contains(self, run: RunId) -> bool {
         let shards = self.shard.count();
         let index = run.seed - self.seeds.range().start;
         (index % shards + run.scenario as u64 % shards) % shards == self.shard.number() - 1
@@ -79,8 +79,8 @@ impl Runs {
 mod tests {
     use super::*;
 
-    fn runs(scenarios: usize, seeds: &str, shard: &str) -> Runs {
-        Runs {
+    fn runs(scenarios: usize, seeds: &str, shard: &str) -> RunSet {
+        RunSet {
             scenarios,
             seeds: seeds.parse().unwrap(),
             shard: shard.parse().unwrap(),
@@ -88,14 +88,14 @@ mod tests {
     }
 
     #[test]
-    fn the_first_runs_touch_all_scenarios() {
+    fn first_runs_cover_all_scenarios() {
         let first = runs(3, "5..9", "1/1").after(None).take(4);
         let first: Vec<_> = first.map(|run| (run.scenario, run.seed)).collect();
         assert_eq!(first, [(0, 5), (1, 5), (2, 5), (0, 6)]);
     }
 
     #[test]
-    fn shards_are_even_and_together_the_whole() {
+    fn shards_partition_the_runs_evenly() {
         for (scenarios, seeds, shards) in [(3, "7..17", 4), (4, "0..10", 2), (5, "3..5", 7)] {
             let whole = runs(scenarios, seeds, "1/1");
             assert_eq!(whole.count(), whole.after(None).count() as u64);
@@ -129,7 +129,7 @@ mod tests {
     }
 
     #[test]
-    fn the_largest_ranges_can_be_counted() {
+    fn count_of_a_huge_range_saturates() {
         let all = format!("0..{}", u64::MAX);
         assert_eq!(runs(1, &all, "1/1").count(), u64::MAX);
         assert_eq!(runs(9, &all, "1/1").count(), u64::MAX);

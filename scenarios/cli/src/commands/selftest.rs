@@ -10,7 +10,7 @@ use steadfast_sim::sweep::{Keep, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::{Difference, file, first_difference};
 use steadfast_sim::{Build, Scenario};
 
-use crate::cli::{CommandError, Output, SelftestArguments, Subjects, program};
+use crate::cli::{Catalogue, CommandError, Output, SelftestArguments, program};
 use crate::exit_code::ExitCode;
 
 /// Maximum number of attempts to reproduce a divergence in order to locate it.
@@ -18,27 +18,27 @@ const ATTEMPTS_MAX: usize = 3;
 
 pub(super) fn selftest(
     arguments: &SelftestArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = chosen(arguments, subjects)?;
+    let scenarios = selected(arguments, catalogue)?;
     if arguments.digests {
         return print_digests(arguments, &scenarios, output);
     }
     let mut worst = ExitCode::Passed;
     for scenario in &scenarios {
         let name = scenario.name();
-        let mut words = vec!["selftest", name, "--digests", "--seeds"];
+        let mut args = vec!["selftest", name, "--digests", "--seeds"];
         let (seeds, seconds) = (
             arguments.seeds.to_string(),
             arguments.watchdog.limit().as_secs().to_string(),
         );
-        words.extend([&*seeds, "--watchdog", &*seconds]);
-        let (mut first, mut second) = (start(&words, &[])?, start(&words, OTHER_ENVIRONMENT)?);
+        args.extend([&*seeds, "--watchdog", &*seconds]);
+        let (mut first, mut second) = (spawn(&args, &[])?, spawn(&args, OTHER_ENVIRONMENT)?);
         let (left, right) = (lines(&mut first)?, lines(&mut second)?);
         let differs = left.iter().zip(&right).find(|(left, right)| left != right);
         if let Some((left, right)) = differs {
-            tell(name, (left, right), output)?;
+            write_divergence(name, (left, right), output)?;
             worst = ExitCode::Diverged;
         } else if left.len() == right.len() && left.len() as u64 == arguments.seeds.count() {
             let count = left.len();
@@ -51,25 +51,23 @@ pub(super) fn selftest(
                 left.len(),
                 right.len()
             );
-            return Err(failed(&*Box::<dyn Error>::from(found)));
+            return Err(comparison_error(&*Box::<dyn Error>::from(found)));
         }
     }
     Ok(worst)
 }
 
-fn chosen(
+fn selected(
     arguments: &SelftestArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
 ) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
     if arguments.scenarios.is_empty() {
-        let all = subjects
-            .iter()
-            .filter(|subject| subject.caught_by.is_none());
-        return Ok(all.map(|subject| subject.scenario.clone()).collect());
+        let all = catalogue.iter().filter(|entry| entry.caught_by.is_none());
+        return Ok(all.map(|entry| entry.scenario.clone()).collect());
     }
     let names = arguments.scenarios.iter();
     names
-        .map(|name| Ok(subjects.find(name, "selftest")?.scenario.clone()))
+        .map(|name| Ok(catalogue.find(name, "selftest")?.scenario.clone()))
         .collect()
 }
 
@@ -83,7 +81,7 @@ fn print_digests(
     for scenario in scenarios {
         for seed in arguments.seeds.range() {
             let planned = run_isolated(&**scenario, Source::Seed(seed), Keep::Report, watchdog)
-                .map_err(|error| failed(&error))?;
+                .map_err(|error| comparison_error(&error))?;
             let report = planned.run.report;
             let (outcome, digest) = (report.outcome.key(), report.digest);
             output.line(format!(
@@ -97,13 +95,17 @@ fn print_digests(
 
 /// Reports where two runs of a seed diverge. The divergence may move between attempts, or
 /// not recur.
-fn tell(name: &str, (left, right): (&str, &str), output: &mut Output) -> Result<(), CommandError> {
+fn write_divergence(
+    name: &str,
+    (left, right): (&str, &str),
+    output: &mut Output,
+) -> Result<(), CommandError> {
     let (seed, expected) = left.split_once(' ').unwrap_or((left, ""));
     let (_, found) = right.split_once(' ').unwrap_or((right, ""));
     let mut difference = None;
     for _ in 0..ATTEMPTS_MAX {
-        let words = ["trace", name, "--seed", seed, "--format", "json"];
-        let (first, second) = (start(&words, &[])?, start(&words, OTHER_ENVIRONMENT)?);
+        let args = ["trace", name, "--seed", seed, "--format", "json"];
+        let (first, second) = (spawn(&args, &[])?, spawn(&args, OTHER_ENVIRONMENT)?);
         let traces = (trace(first)?, trace(second)?);
         difference = first_difference(&traces.0, &traces.1);
         if difference.is_some() {
@@ -128,26 +130,26 @@ fn tell(name: &str, (left, right): (&str, &str), output: &mut Output) -> Result<
 }
 
 /// Spawns this executable with the given arguments and additional environment variables.
-fn start(words: &[&str], environment: &[(&str, &str)]) -> Result<Child, CommandError> {
-    let program = Build::executable_file().map_err(|error| failed(&error))?;
+fn spawn(args: &[&str], environment: &[(&str, &str)]) -> Result<Child, CommandError> {
+    let program = Build::executable_file().map_err(|error| comparison_error(&error))?;
     Command::new(program)
-        .args(words)
+        .args(args)
         .envs(environment.iter().copied())
         .stdin(Stdio::null())
         .stdout(Stdio::piped())
         .spawn()
-        .map_err(|error| failed(&error))
+        .map_err(|error| comparison_error(&error))
 }
 
 fn lines(process: &mut Child) -> Result<Vec<String>, CommandError> {
     let lines: Result<Vec<_>, _> = BufReader::new(stdout(process)).lines().collect();
-    process.wait().map_err(|error| failed(&error))?;
-    lines.map_err(|error| failed(&error))
+    process.wait().map_err(|error| comparison_error(&error))?;
+    lines.map_err(|error| comparison_error(&error))
 }
 
 fn trace(mut process: Child) -> Result<Vec<steadfast_sim::trace::Record>, CommandError> {
     let trace = file::read(BufReader::new(stdout(&mut process)));
-    process.wait().map_err(|error| failed(&error))?;
+    process.wait().map_err(|error| comparison_error(&error))?;
     // A killed run has no trace. The difference in outcomes is still reported.
     Ok(trace.map(|trace| trace.records).unwrap_or_default())
 }
@@ -159,6 +161,6 @@ fn stdout(process: &mut Child) -> Box<dyn Read> {
     }
 }
 
-fn failed(error: &dyn Error) -> CommandError {
+fn comparison_error(error: &dyn Error) -> CommandError {
     CommandError::internal("cannot compare runs across processes", error)
 }

@@ -5,29 +5,29 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as make_small, test_source};
+use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run, test_source};
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
 use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
 
-use super::failures::{capsule_command, current_build, unwritable};
+use super::failures::{capsule_command, capsule_error, current_build};
 use super::target::{Target, source};
-use crate::cli::{Builtins, CommandError, Interruption, Output, ShrinkArguments, Subjects};
+use crate::cli::{Builtins, Catalogue, CommandError, Interruption, Output, ShrinkArguments};
 use crate::exit_code::ExitCode;
 
 pub(super) fn shrink(
     arguments: &ShrinkArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     // Accept capsules from any build: only a failure in this build matters.
-    let target = Target::resolve(subjects, &arguments.target, arguments.seed, true)?;
+    let target = Target::resolve(catalogue, &arguments.target, arguments.seed, true)?;
     let Some((scenario, source)) = source(&target) else {
         return Err(CommandError::usage(
             format!("{} is a trace file, which cannot be run", arguments.target),
             "pass the scenario and seed from its first line",
         ));
     };
-    let folder = CapsuleFolder::open(&arguments.out).map_err(|error| unwritable(&error))?;
+    let folder = CapsuleFolder::open(&arguments.out).map_err(|error| capsule_error(&error))?;
     let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
     let failed = failed_run(scenario, source, watchdog)?;
     let outcome = &failed.run.report.outcome;
@@ -38,12 +38,12 @@ pub(super) fn shrink(
             format!("use `run {name}` to find failing seeds"),
         ));
     }
-    let interruption = Interruption::awaited()?;
+    let interruption = Interruption::install()?;
     let limits = ShrinkLimits::default()
         .time(arguments.time)
         .runs(u64::MAX)
         .stopped_by(interruption.flag());
-    let shrunk = make_small(scenario, &failed, limits, watchdog)
+    let shrunk = shrink_run(scenario, &failed, limits, watchdog)
         .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
     let PlannedRun { plan, run } = &shrunk.planned;
     let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
@@ -56,8 +56,8 @@ pub(super) fn shrink(
     let original = original.unwrap_or_else(|| failed.plan.clone());
     let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
-    let capsule = capsule.map_err(|error| unwritable(&error))?;
-    tell(&shrunk, &capsule, &subjects.builtins, output)?;
+    let capsule = capsule.map_err(|error| capsule_error(&error))?;
+    write_result(&shrunk, &capsule, &catalogue.builtins, output)?;
     Ok(ExitCode::of(outcome))
 }
 
@@ -83,7 +83,7 @@ fn failed_run(
     Ok(first)
 }
 
-fn tell(
+fn write_result(
     shrunk: &Shrunk,
     capsule: &Path,
     builtins: &Builtins,
@@ -129,7 +129,7 @@ pub(super) fn write_test(
         Err(error) => Err(error),
     };
     if let Err(error) = written {
-        CommandError::unwritable(&path, &error).tell();
+        CommandError::unwritable(&path, &error).print();
         return None;
     }
     Some(path)

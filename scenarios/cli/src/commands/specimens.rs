@@ -7,14 +7,16 @@ use serde::Serialize;
 use steadfast_sim::sweep::{Hunt, PlannedRun, SeedResult, Seeds};
 use steadfast_sim::{Outcome, Scenario};
 
-use super::comparison::{self, OtherWays, Row, Sizes, Way, other_ways, sizes};
+use super::comparison::{
+    self, Alternatives, Row, SearchCosts, Sizes, search_with_alternatives, sizes,
+};
 use super::domains::Rows;
 use super::next_steps;
-use super::run::{chosen, failed, progress, seeds_or, sweep};
+use super::run::{configured_sweep, counter, seeds_or_first, selected, sweep_error};
 use super::summary::write_lines;
-use super::table::{Columns, counted};
+use super::table::{Table, pluralize};
 use crate::CaughtBy;
-use crate::cli::{Builtins, CommandError, Format, Interruption, Output, RunArguments, Subjects};
+use crate::cli::{Builtins, Catalogue, CommandError, Format, Interruption, Output, RunArguments};
 use crate::exit_code::ExitCode;
 
 /// Distance between the starting seeds of searches.
@@ -25,10 +27,11 @@ const SEEDS_DEFAULT: u64 = 1_000;
 
 /// The results of all searches for one specimen.
 #[derive(Debug, Serialize)]
-struct Hunted {
+struct SpecimenResult {
     name: &'static str,
     caught_by: String,
-    hunts: u64,
+    #[serde(rename = "hunts")]
+    searches: u64,
     caught: u64,
     /// Number of seeds that each successful search needed, in ascending order.
     seeds: Vec<u64>,
@@ -39,7 +42,7 @@ struct Hunted {
     wrong: Vec<(String, u64)>,
     /// Results of the alternative strategies.
     #[serde(flatten)]
-    other: Option<OtherWays>,
+    alternatives: Option<Alternatives>,
     /// Plan size of the first catch, before and after shrinking.
     #[serde(skip_serializing_if = "Option::is_none")]
     sizes: Option<Sizes>,
@@ -51,15 +54,15 @@ struct Hunted {
 
 pub(super) fn run_specimens(
     arguments: &RunArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = chosen(arguments, subjects, |subject| subject.caught_by.is_some())?;
-    let builtins = &subjects.builtins;
-    let mut hunted = Vec::new();
+    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_some())?;
+    let builtins = &catalogue.builtins;
+    let mut results = Vec::new();
     for scenario in &scenarios {
-        let subject = subjects.find(scenario.name(), "run --specimens")?;
-        let Some(expected) = subject.caught_by else {
+        let entry = catalogue.find(scenario.name(), "run --specimens")?;
+        let Some(expected) = entry.caught_by else {
             return Err(CommandError::usage(
                 format!(
                     "run --specimens: {:?} is a scenario, not a specimen",
@@ -68,115 +71,122 @@ pub(super) fn run_specimens(
                 "omit --specimens to run it",
             ));
         };
-        hunted.push(Hunted::new(scenario.name(), expected));
+        results.push(SpecimenResult::new(scenario.name(), expected));
     }
-    let seeds = seeds_or(arguments, SEEDS_DEFAULT);
-    let hunts = hunts(scenarios.len(), arguments.searches, seeds);
-    let interruption = Interruption::awaited()?;
-    let bar = progress(hunts.len() as u64);
-    let mut begun = hunts.iter();
-    let sweep = sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
+    let seeds = seeds_or_first(arguments, SEEDS_DEFAULT);
+    let searches = plan_searches(scenarios.len(), arguments.searches, seeds);
+    let interruption = Interruption::install()?;
+    let bar = counter(searches.len() as u64);
+    let mut started = searches.iter();
+    let sweep = configured_sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
     let swept = sweep.hunt(
-        hunts.iter().copied(),
+        searches.iter().copied(),
         |_| bar.inc(1),
         |result| {
-            if let Some(hunt) = begun.next() {
-                hunted[hunt.scenario].take(hunt.first, &result);
+            if let Some(search) = started.next() {
+                results[search.scenario].record(search.first, &result);
             }
             ControlFlow::Continue(())
         },
     );
     bar.finish_and_clear();
-    let mut failure = swept.err().map(|error| failed(&error));
-    if failure.is_none() && !interruption.is_wanted() {
+    let mut failure = swept.err().map(|error| sweep_error(&error));
+    if failure.is_none() && !interruption.is_requested() {
         failure = compare(
-            &mut hunted,
+            &mut results,
             &scenarios,
-            &hunts,
+            &searches,
             arguments,
             builtins,
             &interruption,
         )
         .err();
     }
-    let ended_early = interruption.is_wanted() || failure.is_some();
+    let ended_early = interruption.is_requested() || failure.is_some();
     if ended_early {
         // Omit specimens without a completed search.
-        hunted.retain(|specimen| specimen.hunts > 0);
+        results.retain(|specimen| specimen.searches > 0);
     }
-    let mut code = match hunted.iter().all(Hunted::is_caught) {
+    let mut code = match results.iter().all(SpecimenResult::is_caught) {
         true => ExitCode::Passed,
         false => ExitCode::Violated,
     };
-    if interruption.is_wanted() {
+    if interruption.is_requested() {
         code = code.max(ExitCode::Interrupted);
     }
     if let Some(error) = failure {
         // Still report the results collected before the error.
-        error.tell();
+        error.print();
         code = code.max(error.code);
     }
-    write(&hunted, arguments, builtins, output)?;
+    write(&results, arguments, builtins, output)?;
     let is_compared = arguments.compare || arguments.shrink_specimens().is_some();
     if is_compared && arguments.format == Format::Text {
-        let rows: Vec<_> = hunted.iter().map(Hunted::row).collect();
+        let rows: Vec<_> = results.iter().map(SpecimenResult::row).collect();
         comparison::write(&rows, output)?;
     }
     if ended_early && arguments.format == Format::Text {
-        let done: u64 = hunted.iter().map(|specimen| specimen.hunts).sum();
+        let done: u64 = results.iter().map(|specimen| specimen.searches).sum();
         output.line(format!(
             "INTERRUPTED after {done} of {} searches",
-            hunts.len()
+            searches.len()
         ))?;
     }
     if code == ExitCode::Passed && arguments.format == Format::Text {
-        let example = hunted.iter().find_map(|it| Some((it.name, it.example?)));
+        let example = results.iter().find_map(|it| Some((it.name, it.example?)));
         next_steps::after_specimens(example, arguments.verbose, output)?;
     }
     Ok(code)
 }
 
 /// Returns the searches for the given number of specimens.
-fn hunts(specimens: usize, searches: u64, seeds: Seeds) -> Vec<Hunt> {
-    let hunts = (0..specimens).flat_map(|scenario| {
-        (0..searches).map(move |hunt| Hunt {
+fn plan_searches(specimens: usize, count: u64, seeds: Seeds) -> Vec<Hunt> {
+    let searches = (0..specimens).flat_map(|scenario| {
+        (0..count).map(move |search| Hunt {
             scenario,
-            first: (hunt * STRIDE).saturating_add(seeds.range().start),
+            first: (search * STRIDE).saturating_add(seeds.range().start),
             seeds_max: seeds.count(),
         })
     });
-    hunts.collect()
+    searches.collect()
 }
 
 /// Runs the alternative strategies and shrinks the caught runs, if requested.
 fn compare(
-    hunted: &mut [Hunted],
+    results: &mut [SpecimenResult],
     scenarios: &[Arc<dyn Scenario>],
-    hunts: &[Hunt],
+    searches: &[Hunt],
     arguments: &RunArguments,
     builtins: &Builtins,
     interruption: &Interruption,
 ) -> Result<(), CommandError> {
     if arguments.compare {
-        let expected: Vec<_> = hunted.iter().map(|specimen| specimen.expected).collect();
-        let ways = other_ways(
+        let expected: Vec<_> = results.iter().map(|specimen| specimen.expected).collect();
+        let alternatives = search_with_alternatives(
             scenarios,
             &expected,
-            hunts,
+            searches,
             arguments,
             builtins,
             interruption,
         );
-        for (specimen, way) in hunted.iter_mut().zip(ways.map_err(|error| failed(&error))?) {
-            specimen.other = Some(way);
+        for (specimen, costs) in results
+            .iter_mut()
+            .zip(alternatives.map_err(|error| sweep_error(&error))?)
+        {
+            specimen.alternatives = Some(costs);
         }
     }
     let Some(time) = arguments.shrink_specimens() else {
         return Ok(());
     };
-    let bar = progress(hunted.len() as u64);
-    for (specimen, scenario) in hunted.iter_mut().zip(scenarios) {
-        if let Some(caught) = specimen.first.take().filter(|_| !interruption.is_wanted()) {
+    let bar = counter(results.len() as u64);
+    for (specimen, scenario) in results.iter_mut().zip(scenarios) {
+        if let Some(caught) = specimen
+            .first
+            .take()
+            .filter(|_| !interruption.is_requested())
+        {
             specimen.sizes = Some(sizes(&**scenario, &caught, time, arguments)?);
         }
         bar.inc(1);
@@ -185,18 +195,18 @@ fn compare(
     Ok(())
 }
 
-impl Hunted {
+impl SpecimenResult {
     fn new(name: &'static str, expected: CaughtBy) -> Self {
         Self {
             name,
             caught_by: expected.to_string(),
-            hunts: 0,
+            searches: 0,
             caught: 0,
             seeds: Vec::new(),
             median: None,
             example: None,
             wrong: Vec::new(),
-            other: None,
+            alternatives: None,
             sizes: None,
             first: None,
             expected,
@@ -205,8 +215,8 @@ impl Hunted {
 
     /// Records the result of the search that started at seed `first`. Results arrive in
     /// order.
-    fn take(&mut self, first: u64, result: &SeedResult) {
-        self.hunts += 1;
+    fn record(&mut self, first: u64, result: &SeedResult) {
+        self.searches += 1;
         let outcome = &result.planned.run.report.outcome;
         if self.expected.matches(outcome) {
             self.caught += 1;
@@ -234,87 +244,91 @@ impl Hunted {
     fn row(&self) -> Row<'_> {
         Row {
             name: self.name,
-            swarm: Way::new(self.hunts, self.seeds.clone()),
-            other: self.other.as_ref(),
+            swarm: SearchCosts::new(self.searches, self.seeds.clone()),
+            alternatives: self.alternatives.as_ref(),
             sizes: self.sizes.as_ref(),
         }
     }
 
     /// Returns `true` if every search caught the specimen with the expected check.
     const fn is_caught(&self) -> bool {
-        self.hunts > 0 && self.caught == self.hunts
+        self.searches > 0 && self.caught == self.searches
     }
 }
 
 fn write(
-    hunted: &[Hunted],
+    results: &[SpecimenResult],
     arguments: &RunArguments,
     builtins: &Builtins,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     if arguments.format == Format::Json {
-        let text = serde_json::to_string_pretty(hunted)
+        let text = serde_json::to_string_pretty(results)
             .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
         return output.line(text);
     }
-    let missed: Vec<_> = hunted.iter().filter(|it| !it.is_caught()).collect();
+    let missed: Vec<_> = results.iter().filter(|it| !it.is_caught()).collect();
     if arguments.verbose {
-        write_details(hunted.iter(), output)?;
+        write_details(results.iter(), output)?;
     } else {
-        write_overview(hunted, builtins, output)?;
+        write_overview(results, builtins, output)?;
         if !missed.is_empty() {
             output.line("")?;
             write_details(missed.iter().copied(), output)?;
         }
     }
     output.line("")?;
-    if hunted.is_empty() {
+    if results.is_empty() {
         return output.line("no search was completed");
     }
     output.line(format!(
         "Each specimen has a known bug, and is searched from {}.",
-        counted(arguments.searches, "starting seed")
+        pluralize(arguments.searches, "starting seed")
     ))?;
     output.line("MEDIAN and MAX are the number of seeds that a search needed to catch the bug.")?;
-    let specimens = counted(hunted.len() as u64, "specimen");
+    let specimens = pluralize(results.len() as u64, "specimen");
     output.line(match missed.len() {
-        0 => format!("passed: {} of {specimens} caught", hunted.len()),
+        0 => format!("passed: {} of {specimens} caught", results.len()),
         missed => format!("FAILED: {missed} of {specimens} not caught as expected"),
     })
 }
 
 /// Prints a row per domain, or per specimen if there are few.
 fn write_overview(
-    hunted: &[Hunted],
+    results: &[SpecimenResult],
     builtins: &Builtins,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let Rows { are_grouped, rows } =
-        Rows::new(hunted, false, builtins, |it| (it.name, Some(it.expected)));
+        Rows::new(results, false, builtins, |it| (it.name, Some(it.expected)));
     let headings: &[&str] = match are_grouped {
         true => &["DOMAIN", "SPECIMENS", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
         false => &["SPECIMEN", "SEARCHES", "CAUGHT", "MEDIAN", "MAX"],
     };
-    let mut columns = Columns::new(headings, 1..headings.len());
+    let mut table = Table::new(headings, 1..headings.len());
     for (label, members) in rows {
         let mut seeds: Vec<u64> = members.iter().flat_map(|it| &it.seeds).copied().collect();
         seeds.sort_unstable();
         let mut cells = vec![label.to_owned()];
         cells.extend(are_grouped.then(|| members.len().to_string()));
         cells.extend([
-            members.iter().map(|it| it.hunts).sum::<u64>().to_string(),
+            members
+                .iter()
+                .map(|it| it.searches)
+                .sum::<u64>()
+                .to_string(),
             seeds.len().to_string(),
             number(median(&seeds)),
             number(seeds.last().copied()),
         ]);
-        columns.row(cells);
+        table.row(cells);
     }
-    write_lines(columns, output)
+    write_lines(table, output)
 }
 
 /// Prints a row per specimen, with the expected and any unexpected outcomes.
 fn write_details<'a>(
-    hunted: impl Iterator<Item = &'a Hunted>,
+    results: impl Iterator<Item = &'a SpecimenResult>,
     output: &mut Output,
 ) -> Result<(), CommandError> {
     let headings = [
@@ -326,24 +340,24 @@ fn write_details<'a>(
         "SEED",
         "INSTEAD",
     ];
-    let mut columns = Columns::new(&headings, 2..6);
-    for specimen in hunted {
+    let mut table = Table::new(&headings, 2..6);
+    for specimen in results {
         let wrong: Vec<_> = specimen
             .wrong
             .iter()
             .map(|(key, seed)| format!("{key} (seed {seed})"))
             .collect();
-        columns.row([
+        table.row([
             specimen.name.to_owned(),
             specimen.caught_by.clone(),
-            format!("{} of {}", specimen.caught, specimen.hunts),
+            format!("{} of {}", specimen.caught, specimen.searches),
             number(specimen.median),
             number(specimen.seeds.last().copied()),
             number(specimen.example),
             wrong.join(", "),
         ]);
     }
-    write_lines(columns, output)
+    write_lines(table, output)
 }
 
 fn median(sorted: &[u64]) -> Option<u64> {

@@ -10,11 +10,11 @@ use steadfast_sim::trace::Digest;
 
 use super::annotations;
 use super::domains::Rows;
-use super::failures::{capsule_command, report};
+use super::failures::{capsule_command, failure_report};
+use super::groups::FailureGroup;
 use super::junit::JunitFile;
-use super::kinds::Kind;
-use super::results::Total;
-use super::table::{Columns, counted, grouped, short};
+use super::results::Totals;
+use super::table::{Table, abbreviate, pluralize, with_separators};
 use crate::cli::{Builtins, CommandError, Format, Output, Shard, program};
 use crate::exit_code::ExitCode;
 
@@ -23,7 +23,7 @@ const GREEN: Style = AnsiColor::Green.on_default();
 
 /// How a sweep ended, and how much of it to print.
 #[derive(Default)]
-pub(super) struct Ending {
+pub(super) struct SummaryOptions {
     /// Number of planned runs, if the sweep is incomplete.
     pub(super) planned: Option<u64>,
     /// Whether a signal interrupted the sweep.
@@ -59,7 +59,7 @@ pub(super) struct Summary {
     #[serde(skip_serializing_if = "Option::is_none")]
     explored: Option<BTreeMap<String, Explored>>,
     #[serde(skip)]
-    ending: Ending,
+    options: SummaryOptions,
 }
 
 /// Runs of one scenario that failed the same way.
@@ -79,8 +79,8 @@ pub(super) struct Failure {
     /// A few seeds with small plans, the smallest first.
     smallest: Vec<u64>,
     /// The result of shrinking the smallest run.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    small: Option<Small>,
+    #[serde(skip_serializing_if = "Option::is_none", rename = "small")]
+    shrunk: Option<ShrunkSummary>,
     /// The full failure report.
     #[serde(skip)]
     pub(super) report: Option<String>,
@@ -88,7 +88,7 @@ pub(super) struct Failure {
 
 /// A shrunk run.
 #[derive(Serialize)]
-struct Small {
+struct ShrunkSummary {
     seed: u64,
     faults: u64,
     operations: u64,
@@ -102,47 +102,47 @@ struct Small {
 }
 
 impl Failure {
-    fn new(kind: &Kind) -> Self {
+    fn new(group: &FailureGroup) -> Self {
         Self {
-            scenario: kind.scenario.clone(),
-            outcome: kind.outcome.clone(),
-            count: kind.count,
-            seeds: kind.seeds.clone(),
-            capsule: kind.capsule.clone(),
-            command: kind.command.clone(),
-            smallest: kind.smallest.iter().map(|failed| failed.seed).collect(),
-            small: kind.small.as_ref().map(|small| Small {
-                seed: small.seed,
-                faults: small.shrunk.after.episodes,
-                operations: small.shrunk.after.operations,
-                nodes: small.shrunk.after.nodes,
-                runs: small.shrunk.runs,
-                capsule: small.capsule.clone(),
-                test: small.test.clone(),
-                command: (small.capsule.as_deref())
+            scenario: group.scenario.clone(),
+            outcome: group.outcome.clone(),
+            count: group.count,
+            seeds: group.seeds.clone(),
+            capsule: group.capsule.clone(),
+            command: group.command.clone(),
+            smallest: group.smallest.iter().map(|failed| failed.seed).collect(),
+            shrunk: group.shrunk.as_ref().map(|shrunk| ShrunkSummary {
+                seed: shrunk.seed,
+                faults: shrunk.result.after.episodes,
+                operations: shrunk.result.after.operations,
+                nodes: shrunk.result.after.nodes,
+                runs: shrunk.result.runs,
+                capsule: shrunk.capsule.clone(),
+                test: shrunk.test.clone(),
+                command: (shrunk.capsule.as_deref())
                     .map(|capsule| capsule_command("replay", capsule)),
             }),
-            report: report(kind),
+            report: failure_report(group),
         }
     }
 
     /// Returns one line with the scenario, the outcome and the number of failed runs.
-    pub(super) fn in_short(&self) -> String {
+    pub(super) fn headline(&self) -> String {
         format!(
             "{}: {} in {}",
             self.scenario,
             self.outcome,
-            counted(self.count, "run")
+            pluralize(self.count, "run")
         )
     }
 }
 
 impl Summary {
-    pub(super) fn new(total: Total, ending: Ending) -> Self {
+    pub(super) fn new(total: Totals, options: SummaryOptions) -> Self {
         let sum = total.sum();
         // Avoid dividing by zero if the sweep took no time.
         let wall_seconds = total.wall.as_secs_f64();
-        let pace = |amount: f64| {
+        let per_second = |amount: f64| {
             if wall_seconds > 0.0 {
                 amount / wall_seconds
             } else {
@@ -152,17 +152,17 @@ impl Summary {
         Self {
             seeds: total.seeds.to_string(),
             shard: (total.shard != Shard::WHOLE).then_some(total.shard),
-            failures: total.kinds.iter().map(Failure::new).collect(),
+            failures: total.groups.iter().map(Failure::new).collect(),
             scenarios: total.scenarios,
             faults: total.faults,
             digest: total.digest,
             wall_seconds,
-            seeds_per_second: pace(sum.runs as f64),
-            simulated_per_wall_second: pace(sum.simulated.as_secs_f64()),
+            seeds_per_second: per_second(sum.runs as f64),
+            simulated_per_wall_second: per_second(sum.simulated.as_secs_f64()),
             total: sum,
-            interrupted_of: ending.planned,
+            interrupted_of: options.planned,
             explored: None,
-            ending,
+            options,
         }
     }
 
@@ -183,12 +183,12 @@ impl Summary {
             (total.violated, ExitCode::Violated),
             (total.diverged, ExitCode::Diverged),
             (
-                u64::from(self.ending.was_interrupted),
+                u64::from(self.options.was_interrupted),
                 ExitCode::Interrupted,
             ),
         ];
         let found = codes.into_iter().filter(|(count, _)| *count > 0);
-        let codes = found.map(|(_, code)| code).chain(self.ending.error);
+        let codes = found.map(|(_, code)| code).chain(self.options.error);
         codes.max().unwrap_or(ExitCode::Passed)
     }
 
@@ -211,12 +211,12 @@ impl Summary {
     /// Describes how many runs completed, if the sweep is incomplete.
     pub(super) fn shortfall(&self) -> Option<String> {
         let planned = self.interrupted_of?;
-        let word = if self.ending.was_interrupted || self.ending.error.is_some() {
+        let word = if self.options.was_interrupted || self.options.error.is_some() {
             "INTERRUPTED"
         } else {
             "stopped"
         };
-        let (runs, planned) = (grouped(self.total.runs), grouped(planned));
+        let (runs, planned) = (with_separators(self.total.runs), with_separators(planned));
         Some(format!("{word} after {runs} of {planned} runs"))
     }
 
@@ -227,14 +227,14 @@ impl Summary {
     }
 
     fn write_text(&self, builtins: &Builtins, output: &mut Output) -> Result<(), CommandError> {
-        for failure in self.failures.iter().take(self.ending.reports) {
+        for failure in self.failures.iter().take(self.options.reports) {
             if let Some(report) = &failure.report {
                 output.line(report)?;
                 output.line("")?;
             }
         }
         self.write_scenarios(builtins, output)?;
-        if self.ending.verbose && !self.faults.is_empty() {
+        if self.options.verbose && !self.faults.is_empty() {
             output.line("")?;
             self.write_faults(output)?;
         }
@@ -249,7 +249,7 @@ impl Summary {
         };
         output.line(format!(
             "{} of seeds {}{shard} in {:.1} s: {:.0} runs/s, {:.0}x real time",
-            counted(self.total.runs, "run"),
+            pluralize(self.total.runs, "run"),
             self.seeds,
             self.wall_seconds,
             self.seeds_per_second,
@@ -263,7 +263,7 @@ impl Summary {
         let (style, verdict) = match failed {
             0 if self.worst() <= ExitCode::Interrupted => (GREEN, "passed".to_owned()),
             0 => (RED, "the sweep itself FAILED".to_owned()),
-            _ => (RED, format!("FAILED: {}", counted(failed, "run"))),
+            _ => (RED, format!("FAILED: {}", pluralize(failed, "run"))),
         };
         output.line(format!("{style}{verdict}{style:#}"))
     }
@@ -274,7 +274,7 @@ impl Summary {
         output: &mut Output,
     ) -> Result<(), CommandError> {
         let Rows { are_grouped, rows } =
-            Rows::new(&self.scenarios, self.ending.verbose, builtins, |it| {
+            Rows::new(&self.scenarios, self.options.verbose, builtins, |it| {
                 (&it.name, None)
             });
         let mut headings = match are_grouped {
@@ -286,7 +286,7 @@ impl Summary {
             headings.push("FAILED");
         }
         headings.extend(["FAULTS", "MESSAGES", "TASKS", "SIMULATED"]);
-        let mut columns = Columns::new(&headings, 1..headings.len());
+        let mut table = Table::new(&headings, 1..headings.len());
         let total = (rows.len() > 1).then(|| ("all", self.scenarios.iter().collect()));
         // The first line is the header.
         let mut failing = vec![false];
@@ -297,19 +297,19 @@ impl Summary {
             failing.push(failed > 0);
             let mut cells = vec![label.to_owned()];
             cells.extend(are_grouped.then(|| members.len().to_string()));
-            cells.push(short(figures.runs));
+            cells.push(abbreviate(figures.runs));
             if has_failed {
-                cells.push(short(failed));
+                cells.push(abbreviate(failed));
             }
             cells.extend([
-                short(figures.effective),
-                short(figures.messages),
-                short(figures.tasks),
-                format!("{} s", short(figures.simulated.as_secs())),
+                abbreviate(figures.effective),
+                abbreviate(figures.messages),
+                abbreviate(figures.tasks),
+                format!("{} s", abbreviate(figures.simulated.as_secs())),
             ]);
-            columns.row(cells);
+            table.row(cells);
         }
-        for (line, has_failed) in columns.lines().into_iter().zip(failing) {
+        for (line, has_failed) in table.lines().into_iter().zip(failing) {
             if has_failed {
                 output.line(format!("{RED}{line}{RED:#}"))?;
             } else {
@@ -320,27 +320,31 @@ impl Summary {
     }
 
     fn write_faults(&self, output: &mut Output) -> Result<(), CommandError> {
-        let mut columns = Columns::new(&["FAULT", "PLANNED", "FIRED", "EFFECTIVE", "HEALED"], 1..5);
+        let mut table = Table::new(&["FAULT", "PLANNED", "FIRED", "EFFECTIVE", "HEALED"], 1..5);
         for (fault, figures) in &self.faults {
-            columns.row([
+            table.row([
                 fault.clone(),
-                grouped(figures.planned),
-                grouped(figures.fired),
-                grouped(figures.effective),
-                grouped(figures.healed),
+                with_separators(figures.planned),
+                with_separators(figures.fired),
+                with_separators(figures.effective),
+                with_separators(figures.healed),
             ]);
         }
-        write_lines(columns, output)
+        write_lines(table, output)
     }
 
     fn write_failures(&self, output: &mut Output) -> Result<(), CommandError> {
-        let mut columns = Columns::new(&["FAILURE", "RUNS", "SMALLEST SEEDS"], 1..2);
+        let mut table = Table::new(&["FAILURE", "RUNS", "SMALLEST SEEDS"], 1..2);
         for failure in &self.failures {
             let seeds: Vec<_> = failure.smallest.iter().map(u64::to_string).collect();
-            columns.row([&failure.scenario, &grouped(failure.count), &seeds.join(" ")]);
-            columns.row([&format!("  {}", failure.outcome), "", ""]);
+            table.row([
+                &failure.scenario,
+                &with_separators(failure.count),
+                &seeds.join(" "),
+            ]);
+            table.row([&format!("  {}", failure.outcome), "", ""]);
         }
-        write_lines(columns, output)?;
+        write_lines(table, output)?;
         let program = program();
         output.line(format!(
             "replay one with: {program} replay SCENARIO --seed SEED"
@@ -360,12 +364,12 @@ pub(super) fn write_all(
         Format::Text => summary.write_text(builtins, output)?,
         Format::Json => summary.write_json(output)?,
     }
-    annotations::tell(summary);
+    annotations::write(summary);
     junit.map_or(Ok(()), |junit| junit.write(summary))
 }
 
-pub(super) fn write_lines(columns: Columns, output: &mut Output) -> Result<(), CommandError> {
-    for line in columns.lines() {
+pub(super) fn write_lines(table: Table, output: &mut Output) -> Result<(), CommandError> {
+    for line in table.lines() {
         output.line(line)?;
     }
     Ok(())

@@ -3,25 +3,25 @@
 use std::fmt::Display;
 use std::ops::Range;
 
-use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement, Table};
+use comfy_table::{CellAlignment, ColumnConstraint, ContentArrangement};
 
 /// A table whose columns in `right` are right-aligned.
-pub(super) struct Columns {
-    table: Table,
+pub(super) struct Table {
+    inner: comfy_table::Table,
     right: Range<usize>,
     /// Number of spaces between columns.
     gap: u16,
 }
 
-impl Columns {
+impl Table {
     pub(super) fn new(headings: &[&str], right: Range<usize>) -> Self {
-        let mut table = Table::new();
-        table
+        let mut inner = comfy_table::Table::new();
+        inner
             .load_style(comfy_table::presets::NOTHING)
             .set_content_arrangement(ContentArrangement::Disabled)
             .set_header(headings);
         Self {
-            table,
+            inner,
             right,
             gap: 2,
         }
@@ -34,16 +34,16 @@ impl Columns {
 
     pub(super) fn row<C: Display>(&mut self, cells: impl IntoIterator<Item = C>) {
         let cells: Vec<String> = cells.into_iter().map(|cell| cell.to_string()).collect();
-        self.table.add_row(cells);
+        self.inner.add_row(cells);
     }
 
     /// Wraps the last column so that lines fit in `width`.
     pub(super) fn wrapped(mut self, width: u16) -> Self {
-        self.table
+        self.inner
             .set_content_arrangement(ContentArrangement::Dynamic)
             .set_width(width);
-        let last = self.table.column_count().saturating_sub(1);
-        for column in self.table.column_iter_mut().take(last) {
+        let last = self.inner.column_count().saturating_sub(1);
+        for column in self.inner.column_iter_mut().take(last) {
             column.set_constraint(ColumnConstraint::ContentWidth);
         }
         self
@@ -51,19 +51,19 @@ impl Columns {
 
     /// Returns the lines of the table, without trailing spaces.
     pub(super) fn lines(mut self) -> Vec<String> {
-        for (index, column) in self.table.column_iter_mut().enumerate() {
+        for (index, column) in self.inner.column_iter_mut().enumerate() {
             column.set_padding((0, self.gap));
             if self.right.contains(&index) {
                 column.set_cell_alignment(CellAlignment::Right);
             }
         }
-        let lines = self.table.lines();
+        let lines = self.inner.lines();
         lines.map(|line| line.trim_end().to_owned()).collect()
     }
 }
 
 /// Formats a number with thousands separators, such as `12,345`.
-pub(super) fn grouped(number: u64) -> String {
+pub(super) fn with_separators(number: u64) -> String {
     let digits = number.to_string();
     let mut text = String::with_capacity(digits.len() + digits.len() / 3);
     for (index, digit) in digits.chars().enumerate() {
@@ -76,17 +76,17 @@ pub(super) fn grouped(number: u64) -> String {
 }
 
 /// Formats a count with a pluralized noun, such as `1 run` or `1,200 processes`.
-pub(super) fn counted(number: u64, thing: &str) -> String {
-    let end = match number {
+pub(super) fn pluralize(number: u64, noun: &str) -> String {
+    let suffix = match number {
         1 => "",
-        _ if thing.ends_with('s') => "es",
+        _ if noun.ends_with('s') => "es",
         _ => "s",
     };
-    format!("{} {thing}{end}", grouped(number))
+    format!("{} {noun}{suffix}", with_separators(number))
 }
 
 /// Abbreviates a number to about six characters, such as `12,345` or `1.2M`.
-pub(super) fn short(number: u64) -> String {
+pub(super) fn abbreviate(number: u64) -> String {
     const UNITS: [(u64, char); 5] = [
         (1_000_000_000_000_000, 'P'),
         (1_000_000_000_000, 'T'),
@@ -96,14 +96,14 @@ pub(super) fn short(number: u64) -> String {
     ];
     let unit = UNITS.into_iter().find(|(unit, _)| number >= *unit);
     match unit {
-        Some((unit, letter)) if number >= 100_000 => {
+        Some((unit, symbol)) if number >= 100_000 => {
             let (whole, tenth) = (number / unit, number % unit / (unit / 10));
             match whole {
-                0..10 => format!("{whole}.{tenth}{letter}"),
-                _ => format!("{}{letter}", grouped(whole)),
+                0..10 => format!("{whole}.{tenth}{symbol}"),
+                _ => format!("{}{symbol}", with_separators(whole)),
             }
         }
-        _ => grouped(number),
+        _ => with_separators(number),
     }
 }
 
@@ -114,22 +114,22 @@ mod tests {
     #[test]
     fn large_numbers_are_abbreviated() {
         let numbers = [0, 99_999, 123_456, 1_234_567, 45_678_901, 2_999_999_999];
-        let texts = numbers.map(short);
+        let texts = numbers.map(abbreviate);
         assert_eq!(texts, ["0", "99,999", "123k", "1.2M", "45M", "2.9G"]);
-        assert_eq!(short(u64::MAX), "18,446P");
+        assert_eq!(abbreviate(u64::MAX), "18,446P");
     }
 
     #[test]
     fn numbers_are_grouped_by_thousands() {
-        let texts = [0, 999, 1_000, 12_345, 1_234_567].map(grouped);
+        let texts = [0, 999, 1_000, 12_345, 1_234_567].map(with_separators);
         assert_eq!(texts, ["0", "999", "1,000", "12,345", "1,234,567"]);
     }
 
     #[test]
     fn last_column_wraps() {
-        let mut columns = Columns::new(&["name", ""], 0..0);
-        columns.row(["locks", "one holder at a time, whatever happens"]);
-        let lines = columns.wrapped(30).lines();
+        let mut table = Table::new(&["name", ""], 0..0);
+        table.row(["locks", "one holder at a time, whatever happens"]);
+        let lines = table.wrapped(30).lines();
         let expected = [
             "name",
             "locks  one holder at a time,",
@@ -140,11 +140,11 @@ mod tests {
 
     #[test]
     fn columns_line_up() {
-        let mut columns = Columns::new(&["name", "runs"], 1..2);
-        columns.row(["a", "5"]);
-        columns.row(["longer", "1,000"]);
+        let mut table = Table::new(&["name", "runs"], 1..2);
+        table.row(["a", "5"]);
+        table.row(["longer", "1,000"]);
         assert_eq!(
-            columns.lines(),
+            table.lines(),
             ["name     runs", "a           5", "longer  1,000"]
         );
     }

@@ -11,10 +11,10 @@ use steadfast_sim::trace::file::DecodedText;
 use steadfast_sim::{Capsule, CapsuleError, Plan, Scenario, SimulationModel};
 
 use super::failures::current_build;
-use crate::cli::{CommandError, Subjects};
+use crate::cli::{Catalogue, CommandError};
 
 /// The prefix of every trace file.
-const TRACE_FILE_START: &[u8] = b"{\"header\":";
+const TRACE_FILE_PREFIX: &[u8] = b"{\"header\":";
 
 /// The run or file that is named on the command line.
 pub(super) enum Target {
@@ -28,7 +28,7 @@ pub(super) enum Target {
         scenario: Arc<dyn Scenario>,
         capsule: Box<Capsule>,
         /// Whether this build wrote the capsule, in which case the digest must match.
-        ours: bool,
+        is_same_build: bool,
     },
     /// A plan without a capsule.
     Plan {
@@ -50,37 +50,37 @@ impl Target {
 
     /// Resolves a command-line argument to a target.
     pub(super) fn resolve(
-        subjects: &Subjects,
+        catalogue: &Catalogue,
         name: &str,
         seed: Option<u64>,
         any_build: bool,
     ) -> Result<Self, CommandError> {
         let path = Path::new(name);
         if let Some(seed) = seed {
-            if path.is_file() && subjects.iter().all(|it| it.scenario.name() != name) {
+            if path.is_file() && catalogue.iter().all(|it| it.scenario.name() != name) {
                 return Err(CommandError::usage(
                     format!("--seed: {name} is a file, which already determines the run"),
                     "omit --seed",
                 ));
             }
-            let scenario = subjects.find(name, "--seed")?.scenario.clone();
+            let scenario = catalogue.find(name, "--seed")?.scenario.clone();
             return Ok(Self::Seed { scenario, seed });
         }
         if !path.exists() {
-            let subject = subjects.find(name, "no such file or scenario")?;
+            let entry = catalogue.find(name, "no such file or scenario")?;
             return Err(CommandError::usage(
                 format!(
                     "{} is a scenario, but no seed was given",
-                    subject.scenario.name()
+                    entry.scenario.name()
                 ),
                 format!("pass a seed: {name} --seed N"),
             ));
         }
-        let start = start(path);
-        if start.starts_with(TRACE_FILE_START) {
+        let prefix = read_prefix(path);
+        if prefix.starts_with(TRACE_FILE_PREFIX) {
             return Ok(Self::TraceFile);
         }
-        if start.starts_with(b"+") || start.starts_with(b" ") {
+        if prefix.starts_with(b"+") || prefix.starts_with(b" ") {
             return Err(CommandError::usage(
                 format!("{name} is a text trace, which cannot be read back"),
                 "export the trace with --format json",
@@ -88,8 +88,8 @@ impl Target {
         }
         let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
         let find = |plan: &Plan, input: String| {
-            let subject = subjects.find(&plan.scenario, &input);
-            subject.map(|subject| subject.scenario.clone())
+            let entry = catalogue.find(&plan.scenario, &input);
+            entry.map(|entry| entry.scenario.clone())
         };
         if let Some(plan) = Capsule::read_bare_plan(path).map_err(unusable)? {
             return Ok(Self::Plan {
@@ -97,11 +97,11 @@ impl Target {
                 plan: Box::new(plan),
             });
         }
-        let (capsule, ours) = read_capsule(path, any_build)?;
+        let (capsule, is_same_build) = read_capsule(path, any_build)?;
         Ok(Self::Capsule {
             scenario: find(&capsule.plan, format!("capsule {name}: plan.scenario"))?,
             capsule: Box::new(capsule),
-            ours,
+            is_same_build,
         })
     }
 }
@@ -113,21 +113,21 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
     if any_build {
         return Ok((Capsule::read(path, None).map_err(unusable)?, false));
     }
-    let foreign = match Capsule::read(path, Some(&current_build()?)) {
+    let mismatch = match Capsule::read(path, Some(&current_build()?)) {
         Ok(capsule) => return Ok((capsule, true)),
         Err(error @ CapsuleError::OtherBuild { .. }) => error,
         Err(error) => return Err(unusable(error)),
     };
     let capsule = Capsule::read(path, None).map_err(|error| {
         CommandError::usage(
-            format!("{foreign}, which cannot read it: {error}"),
+            format!("{mismatch}, which cannot read it: {error}"),
             error.remedy(),
         )
     })?;
     // Ignore write errors: the note is optional.
     drop(writeln!(
         io::stderr(),
-        "note: {foreign}. Running its plan with this build: the digest may differ, as may the \
+        "note: {mismatch}. Running its plan with this build: the digest may differ, as may the \
          outcome (recorded: {}).",
         capsule.outcome
     ));
@@ -147,10 +147,10 @@ pub(super) fn source(target: &Target) -> Option<(&dyn Scenario, Source<'_>)> {
 }
 
 /// Returns the first bytes of a file's decoded text.
-fn start(path: &Path) -> Vec<u8> {
+fn read_prefix(path: &Path) -> Vec<u8> {
     // Read errors are reported later, when the file is read as a capsule.
-    let start = File::open(path)
+    let prefix = File::open(path)
         .and_then(DecodedText::new)
-        .and_then(|mut text| Ok(text.peek(TRACE_FILE_START.len())?.to_vec()));
-    start.unwrap_or_default()
+        .and_then(|mut text| Ok(text.peek(TRACE_FILE_PREFIX.len())?.to_vec()));
+    prefix.unwrap_or_default()
 }

@@ -13,33 +13,33 @@ use steadfast_sim::view::Diagram;
 
 use super::failures::current_build;
 use super::target::{Target, source};
-use crate::cli::{CommandError, Output, Subjects, TraceArguments, TraceFormat};
+use crate::cli::{Catalogue, CommandError, Output, TraceArguments, TraceFormat};
 use crate::exit_code::ExitCode;
 
 pub(super) fn trace(
     arguments: &TraceArguments,
-    subjects: &Subjects,
+    catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
     check(arguments)?;
     let target = Target::resolve(
-        subjects,
+        catalogue,
         &arguments.target,
         arguments.seed,
         arguments.any_build,
     )?;
     let Some(path) = &arguments.output else {
-        let shown = Shown::new(obtain(&target, arguments)?, arguments)?;
-        output.write(|mut stream| shown.write(&mut stream))?;
+        let selection = Selection::new(load(&target, arguments)?, arguments)?;
+        output.write(|mut stream| selection.write(&mut stream))?;
         return Ok(ExitCode::Passed);
     };
     // Create the file first, so that a name collision fails before the run.
     let created = File::create_new(path).map_err(|error| CommandError::unwritable(path, &error))?;
-    let written = obtain(&target, arguments)
-        .and_then(|trace| Shown::new(trace, arguments))
-        .and_then(|shown| {
+    let written = load(&target, arguments)
+        .and_then(|trace| Selection::new(trace, arguments))
+        .and_then(|selection| {
             let mut file = BufWriter::new(created);
-            let written = shown.write(&mut file).and_then(|()| file.flush());
+            let written = selection.write(&mut file).and_then(|()| file.flush());
             written.map_err(|error| CommandError::unwritable(path, &error))
         });
     if written.is_err() {
@@ -70,7 +70,7 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
             "select events with --domain, --subject or --node n1",
         ));
     }
-    let is_for_people = matches!(
+    let is_text = matches!(
         format,
         TraceFormat::Text
             | TraceFormat::Stable
@@ -78,7 +78,7 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
             | TraceFormat::Mermaid
             | TraceFormat::Shiviz
     );
-    if !is_for_people && arguments.output.is_none() && io::stdout().is_terminal() {
+    if !is_text && arguments.output.is_none() && io::stdout().is_terminal() {
         return Err(CommandError::usage(
             "this format cannot be written to a terminal",
             "write it to a new file: --output trace.html, or trace.json for Perfetto",
@@ -88,7 +88,7 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
 }
 
 /// Reads the trace from a file, or runs the target to record it.
-fn obtain(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, CommandError> {
+fn load(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, CommandError> {
     let Some((scenario, source)) = source(target) else {
         return read(Path::new(&arguments.target));
     };
@@ -109,7 +109,7 @@ fn read(path: &Path) -> Result<TraceFile, CommandError> {
 fn into_trace(planned: PlannedRun) -> Result<TraceFile, CommandError> {
     let report = planned.run.report;
     let Some(digest) = report.known_digest() else {
-        return Err(CommandError::lost(&planned.plan, &report.outcome));
+        return Err(CommandError::no_trace(&planned.plan, &report.outcome));
     };
     Ok(TraceFile {
         header: Header::new(planned.plan, current_build()?.to_string()),
@@ -123,16 +123,16 @@ fn into_trace(planned: PlannedRun) -> Result<TraceFile, CommandError> {
 }
 
 /// A trace and the selection of records to show.
-struct Shown<'a> {
+struct Selection<'a> {
     trace: TraceFile,
     arguments: &'a TraceArguments,
     /// Indices of the selected records, or `None` for all records.
-    places: Option<Vec<usize>>,
+    indices: Option<Vec<usize>>,
     /// The text for `--format stable`, or empty for any other format.
     stable: String,
 }
 
-impl<'a> Shown<'a> {
+impl<'a> Selection<'a> {
     fn new(trace: TraceFile, arguments: &'a TraceArguments) -> Result<Self, CommandError> {
         let selected = arguments
             .filter()
@@ -140,7 +140,7 @@ impl<'a> Shown<'a> {
         let unmatched = |error: FilterError| {
             CommandError::usage(error.to_string(), "omit this filter to see all events")
         };
-        let places = selected.transpose().map_err(unmatched)?;
+        let indices = selected.transpose().map_err(unmatched)?;
         let stable = match arguments.stable() {
             Some(stable) if arguments.format == TraceFormat::Stable => {
                 stable.render(&trace.records).map_err(unmatched)?
@@ -150,7 +150,7 @@ impl<'a> Shown<'a> {
         Ok(Self {
             trace,
             arguments,
-            places,
+            indices,
             stable,
         })
     }
@@ -161,25 +161,25 @@ impl<'a> Shown<'a> {
             records,
             footer,
         } = &self.trace;
-        let mut picture = Diagram::new(&header.plan, records, &footer.outcome);
-        if let Some(places) = &self.places {
-            picture = picture.only(places.clone());
+        let mut diagram = Diagram::new(&header.plan, records, &footer.outcome);
+        if let Some(indices) = &self.indices {
+            diagram = diagram.only(indices.clone());
         }
         match self.arguments.format {
             TraceFormat::Text => self.write_lines(out),
             TraceFormat::Stable => out.write_all(self.stable.as_bytes()),
             TraceFormat::Json => file::write(&mut out, header, records, footer),
-            TraceFormat::Html => picture.html(out),
-            TraceFormat::Mermaid => picture.mermaid(out),
-            TraceFormat::Perfetto => picture.perfetto(out),
+            TraceFormat::Html => diagram.html(out),
+            TraceFormat::Mermaid => diagram.mermaid(out),
+            TraceFormat::Perfetto => diagram.perfetto(out),
             TraceFormat::Shiviz => {
                 let hint =
                     format!("note: in ShiViz, use the log parsing expression {SHIVIZ_EXPRESSION}");
                 // Ignore write errors: the note is optional.
                 drop(writeln!(io::stderr(), "{hint}"));
                 let all = || (0..records.len()).collect();
-                let places = self.places.clone().unwrap_or_else(all);
-                out.write_all(shiviz_of(records, places, self.options()).as_bytes())
+                let indices = self.indices.clone().unwrap_or_else(all);
+                out.write_all(shiviz_of(records, indices, self.options()).as_bytes())
             }
         }
     }
@@ -194,9 +194,9 @@ impl<'a> Shown<'a> {
 
     fn write_lines(&self, out: &mut dyn Write) -> io::Result<()> {
         let mut renderer = Renderer::new(self.options());
-        let mut places = self.places.iter().flatten().peekable();
-        for (place, record) in self.trace.records.iter().enumerate() {
-            if self.places.is_some() && places.next_if_eq(&&place).is_none() {
+        let mut indices = self.indices.iter().flatten().peekable();
+        for (index, record) in self.trace.records.iter().enumerate() {
+            if self.indices.is_some() && indices.next_if_eq(&&index).is_none() {
                 renderer.learn(record);
                 continue;
             }
@@ -208,13 +208,13 @@ impl<'a> Shown<'a> {
             }
             writeln!(out, "{line}")?;
         }
-        let end = ending(&self.trace.footer.outcome);
+        let end = describe_failure(&self.trace.footer.outcome);
         end.map_or(Ok(()), |end| writeln!(out, "{end}"))
     }
 }
 
 /// Describes the outcome of a failed run. Returns `None` if it passed.
-fn ending(outcome: &Outcome) -> Option<String> {
+fn describe_failure(outcome: &Outcome) -> Option<String> {
     match outcome {
         Outcome::Passed => None,
         Outcome::Violated(violation) => Some(format!(

@@ -41,14 +41,14 @@ impl FromStr for Date {
     type Err = String;
 
     fn from_str(text: &str) -> Result<Self, String> {
-        let refused = || {
+        let invalid = || {
             format!(
                 "invalid date {text:?}: expected YYYY-MM-DD, up to the year {}",
                 Self::YEAR_MAX
             )
         };
-        let read: Datetime = text.parse().map_err(|_| refused())?;
-        match read {
+        let parsed: Datetime = text.parse().map_err(|_| invalid())?;
+        match parsed {
             Datetime {
                 date: Some(date),
                 time: None,
@@ -58,7 +58,7 @@ impl FromStr for Date {
                     + u64::from(date.month) * 100
                     + u64::from(date.day),
             }),
-            _ => Err(refused()),
+            _ => Err(invalid()),
         }
     }
 }

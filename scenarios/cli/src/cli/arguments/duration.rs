@@ -12,11 +12,11 @@ pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
 }
 
 /// Parses a trace timestamp, such as `+1.250000000s`, or a duration.
-pub(crate) fn parse_moment(text: &str) -> Result<Duration, String> {
+pub(crate) fn parse_timestamp(text: &str) -> Result<Duration, String> {
     let seconds = text.trim().trim_start_matches('+').strip_suffix('s');
     let seconds = seconds.and_then(|seconds| seconds.parse().ok());
     match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
-        Some(moment) => Ok(moment),
+        Some(time) => Ok(time),
         None => parse_duration(text),
     }
 }
@@ -28,11 +28,11 @@ mod tests {
     #[test]
     fn parses_times_in_trace_format() {
         assert_eq!(
-            parse_moment("+1.250000000s"),
+            parse_timestamp("+1.250000000s"),
             Ok(Duration::from_millis(1_250))
         );
-        assert_eq!(parse_moment("700ms"), Ok(Duration::from_millis(700)));
-        assert!(parse_moment("storm").is_err());
+        assert_eq!(parse_timestamp("700ms"), Ok(Duration::from_millis(700)));
+        assert!(parse_timestamp("storm").is_err());
     }
 
     #[test]

@@ -28,7 +28,7 @@ pub(crate) use completions::{CompletionsArguments, ManArguments};
 pub(crate) use coverage::CoverageArguments;
 pub(crate) use date::Date;
 pub(crate) use diff::DiffArguments;
-pub(crate) use duration::{parse_duration, parse_moment};
+pub(crate) use duration::{parse_duration, parse_timestamp};
 pub(crate) use list::ListArguments;
 pub(crate) use merge::MergeArguments;
 pub(crate) use replay::ReplayArguments;
@@ -111,7 +111,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_arguments_are_consistent() {
+    fn argument_definitions_are_consistent() {
         Arguments::command().debug_assert();
     }
 

@@ -35,7 +35,7 @@ pub(crate) struct RunArguments {
     date: Option<Date>,
     /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
     /// completed for all scenarios. With --world real: the duration of each run.
-    #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time, conflicts_with = "specimens")]
+    #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time_limit, conflicts_with = "specimens")]
     pub(crate) time: Option<Duration>,
     /// Run only shard I of N equal shards. Use `merge` to combine their journals.
     #[arg(help_heading = RUNS, long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true, conflicts_with = "specimens")]
@@ -163,7 +163,7 @@ pub(crate) fn parse_jobs(text: &str) -> Result<usize, String> {
     }
 }
 
-fn parse_time(text: &str) -> Result<Duration, String> {
+fn parse_time_limit(text: &str) -> Result<Duration, String> {
     let time = parse_duration(text)?;
     if time.is_zero() {
         return Err("expected a nonzero duration, such as 10m".to_owned());

@@ -66,13 +66,13 @@ pub(crate) enum TraceFormat {
 #[command(next_help_heading = "Filters")]
 struct FilterArguments {
     /// Show events on these nodes, such as n1,n2; "world" selects events outside any node.
-    #[arg(long = "node", value_name = "NODE,…", value_delimiter = ',', value_parser = node)]
-    nodes: Vec<Place>,
+    #[arg(long = "node", value_name = "NODE,…", value_delimiter = ',', value_parser = parse_node)]
+    nodes: Vec<NodeFilter>,
     /// Show events in this time range, such as 1.2s..3s, 900ms.. or ..2s.
-    #[arg(long, value_name = "FROM..TO", value_parser = time)]
+    #[arg(long, value_name = "FROM..TO", value_parser = parse_time_range)]
     time: Option<(Duration, Duration)>,
     /// Show events in these domains, such as registry,disk.
-    #[arg(long = "domain", value_name = "DOMAIN,…", value_delimiter = ',', value_parser = domain)]
+    #[arg(long = "domain", value_name = "DOMAIN,…", value_delimiter = ',', value_parser = parse_domain)]
     domains: Vec<Domain>,
     /// Show events about this process, service, lock, election, name, key or file. Part of
     /// a path also matches. Can be repeated.
@@ -89,7 +89,7 @@ struct FilterArguments {
 
 /// A node, or `None` for events outside any node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Place(Option<NodeId>);
+struct NodeFilter(Option<NodeId>);
 
 impl TraceArguments {
     /// Returns the event filter, or `None` if all events are selected.
@@ -102,29 +102,29 @@ impl TraceArguments {
             around,
             context,
         } = &self.filter;
-        let is_any = self.story
+        let has_filter = self.story
             || !nodes.is_empty()
             || time.is_some()
             || !domains.is_empty()
             || !subjects.is_empty()
             || around.is_some();
-        if !is_any {
+        if !has_filter {
             return None;
         }
         let mut filter = Filter::new();
-        for Place(node) in nodes {
+        for NodeFilter(node) in nodes {
             filter = filter.node(*node);
         }
         if let Some((from, to)) = time {
             filter = filter.time(*from, *to);
         }
         if self.story || !domains.is_empty() {
-            let is_wanted = |domain: &Domain| {
+            let is_selected = |domain: &Domain| {
                 (domains.is_empty() || domains.contains(domain))
                     && (!self.story || Options::STORY.domains.contains(*domain))
             };
-            let wanted = Domain::ALL.into_iter().filter(is_wanted);
-            filter = filter.domains(wanted.collect());
+            let selected = Domain::ALL.into_iter().filter(is_selected);
+            filter = filter.domains(selected.collect());
         }
         for subject in subjects {
             filter = filter.subject(subject);
@@ -145,34 +145,36 @@ impl TraceArguments {
         let stable = domains.fold(StableTrace::new(), StableTrace::domain);
         let stable = filter.subjects.iter().fold(stable, StableTrace::subject);
         let mut nodes = filter.nodes.iter();
-        nodes.try_fold(stable, |stable, Place(node)| Some(stable.node((*node)?)))
+        nodes.try_fold(stable, |stable, NodeFilter(node)| {
+            Some(stable.node((*node)?))
+        })
     }
 }
 
-fn node(text: &str) -> Result<Place, String> {
+fn parse_node(text: &str) -> Result<NodeFilter, String> {
     if text == "world" {
-        return Ok(Place(None));
+        return Ok(NodeFilter(None));
     }
     let number = text
         .strip_prefix('n')
         .and_then(|number| number.parse().ok());
-    let node = number.map(|number| Place(Some(NodeId(number))));
+    let node = number.map(|number| NodeFilter(Some(NodeId(number))));
     node.ok_or_else(|| "expected a node name such as n1, or `world`".to_owned())
 }
 
-fn domain(text: &str) -> Result<Domain, String> {
+fn parse_domain(text: &str) -> Result<Domain, String> {
     Domain::from_word(text).ok_or_else(|| {
         let words = Domain::ALL.map(Domain::word).join(", ");
         format!("valid domains are {words}")
     })
 }
 
-fn time(text: &str) -> Result<(Duration, Duration), String> {
+fn parse_time_range(text: &str) -> Result<(Duration, Duration), String> {
     let Some((from, to)) = text.split_once("..") else {
         return Err("expected a range such as 1.2s..3s; either side can be omitted".to_owned());
     };
-    let from = duration(from, Duration::ZERO)?;
-    let to = duration(to, Duration::MAX)?;
+    let from = parse_bound(from, Duration::ZERO)?;
+    let to = parse_bound(to, Duration::MAX)?;
     if from > to {
         return Err("the range ends before it starts".to_owned());
     }
@@ -180,10 +182,10 @@ fn time(text: &str) -> Result<(Duration, Duration), String> {
 }
 
 /// Parses a duration as printed in traces and reports: `+1.200000000s`, `900ms`.
-fn duration(text: &str, none: Duration) -> Result<Duration, String> {
+fn parse_bound(text: &str, default: Duration) -> Result<Duration, String> {
     let text = text.trim();
     if text.is_empty() {
-        return Ok(none);
+        return Ok(default);
     }
     let number = text.strip_prefix('+').unwrap_or(text);
     let unit = number.find(|char: char| !char.is_ascii_digit() && char != '.');
@@ -208,19 +210,22 @@ mod tests {
     #[test]
     fn parses_time_ranges_in_trace_format() {
         let ms = Duration::from_millis;
-        assert_eq!(time("1.2s..3s"), Ok((ms(1_200), ms(3_000))));
+        assert_eq!(parse_time_range("1.2s..3s"), Ok((ms(1_200), ms(3_000))));
         assert_eq!(
-            time("+0.000000126s.."),
+            parse_time_range("+0.000000126s.."),
             Ok((Duration::from_nanos(126), Duration::MAX))
         );
-        assert_eq!(time("..900ms"), Ok((Duration::ZERO, ms(900))));
+        assert_eq!(parse_time_range("..900ms"), Ok((Duration::ZERO, ms(900))));
         for (wrong, why) in [
             ("3s", "either side"),
             ("3..4", "needs a unit"),
             ("1.2.3s..", "invalid duration"),
             ("3s..1s", "ends before"),
         ] {
-            assert!(time(wrong).unwrap_err().contains(why), "{wrong}");
+            assert!(
+                parse_time_range(wrong).unwrap_err().contains(why),
+                "{wrong}"
+            );
         }
     }
 }
