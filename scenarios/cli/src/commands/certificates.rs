@@ -6,13 +6,42 @@ use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
+use clap::Args;
 use rcgen::{
     BasicConstraints, CertificateParams, DnType, Error, ExtendedKeyUsagePurpose, IsCa, Issuer,
     KeyPair, KeyUsagePurpose, date_time_ymd,
 };
 
-use crate::cli::{CertificatesArguments, CommandError, Output};
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::output::Output;
+
+#[derive(Debug, Args)]
+pub(crate) struct CertificatesArguments {
+    /// Cluster name, as configured on the nodes.
+    #[arg(long, value_name = "NAME", default_value = "steadfast", value_parser = parse_cluster)]
+    cluster: String,
+    /// Node numbers, such as 1,2,3.
+    #[arg(long, value_name = "NUMBERS", required = true, value_delimiter = ',')]
+    nodes: Vec<u32>,
+    /// Output directory. If it already contains a certificate authority (CA), that CA signs
+    /// the new certificates.
+    #[arg(long, value_name = "DIRECTORY", default_value = "certificates")]
+    out: PathBuf,
+    /// Validity period of the certificates, in days.
+    #[arg(long, value_name = "DAYS", default_value_t = 365, value_parser = clap::value_parser!(u16).range(1..))]
+    days: u16,
+}
+
+/// Parses a cluster name, which must be valid as part of a host name.
+fn parse_cluster(text: &str) -> Result<String, String> {
+    let known = |byte: u8| byte.is_ascii_alphanumeric() || byte == b'-';
+    let is_label = |label: &str| !label.is_empty() && label.bytes().all(known);
+    if text.split('.').all(is_label) {
+        return Ok(text.to_owned());
+    }
+    Err("the cluster name may contain only letters, digits, `-` and `.`".to_owned())
+}
 
 /// Common name of the CA. Certificates that are added later use it as their issuer, too.
 const CA_NAME: &str = "Steadfast development authority";

@@ -3,18 +3,43 @@
 use std::collections::BTreeMap;
 use std::ops::ControlFlow;
 
+use clap::Args;
 use serde::Serialize;
 use steadfast_sim::Outcome;
 use steadfast_sim::coverage::{Cell, Coverage, ProtocolPhase};
-use steadfast_sim::sweep::{Exploration, Watchdog};
+use steadfast_sim::sweep::{Exploration, Seeds, Watchdog};
 
-use super::run::{counter, named_or_all, new_sweep, sweep_error};
-use super::summary::write_lines;
-use super::table::{Table, with_separators};
-use crate::cli::{
-    Catalogue, CommandError, CoverageArguments, Format, Interruption, Output, program,
-};
+use crate::catalogue::{Catalogue, named_or_all};
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::interruption::Interruption;
+use crate::options::{Format, WatchdogArguments, parse_jobs};
+use crate::output::progress::counter;
+use crate::output::table::{Table, with_separators};
+use crate::output::{Output, write_lines};
+use crate::shell::program;
+use crate::sweep::{new_sweep, sweep_error};
+
+#[derive(Debug, Args)]
+pub(crate) struct CoverageArguments {
+    /// Scenarios to run [default: all].
+    #[arg(value_name = "SCENARIO")]
+    scenarios: Vec<String>,
+    /// Seeds to run: A..B (excluding B), A..=B, or a single number.
+    #[arg(long, value_name = "A..B", default_value = "0..30")]
+    seeds: Seeds,
+    /// Number of parallel runs [default: the number of CPUs].
+    #[arg(long, value_name = "N", value_parser = parse_jobs)]
+    jobs: Option<usize>,
+    /// Exit with code 10 if a fault never took effect in a phase in which it could have.
+    #[arg(long)]
+    complete: bool,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+}
 
 /// Maximum line width.
 const WIDTH: usize = 80;

@@ -4,14 +4,38 @@ use std::fs::File;
 use std::io::BufReader;
 use std::path::Path;
 
+use clap::Args;
 use steadfast_sim::explain::{nearest_passing, parting};
 use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, run_isolated};
 use steadfast_sim::trace::file;
 use steadfast_sim::{Outcome, Run, RunReport};
 
-use super::target::{Target, source};
-use crate::cli::{Catalogue, CommandError, DiffArguments, Output};
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::options::WatchdogArguments;
+use crate::output::Output;
+use crate::target::{Target, source};
+
+#[derive(Debug, Args)]
+pub(crate) struct DiffArguments {
+    /// A scenario (with --seed), or a capsule, plan or trace file.
+    #[arg(value_name = "SCENARIO|FILE")]
+    left: String,
+    /// File to compare with. If it is omitted and at most one seed is given, the failing
+    /// run is compared with the most similar passing run: one with a fault or operation
+    /// removed, or with different random decisions after some point in time.
+    #[arg(value_name = "FILE")]
+    right: Option<String>,
+    /// Seed of the scenario. Pass it twice to compare two seeds.
+    #[arg(long = "seed", value_name = "N")]
+    seeds: Vec<u64>,
+    /// Run a capsule's plan even if another build wrote the capsule.
+    #[arg(long)]
+    any_build: bool,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+}
 
 /// A run and its display name.
 struct Side {

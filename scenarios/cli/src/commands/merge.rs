@@ -2,14 +2,36 @@
 
 use std::path::PathBuf;
 
-use super::failures::REPORTS_MAX;
-use super::journal::JournalContents;
-use super::junit::JunitFile;
-use super::results::Totals;
-use super::runs::RunSet;
-use super::summary::{Summary, SummaryOptions, write_all};
-use crate::cli::{Builtins, CommandError, MergeArguments, Output};
+use clap::Args;
+
+use crate::catalogue::Builtins;
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::options::Format;
+use crate::output::Output;
+use crate::sweep::journal::JournalContents;
+use crate::sweep::junit::JunitFile;
+use crate::sweep::results::Totals;
+use crate::sweep::runs::RunSet;
+use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
+use crate::sweep::write_all;
+
+#[derive(Debug, Args)]
+pub(crate) struct MergeArguments {
+    /// Journals of all parts of one sweep, as written by `run --journal`.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+    /// Print the full tables, with a row for every scenario and fault, instead of a summary
+    /// by domain.
+    #[arg(long, short)]
+    verbose: bool,
+    /// Also write the results to this file as JUnit XML.
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+}
 
 pub(super) fn merge(
     arguments: &MergeArguments,

@@ -2,7 +2,10 @@
 
 use std::io::BufReader;
 use std::process::{Command, Stdio};
+use std::time::Duration;
 
+use clap::Args;
+use steadfast_sim::explain::{CurvePoint, chance_after, curve, steepest, story_between};
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::sweep::{
     Keep, PlannedRun, Watchdog, compare, compare_with_capsule, run_isolated,
@@ -10,10 +13,38 @@ use steadfast_sim::sweep::{
 use steadfast_sim::trace::file;
 use steadfast_sim::{Build, Outcome, Run, RunReport};
 
-use super::reseed::reseed;
-use super::target::{Target, source};
-use crate::cli::{Catalogue, CommandError, Output, ReplayArguments, program, shell_quote};
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::options::{WatchdogArguments, parse_timestamp};
+use crate::output::Output;
+use crate::shell::{further_commands, program, shell_quote};
+use crate::target::{Target, source};
+
+#[derive(Debug, Args)]
+pub(crate) struct ReplayArguments {
+    /// A scenario (with --seed), or a capsule or plan file.
+    #[arg(value_name = "SCENARIO|CAPSULE")]
+    target: String,
+    /// Seed of the scenario.
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Run a capsule's plan even if another build wrote the capsule, and skip the
+    /// comparison with its recorded result.
+    #[arg(long, conflicts_with = "seed")]
+    any_build: bool,
+    /// Repeat a failing run with the scheduler, network and disks reseeded after this
+    /// simulated time, and count how often it still fails. Without a value, try about ten
+    /// points in time to find when the failure became inevitable.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, value_parser = parse_timestamp)]
+    #[expect(clippy::option_option, reason = "the value of the option is optional")]
+    reseed_after: Option<Option<Duration>>,
+    /// Number of runs per point in time.
+    #[arg(long, value_name = "N", default_value_t = 20, requires = "reseed_after", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    runs: u32,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+}
 
 pub(super) fn replay(
     arguments: &ReplayArguments,
@@ -142,17 +173,6 @@ fn command_for(subcommand: &str, arguments: &ReplayArguments) -> String {
     format!("{} {subcommand} {}", program(), words.join(" "))
 }
 
-/// Returns report lines that suggest further commands for a failed run. `target` identifies
-/// the run on the command line, and `stem` is the prefix of output file names.
-pub(super) fn further_commands(target: &str, stem: &str) -> [String; 2] {
-    let program = program();
-    let page = shell_quote(&format!("{stem}.html"));
-    [
-        format!("view as HTML: {program} trace {target} --format html --output {page}"),
-        format!("compare with a passing run: {program} diff {target}"),
-    ]
-}
-
 fn write_result(
     arguments: &ReplayArguments,
     first: &mut PlannedRun,
@@ -206,4 +226,82 @@ fn write_result(
         output.line(report.text_with(&more))?;
     }
     Ok(ExitCode::of(&report.outcome))
+}
+
+/// Maximum number of events shown from the interval in which the failure became likely.
+const EVENTS_MAX: usize = 12;
+
+/// Width of the bar for a probability of 1.
+const BAR_WIDTH: f64 = 20.0;
+
+/// Repeats a failed run, reseeding it at time `after`, or at several times if `after` is
+/// `None`.
+fn reseed(
+    arguments: &ReplayArguments,
+    target: &Target,
+    after: Option<Duration>,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let Some((scenario, source)) = source(target) else {
+        return Err(CommandError::usage(
+            format!("{} is a trace file, which cannot be run", arguments.target),
+            "pass the scenario and seed from its first line",
+        ));
+    };
+    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
+    let failed = |error| CommandError::internal("cannot execute a run", &error);
+    let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
+    let report = &first.run.report;
+    if report.outcome == Outcome::Passed {
+        return Err(CommandError::usage(
+            format!("{} seed {} passes", first.plan.scenario, first.plan.seed),
+            "pass a failing run",
+        ));
+    }
+    output.line(format!(
+        "{} seed {}: {}",
+        first.plan.scenario,
+        first.plan.seed,
+        report.outcome.key()
+    ))?;
+    output.line("runs that fail the same way when reseeded at each time:")?;
+    let runs = arguments.runs;
+    if let Some(after) = after {
+        let point = chance_after(scenario, &first, after, runs, watchdog).map_err(failed)?;
+        output.line(format_point(&point))?;
+        return Ok(ExitCode::Passed);
+    }
+    let points = curve(scenario, &first, runs, watchdog).map_err(failed)?;
+    for point in &points {
+        output.line(format_point(point))?;
+    }
+    let Some(step) = steepest(&points) else {
+        output.line(
+            "the failure is equally likely from the start: examine the plan, not a point in time",
+        )?;
+        return Ok(ExitCode::Passed);
+    };
+    let (from, to) = (points[step].after, points[step + 1].after);
+    output.line(format!(
+        "the failure probability rises most between +{from:?} and +{to:?}:"
+    ))?;
+    let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    let (from, to) = (nanoseconds(from), nanoseconds(to));
+    for event in story_between(&first.run.trace, from, to, EVENTS_MAX) {
+        output.line(format!("  {event}"))?;
+    }
+    Ok(ExitCode::Passed)
+}
+
+fn format_point(point: &CurvePoint) -> String {
+    let width = (point.probability() * BAR_WIDTH).round();
+    let bar: String = (0..20)
+        .map(|column| if f64::from(column) < width { '#' } else { '.' })
+        .collect();
+    format!(
+        "  +{:<14} {bar} {:>3} of {}",
+        format!("{:?}", point.after),
+        point.failed,
+        point.runs
+    )
 }

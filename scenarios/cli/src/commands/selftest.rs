@@ -5,13 +5,33 @@ use std::io::{BufRead, BufReader, Read};
 use std::process::{Child, Command, Stdio};
 use std::sync::Arc;
 
+use clap::Args;
 use steadfast_sim::isolation::OTHER_ENVIRONMENT;
-use steadfast_sim::sweep::{Keep, Source, Watchdog, run_isolated};
+use steadfast_sim::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
 use steadfast_sim::trace::{Difference, file, first_difference};
 use steadfast_sim::{Build, Scenario};
 
-use crate::cli::{Catalogue, CommandError, Output, SelftestArguments, program};
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::options::WatchdogArguments;
+use crate::output::Output;
+use crate::shell::program;
+
+#[derive(Debug, Args)]
+pub(crate) struct SelftestArguments {
+    /// Scenarios to run [default: all].
+    #[arg(value_name = "SCENARIO")]
+    scenarios: Vec<String>,
+    /// Seeds to run: A..B (excluding B), A..=B, or a single number.
+    #[arg(long, value_name = "A..B", default_value = "0..10")]
+    seeds: Seeds,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+    /// Print the outcome and digest of each seed, for the parent process to compare.
+    #[arg(long, hide = true)]
+    digests: bool,
+}
 
 /// Maximum number of attempts to reproduce a divergence in order to locate it.
 const ATTEMPTS_MAX: usize = 3;

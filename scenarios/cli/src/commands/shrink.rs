@@ -1,18 +1,41 @@
 //! `steadfast shrink`: minimizes the faults and operations of a failing run.
 
-use std::fs::{self, File};
-use std::io::{self, Write as _};
 use std::path::{Path, PathBuf};
+use std::time::Duration;
 
+use clap::Args;
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run, test_source};
+use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run};
 use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
 use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
 
-use super::failures::{capsule_command, capsule_error, current_build};
-use super::target::{Target, source};
-use crate::cli::{Builtins, Catalogue, CommandError, Interruption, Output, ShrinkArguments};
+use crate::capsules::{capsule_error, current_build, write_test};
+use crate::catalogue::{Builtins, Catalogue};
+use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::interruption::Interruption;
+use crate::options::{WatchdogArguments, parse_duration};
+use crate::output::Output;
+use crate::shell::capsule_command;
+use crate::target::{Target, source};
+
+#[derive(Debug, Args)]
+pub(crate) struct ShrinkArguments {
+    /// A scenario (with --seed), or a capsule or plan file.
+    #[arg(value_name = "SCENARIO|CAPSULE")]
+    target: String,
+    /// Seed of the scenario.
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Time limit for shrinking.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    time: Duration,
+    /// Directory for the shrunk capsule and its test; created if missing.
+    #[arg(long, value_name = "DIR", default_value = "capsules")]
+    out: PathBuf,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+}
 
 pub(super) fn shrink(
     arguments: &ShrinkArguments,
@@ -105,32 +128,4 @@ fn write_result(
         output.line(format!("regression test: {}", test.display()))?;
     }
     Ok(())
-}
-
-/// Writes a regression test next to its capsule and returns its path. Never overwrites a
-/// file.
-pub(super) fn write_test(
-    planned: &PlannedRun,
-    capsule: &Path,
-    builtins: &Builtins,
-) -> Option<PathBuf> {
-    let path = capsule.with_extension("rs");
-    let name = capsule.file_name()?.to_string_lossy();
-    let scenarios = (builtins.iterator_source)(&planned.plan.scenario);
-    // The fallback stands for the list that the program passed to `command_line`.
-    let scenarios = scenarios.unwrap_or("scenarios().into_iter()");
-    let text = test_source(planned, scenarios, &name);
-    let written = match File::create_new(&path) {
-        Ok(mut file) => file.write_all(text.as_bytes()),
-        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => match fs::read(&path) {
-            Ok(bytes) if bytes == text.as_bytes() => Ok(()),
-            Ok(_) | Err(_) => Err(error),
-        },
-        Err(error) => Err(error),
-    };
-    if let Err(error) = written {
-        CommandError::unwritable(&path, &error).print();
-        return None;
-    }
-    Some(path)
 }

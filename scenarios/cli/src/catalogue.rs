@@ -1,0 +1,156 @@
+//! The program's scenarios and specimens, and their lookup by name.
+
+use std::sync::Arc;
+
+use steadfast_sim::Scenario;
+
+use crate::error::CommandError;
+use crate::specimen::{CaughtBy, Specimen};
+
+/// Minimum similarity for a name to be suggested.
+const SIMILARITY_MIN: f64 = 0.75;
+
+/// How much less similar than the best match another suggested name may be.
+const SIMILARITY_GAP_MAX: f64 = 0.1;
+
+/// Maximum number of suggested names.
+const SUGGESTIONS_MAX: usize = 3;
+
+/// The properties of Steadfast's built-in scenarios that commands depend on. Only
+/// `steadfast-scenarios` provides them; the default describes no scenario.
+#[doc(hidden)]
+pub struct Builtins {
+    /// The domains by which summaries group their rows, in display order.
+    pub domains: Vec<&'static str>,
+    /// Returns the domain of a scenario or specimen, which must be one of `domains`.
+    pub domain_of: fn(&str, Option<CaughtBy>) -> Option<&'static str>,
+    /// The specimen to suggest after a passing sweep, instead of the first one.
+    pub example_specimen: Option<&'static str>,
+    /// Returns the Rust expression through which a generated test finds a built-in scenario.
+    pub iterator_source: fn(&str) -> Option<&'static str>,
+    /// Returns a scenario with swarm testing disabled, as the baseline of `--compare`.
+    pub uniform: fn(Arc<dyn Scenario>) -> Arc<dyn Scenario>,
+}
+
+impl Default for Builtins {
+    fn default() -> Self {
+        Self {
+            domains: Vec::new(),
+            domain_of: |_, _| None,
+            example_specimen: None,
+            iterator_source: |_| None,
+            uniform: |scenario| scenario,
+        }
+    }
+}
+
+/// A scenario or a specimen.
+#[derive(Clone)]
+pub(crate) struct Entry {
+    pub(crate) scenario: Arc<dyn Scenario>,
+    /// The check that must catch it, if it is a specimen.
+    pub(crate) caught_by: Option<CaughtBy>,
+}
+
+/// The scenarios and specimens that the program passed to the command line.
+pub(crate) struct Catalogue {
+    /// All scenarios, then all specimens.
+    entries: Vec<Entry>,
+    pub(crate) builtins: Builtins,
+}
+
+impl Catalogue {
+    pub(crate) fn new(
+        scenarios: Vec<Arc<dyn Scenario>>,
+        specimens: Vec<Specimen>,
+        builtins: Builtins,
+    ) -> Self {
+        let scenarios = scenarios.into_iter().map(|scenario| Entry {
+            scenario,
+            caught_by: None,
+        });
+        let specimens = specimens.into_iter().map(|specimen| Entry {
+            scenario: specimen.scenario,
+            caught_by: Some(specimen.caught_by),
+        });
+        let entries = scenarios.chain(specimens).collect();
+        Self { entries, builtins }
+    }
+
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
+        self.entries.iter()
+    }
+
+    /// Looks up a subject by name. `input` describes the source of the name in the error.
+    pub(crate) fn find(&self, name: &str, input: &str) -> Result<&Entry, CommandError> {
+        let named = self.iter().find(|entry| entry.scenario.name() == name);
+        named.ok_or_else(|| {
+            let names = self.iter().map(|entry| entry.scenario.name());
+            let hint = match suggestions(name, names).as_slice() {
+                [] => "run `list` to see all scenarios".to_owned(),
+                suggestions => format!("did you mean {}?", suggestions.join(" or ")),
+            };
+            CommandError::usage(format!("{input}: no scenario named {name:?}"), hint)
+        })
+    }
+}
+
+/// Returns the names most similar to `name`, best match first.
+fn suggestions<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a str> {
+    let mut scored: Vec<_> = names
+        .map(|known| (strsim::jaro_winkler(name, known), known))
+        .filter(|(score, _)| *score >= SIMILARITY_MIN)
+        .collect();
+    scored.sort_by(|(left, _), (right, _)| right.total_cmp(left));
+    let best = scored.first().map_or(0.0, |(score, _)| *score);
+    scored
+        .into_iter()
+        .take_while(|(score, _)| best - score <= SIMILARITY_GAP_MAX)
+        .take(SUGGESTIONS_MAX)
+        .map(|(_, known)| known)
+        .collect()
+}
+
+/// Like [`selected`], but for any command.
+pub(crate) fn named_or_all(
+    names: &[String],
+    catalogue: &Catalogue,
+    command: &str,
+    filter: impl Fn(&Entry) -> bool,
+) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
+    if names.is_empty() {
+        let all = catalogue.iter().filter(|entry| filter(entry));
+        let all: Vec<_> = all.map(|entry| entry.scenario.clone()).collect();
+        if all.is_empty() {
+            return Err(CommandError::usage("there is nothing to run", "see `list`"));
+        }
+        return Ok(all);
+    }
+    let mut selected: Vec<Arc<dyn Scenario>> = Vec::new();
+    for name in names {
+        let entry = catalogue.find(name, command)?;
+        if selected.iter().all(|scenario| scenario.name() != name) {
+            selected.push(entry.scenario.clone());
+        }
+    }
+    Ok(selected)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn similar_names_are_suggested() {
+        let names = ["crash_storm", "restart_loop", "boot_order"];
+        assert_eq!(
+            suggestions("crashstorm", names.into_iter()),
+            ["crash_storm"]
+        );
+        assert_eq!(
+            suggestions("restrat_loop", names.into_iter()),
+            ["restart_loop"]
+        );
+        assert!(suggestions("zzz", names.into_iter()).is_empty());
+    }
+}

@@ -1,0 +1,224 @@
+//! Arguments of `run`.
+
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use steadfast_sim::Scenario;
+use steadfast_sim::real::NODES_MAX;
+use steadfast_sim::sweep::{Seeds, Sweep, Watchdog};
+
+use super::config::Config;
+use super::date::Date;
+use crate::catalogue::{Catalogue, Entry, named_or_all};
+use crate::error::CommandError;
+use crate::options::{Format, WatchdogArguments, parse_duration, parse_jobs};
+use crate::sweep::new_sweep;
+use crate::sweep::shard::Shard;
+
+/// Default directory for capsules.
+const OUT: &str = "capsules";
+
+/// Default time limit for shrinking each distinct failure.
+const SHRINK: Duration = Duration::from_secs(10);
+
+/// Section headings in the help text.
+const RUNS: &str = "Run selection";
+const RESULTS: &str = "Output";
+
+#[derive(Debug, Clone, Args)]
+pub(crate) struct RunArguments {
+    /// Scenarios to run [default: all].
+    #[arg(value_name = "SCENARIO")]
+    pub(crate) scenarios: Vec<String>,
+    /// Seeds to run: A..B (excluding B), A..=B, or a single number [default: 0..100]. With
+    /// --specimens: the seeds that each search may try, relative to its starting seed
+    /// [default: 0..1000].
+    #[arg(help_heading = RUNS, long, value_name = "A..B")]
+    pub(crate) seeds: Option<Seeds>,
+    /// Use the seed range that is unique to this date. --seeds is then relative to the
+    /// start of that range.
+    #[arg(help_heading = RUNS, long, value_name = "YYYY-MM-DD", conflicts_with = "specimens")]
+    date: Option<Date>,
+    /// Keep running new seeds for this long, such as 10m or 8h. The seed in progress is
+    /// completed for all scenarios. With --world real: the duration of each run.
+    #[arg(help_heading = RUNS, long = "for", value_name = "TIME", value_parser = parse_time_limit, conflicts_with = "specimens")]
+    pub(crate) time: Option<Duration>,
+    /// Run only shard I of N equal shards. Use `merge` to combine their journals.
+    #[arg(help_heading = RUNS, long, value_name = "I/N", default_value_t = Shard::WHOLE, hide_default_value = true, conflicts_with = "specimens")]
+    pub(crate) shard: Shard,
+    /// Number of parallel runs [default: the number of CPUs].
+    #[arg(long, value_name = "N", value_parser = parse_jobs)]
+    pub(crate) jobs: Option<usize>,
+    /// Stop at the first failing run.
+    #[arg(long, conflicts_with = "specimens")]
+    pub(crate) fail_fast: bool,
+    /// Time limit for shrinking each distinct failure after the sweep; 0 disables shrinking
+    /// [default: 10s]. With --specimens: also shrink one run of each specimen and report
+    /// its plan size before and after.
+    #[arg(long, value_name = "TIME", value_parser = parse_duration)]
+    shrink: Option<Duration>,
+    /// Append results to this file as they arrive. If it already has results of the same
+    /// sweep, resume that sweep.
+    #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
+    pub(crate) journal: Option<PathBuf>,
+    /// Run the specimens (known-bad scenarios) instead, each from several starting seeds
+    /// until it is caught.
+    #[arg(help_heading = RUNS, long)]
+    pub(crate) specimens: bool,
+    /// With --specimens: the number of searches for each specimen, each from another
+    /// starting seed.
+    #[arg(help_heading = RUNS, long, value_name = "N", default_value_t = 9, value_parser = clap::value_parser!(u64).range(1..=1_000), requires = "specimens")]
+    pub(crate) searches: u64,
+    /// With --specimens: also search with uniform plans (no swarm testing) and with
+    /// coverage-guided plans, and compare the number of runs that each strategy needs.
+    #[arg(help_heading = RUNS, long, requires = "specimens")]
+    pub(crate) compare: bool,
+    /// Use coverage-guided search: prefer mutations of plans that reached new coverage.
+    /// --seeds then sets the first seed and the number of runs per scenario.
+    #[arg(help_heading = RUNS, long, conflicts_with_all = ["specimens", "journal", "shard", "time"])]
+    pub(crate) guided: bool,
+    /// Stop a scenario after this many consecutive runs without new coverage [default:
+    /// 200].
+    #[arg(help_heading = RUNS, long, value_name = "RUNS", num_args = 0..=1, require_equals = true, default_missing_value = "200", value_parser = clap::value_parser!(u64).range(1..), conflicts_with_all = ["specimens", "journal", "shard", "time"])]
+    pub(crate) until_stable: Option<u64>,
+    /// Output format.
+    #[arg(help_heading = RESULTS, long, value_enum, default_value_t = Format::Text)]
+    pub(crate) format: Format,
+    /// Print the full tables, with a row for every scenario and fault, instead of a summary
+    /// by domain.
+    #[arg(help_heading = RESULTS, long, short)]
+    pub(crate) verbose: bool,
+    /// Also write the results to this file as JUnit XML.
+    #[arg(help_heading = RESULTS, long, value_name = "FILE", conflicts_with = "specimens")]
+    pub(crate) junit: Option<PathBuf>,
+    /// Directory for the capsules (replay files) of failing seeds; created if missing
+    /// [default: capsules].
+    #[arg(help_heading = RESULTS, long, value_name = "DIR", conflicts_with = "specimens")]
+    out: Option<PathBuf>,
+    #[command(flatten)]
+    pub(crate) world: WorldArguments,
+    #[command(flatten)]
+    pub(crate) watchdog: WatchdogArguments,
+    /// Ignore steadfast.toml.
+    #[arg(long)]
+    no_config: bool,
+}
+
+impl RunArguments {
+    /// Returns these arguments with unset options filled in from `steadfast.toml`.
+    pub(crate) fn with_config(&self) -> Result<Self, CommandError> {
+        if self.no_config {
+            return Ok(self.clone());
+        }
+        Ok(self.clone().with(Config::find()?))
+    }
+
+    fn with(mut self, config: Config) -> Self {
+        self.jobs = self.jobs.or(config.jobs);
+        self.watchdog = self.watchdog.or(config.watchdog);
+        // These settings do not apply to specimens, whose names and seed ranges differ.
+        if !self.specimens {
+            if self.scenarios.is_empty() {
+                self.scenarios = config.scenarios.unwrap_or_default();
+            }
+            if self.time.is_none() && self.world.world() == World::Simulated {
+                self.seeds = self.seeds.or(config.seeds);
+            }
+            self.shrink = self.shrink.or(config.shrink);
+            self.out = self.out.or(config.out);
+        }
+        self
+    }
+
+    /// Returns the seeds of the sweep, by default the first `count`.
+    pub(crate) fn range(&self, count: u64) -> Result<Seeds, CommandError> {
+        // A time-limited sweep defaults to as many seeds as a date has.
+        let count = self.time.map_or(count, |_| Date::SEEDS);
+        let seeds = self
+            .seeds
+            .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"));
+        self.date.map_or(Ok(seeds), |date| {
+            let seeds = date.seeds(&seeds);
+            seeds.map_err(|error| CommandError::usage(error, "omit --date, or choose other seeds"))
+        })
+    }
+
+    /// Returns the directory for capsules.
+    pub(crate) fn out(&self) -> &Path {
+        self.out.as_deref().unwrap_or_else(|| Path::new(OUT))
+    }
+
+    /// Returns the time limit for shrinking one run of each specimen, if requested.
+    pub(crate) fn shrink_specimens(&self) -> Option<Duration> {
+        self.shrink.filter(|time| self.specimens && !time.is_zero())
+    }
+
+    /// Returns the time limit for shrinking each distinct failure.
+    pub(crate) fn shrink(&self) -> Duration {
+        self.shrink.unwrap_or(SHRINK)
+    }
+}
+
+fn parse_time_limit(text: &str) -> Result<Duration, String> {
+    let time = parse_duration(text)?;
+    if time.is_zero() {
+        return Err("expected a nonzero duration, such as 10m".to_owned());
+    }
+    Ok(time)
+}
+
+/// The environment that nodes run in.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, ValueEnum)]
+pub(crate) enum World {
+    /// Simulated nodes, in simulated time.
+    #[default]
+    Simulated,
+    /// Local operating-system processes, in real time.
+    Real,
+}
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct WorldArguments {
+    /// Run nodes in the simulator, or as local processes that are killed, paused and
+    /// partitioned in real time. Real nodes use only local addresses. [default: simulated]
+    #[arg(help_heading = RUNS, long, value_enum, value_name = "WORLD", conflicts_with_all = ["date", "shard", "jobs", "shrink", "journal", "specimens", "guided", "until_stable", "junit", "seconds"])]
+    world: Option<World>,
+    /// With --world real: number of nodes, for scenarios that support a variable number.
+    #[arg(help_heading = RUNS, long, value_name = "N", requires = "world", value_parser = clap::value_parser!(u32).range(1..=i64::from(NODES_MAX)))]
+    pub(crate) nodes: Option<u32>,
+    /// With --world real: run in a network namespace, so that partitions and loss apply to
+    /// packets. Requires Linux, `ip` and `nft`.
+    #[arg(help_heading = RUNS, long, requires = "world")]
+    pub(crate) namespace: bool,
+}
+
+impl WorldArguments {
+    pub(crate) fn world(&self) -> World {
+        self.world.unwrap_or_default()
+    }
+}
+
+/// Returns the named scenarios, or all that match `filter` if none is named.
+pub(super) fn selected(
+    arguments: &RunArguments,
+    catalogue: &Catalogue,
+    filter: impl Fn(&Entry) -> bool,
+) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
+    named_or_all(&arguments.scenarios, catalogue, "run", filter)
+}
+
+pub(super) fn seeds_or_first(arguments: &RunArguments, count: u64) -> Seeds {
+    arguments
+        .seeds
+        .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"))
+}
+
+pub(super) fn configured_sweep(
+    scenarios: Vec<Arc<dyn Scenario>>,
+    arguments: &RunArguments,
+) -> Sweep {
+    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    new_sweep(scenarios, arguments.jobs, watchdog)
+}

@@ -1,0 +1,231 @@
+//! Compares search strategies and shrinking results on the specimens.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::Serialize;
+use steadfast_sim::shrink::{PlanSize, ShrinkLimits, shrink};
+use steadfast_sim::sweep::{Hunt, PlannedRun, PoolError, Watchdog};
+use steadfast_sim::{Outcome, Scenario};
+
+use super::arguments::{RunArguments, configured_sweep};
+use crate::catalogue::Builtins;
+use crate::error::CommandError;
+use crate::interruption::Interruption;
+use crate::output::progress::counter;
+use crate::output::table::Table;
+use crate::output::{Output, write_lines};
+use crate::specimen::CaughtBy;
+
+/// The number of runs that each search took with one strategy. All strategies perform the
+/// same searches.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(super) struct SearchCosts {
+    #[serde(rename = "hunts")]
+    searches: u64,
+    /// One entry per search that caught the specimen, in ascending order.
+    runs: Vec<u64>,
+}
+
+/// The results of the alternative strategies for one specimen.
+#[derive(Debug, Clone, Default, Serialize)]
+pub(super) struct Alternatives {
+    /// Uniform plans, without a per-seed mix of operations and faults.
+    uniform: SearchCosts,
+    /// Coverage-guided plans.
+    guided: SearchCosts,
+}
+
+/// The plan size of a run that caught a specimen, before and after shrinking.
+#[derive(Debug, Clone, Serialize)]
+pub(super) struct Sizes {
+    before: PlanSize,
+    after: PlanSize,
+    seconds: f64,
+}
+
+/// One row of the table.
+pub(super) struct Row<'a> {
+    pub(super) name: &'static str,
+    pub(super) swarm: SearchCosts,
+    pub(super) alternatives: Option<&'a Alternatives>,
+    pub(super) sizes: Option<&'a Sizes>,
+}
+
+impl SearchCosts {
+    pub(super) fn new(searches: u64, runs: Vec<u64>) -> Self {
+        Self { searches, runs }
+    }
+
+    fn record(&mut self, runs: u64, is_caught: bool) {
+        self.searches += 1;
+        if is_caught {
+            self.runs.push(runs);
+            self.runs.sort_unstable();
+        }
+    }
+
+    /// Returns the median over all searches, or `None` if more than half of them missed.
+    fn median(&self) -> Option<u64> {
+        let median = self.searches.saturating_sub(1) / 2;
+        self.runs.get(median as usize).copied()
+    }
+}
+
+/// Searches for each specimen's bug with the alternative strategies.
+pub(super) fn search_with_alternatives(
+    scenarios: &[Arc<dyn Scenario>],
+    expected: &[CaughtBy],
+    searches: &[Hunt],
+    arguments: &RunArguments,
+    builtins: &Builtins,
+    interruption: &Interruption,
+) -> Result<Vec<Alternatives>, PoolError> {
+    let mut alternatives = vec![Alternatives::default(); scenarios.len()];
+    let is_caught = |scenario: usize, outcome: &Outcome| expected[scenario].matches(outcome);
+    let bar = counter(2 * searches.len() as u64);
+    let uniform = scenarios.iter().cloned().map(builtins.uniform).collect();
+    let mut started = searches.iter();
+    let uniform = configured_sweep(uniform, arguments).stopped_by(interruption.flag());
+    uniform.hunt(
+        searches.iter().copied(),
+        |_| bar.inc(1),
+        |result| {
+            let outcome = &result.planned.run.report.outcome;
+            if let Some(search) = started.next() {
+                let runs = result.seed - search.first + 1;
+                let caught = is_caught(search.scenario, outcome);
+                alternatives[search.scenario].uniform.record(runs, caught);
+            }
+            ControlFlow::Continue(())
+        },
+    )?;
+    let guided = configured_sweep(scenarios.to_vec(), arguments).stopped_by(interruption.flag());
+    guided.hunt_guided(
+        searches.iter().copied(),
+        |_| bar.inc(1),
+        |covered| {
+            let scenario = covered.result.scenario;
+            let outcome = &covered.result.planned.run.report.outcome;
+            let caught = is_caught(scenario, outcome);
+            alternatives[scenario].guided.record(covered.run, caught);
+            ControlFlow::Continue(())
+        },
+    )?;
+    bar.finish_and_clear();
+    Ok(alternatives)
+}
+
+/// Shrinks one run and returns its plan sizes.
+pub(super) fn sizes(
+    scenario: &dyn Scenario,
+    caught: &PlannedRun,
+    time: Duration,
+    arguments: &RunArguments,
+) -> Result<Sizes, CommandError> {
+    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let limits = ShrinkLimits::default().time(time);
+    let shrunk = shrink(scenario, caught, limits, watchdog)
+        .map_err(|error| CommandError::internal("cannot shrink a specimen", &error))?;
+    Ok(Sizes {
+        before: shrunk.before,
+        after: shrunk.after,
+        seconds: shrunk.elapsed.as_secs_f64(),
+    })
+}
+
+/// Prints the table, with the medians over all specimens as its last row.
+pub(super) fn write(rows: &[Row<'_>], output: &mut Output) -> Result<(), CommandError> {
+    let headings = ["SPECIMEN", "UNIFORM", "SWARM", "GUIDED", "BEFORE", "AFTER"];
+    let mut table = Table::new(&headings, 1..headings.len());
+    let runs = |costs: Option<&SearchCosts>| match costs {
+        Some(costs) => costs
+            .median()
+            .map_or_else(|| "missed".to_owned(), |runs| runs.to_string()),
+        None => String::new(),
+    };
+    let size = |size: PlanSize| format!("{}+{}", size.episodes, size.operations);
+    for row in rows {
+        table.row([
+            row.name.to_owned(),
+            runs(row.alternatives.map(|alternatives| &alternatives.uniform)),
+            runs(Some(&row.swarm)),
+            runs(row.alternatives.map(|alternatives| &alternatives.guided)),
+            row.sizes
+                .map_or_else(String::new, |sizes| size(sizes.before)),
+            row.sizes
+                .map_or_else(String::new, |sizes| size(sizes.after)),
+        ]);
+    }
+    let median = |numbers: Vec<u64>| {
+        let mut numbers = numbers;
+        numbers.sort_unstable();
+        let median = numbers.len().saturating_sub(1) / 2;
+        match numbers.get(median) {
+            Some(&u64::MAX) => "missed".to_owned(),
+            Some(number) => number.to_string(),
+            None => String::new(),
+        }
+    };
+    let of_runs = |costs: &dyn Fn(&Row<'_>) -> Option<SearchCosts>| {
+        let medians = rows.iter().filter_map(costs);
+        median(
+            medians
+                .map(|costs| costs.median().unwrap_or(u64::MAX))
+                .collect(),
+        )
+    };
+    let of_sizes = |of: &dyn Fn(&Sizes) -> PlanSize| {
+        let sizes = || rows.iter().filter_map(|row| row.sizes).map(of);
+        let episodes = median(sizes().map(|size| size.episodes).collect());
+        let operations = median(sizes().map(|size| size.operations).collect());
+        match episodes.is_empty() {
+            true => String::new(),
+            false => format!("{episodes}+{operations}"),
+        }
+    };
+    table.row([
+        "median".to_owned(),
+        of_runs(&|row| {
+            row.alternatives
+                .map(|alternatives| alternatives.uniform.clone())
+        }),
+        of_runs(&|row| Some(row.swarm.clone())),
+        of_runs(&|row| {
+            row.alternatives
+                .map(|alternatives| alternatives.guided.clone())
+        }),
+        of_sizes(&|sizes| sizes.before),
+        of_sizes(&|sizes| sizes.after),
+    ]);
+    output.line("")?;
+    write_lines(table, output)?;
+    output.line("")?;
+    output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen")?;
+    output.line("with uniform plans, the default swarm plans and coverage-guided plans.")?;
+    output.line("BEFORE, AFTER: faults+operations of one plan, before and after shrinking.")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn median_includes_unsuccessful_searches() {
+        let mut costs = SearchCosts::default();
+        for (runs, is_caught) in [
+            (9, true),
+            (1_000, false),
+            (2, true),
+            (1_000, false),
+            (5, true),
+        ] {
+            costs.record(runs, is_caught);
+        }
+        assert_eq!(costs.median(), Some(9));
+        costs.record(1_000, false);
+        costs.record(1_000, false);
+        assert_eq!(costs.median(), None);
+    }
+}

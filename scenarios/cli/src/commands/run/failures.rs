@@ -1,0 +1,223 @@
+//! Handling of failed runs during a sweep.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use steadfast_sim::shrink::{ShrinkLimits, shrink};
+use steadfast_sim::sweep::{PlannedRun, Watchdog};
+use steadfast_sim::{
+    Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Scenario,
+};
+
+use super::arguments::RunArguments;
+use crate::capsules::{capsule_error, current_build, write_test};
+use crate::catalogue::Builtins;
+use crate::error::CommandError;
+use crate::interruption::Interruption;
+use crate::options::Format;
+use crate::output::{Output, progress};
+use crate::sweep::failure_groups::{FailedRun, FailureGroup, FailureGroups, ShrunkRun};
+use crate::sweep::summary::REPORTS_MAX;
+
+/// Maximum number of capsules per sweep. The smallest runs of each distinct failure get a
+/// capsule even beyond this limit.
+const CAPSULES_MAX: u64 = 1_000;
+
+/// Writes capsules for failed runs, reports them and shrinks them.
+pub(super) struct FailureHandler<'a> {
+    arguments: &'a RunArguments,
+    builtins: &'a Builtins,
+    folder: CapsuleFolder,
+    build: Option<Build>,
+    /// Number of capsules written.
+    written: u64,
+    /// Number of capsules that could not be written.
+    unwritten: u64,
+}
+
+impl<'a> FailureHandler<'a> {
+    /// Opens the capsule directory, so that an unwritable one is detected before any run.
+    pub(super) fn open(
+        arguments: &'a RunArguments,
+        builtins: &'a Builtins,
+    ) -> Result<Self, CommandError> {
+        let folder = CapsuleFolder::open(arguments.out()).map_err(|error| capsule_error(&error))?;
+        Ok(Self {
+            arguments,
+            builtins,
+            folder,
+            build: None,
+            written: 0,
+            unwritten: 0,
+        })
+    }
+
+    /// Writes the capsule of a failed run and returns the entry to add to `groups`, or
+    /// `None` if the run passed. `is_from_seed` is `true` if the plan is the one generated from
+    /// its seed.
+    pub(super) fn record(
+        &mut self,
+        planned: &PlannedRun,
+        is_from_seed: bool,
+        groups: &FailureGroups,
+    ) -> Option<FailedRun> {
+        if planned.run.report.outcome == Outcome::Passed {
+            return None;
+        }
+        let mut failed = FailedRun::new(planned, is_from_seed);
+        let is_kept = groups.would_keep(&failed);
+        if is_kept {
+            failed.planned = Some(Box::new(planned.clone()));
+        }
+        if is_kept || self.written < CAPSULES_MAX {
+            self.written += 1;
+            failed.capsule = self.write(planned, CapsuleFolder::write);
+        }
+        Some(failed)
+    }
+
+    /// Prints a short notice for the first run of a new kind of failure. The full report
+    /// follows after the sweep, which may take hours.
+    pub(super) fn announce(
+        &self,
+        planned: &PlannedRun,
+        command: &str,
+        output: &mut Output,
+    ) -> Result<(), CommandError> {
+        if self.arguments.format != Format::Text {
+            return Ok(());
+        }
+        let (plan, outcome) = (&planned.plan, &planned.run.report.outcome);
+        let headline = headline(outcome);
+        output.line(format!("{} seed {}: {headline}", plan.scenario, plan.seed))?;
+        if let Outcome::Violated(violation) = outcome
+            && let Some(detail) = violation.detail.lines().next()
+        {
+            output.line(format!("  {}", detail.trim_end_matches(':')))?;
+        }
+        output.line(command)?;
+        output.line("")?;
+        output.flush()
+    }
+
+    /// Shrinks the smallest run of each of the first [`REPORTS_MAX`] kinds of failure and
+    /// passes each result to `on_shrunk`.
+    pub(super) fn shrink(
+        &mut self,
+        groups: &mut FailureGroups,
+        scenarios: &[Arc<dyn Scenario>],
+        interruption: &Interruption,
+        mut on_shrunk: impl FnMut(&ShrunkRun) -> Result<(), CommandError>,
+    ) -> Result<(), CommandError> {
+        let count = groups.len().min(REPORTS_MAX);
+        if self.arguments.shrink().is_zero() || count == 0 {
+            return Ok(());
+        }
+        let bar = progress::bar(count as u64, "shrinking {msg}, {pos} of {len} done");
+        for group in groups.iter_mut().take(count) {
+            let mut scenarios = scenarios.iter();
+            let scenario = scenarios.find(|scenario| scenario.name() == group.scenario);
+            if let (Some(scenario), None) = (scenario, &group.shrunk)
+                && !interruption.is_requested()
+            {
+                bar.set_message(group.scenario.clone());
+                if let Some(shrunk) = self.shrink_group(&**scenario, group, interruption)? {
+                    // Do not record an interrupted shrink: a resumed sweep may get further.
+                    if !interruption.is_requested() {
+                        on_shrunk(&shrunk)?;
+                    }
+                    group.shrunk = Some(shrunk);
+                }
+            }
+            bar.inc(1);
+        }
+        bar.finish_and_clear();
+        Ok(())
+    }
+
+    /// Shrinks the smallest run of `group`. Skips killed runs, because every attempt would
+    /// take as long, and nondeterministic runs, because they cannot be compared.
+    fn shrink_group(
+        &mut self,
+        scenario: &dyn Scenario,
+        group: &FailureGroup,
+        interruption: &Interruption,
+    ) -> Result<Option<ShrunkRun>, CommandError> {
+        let smallest = group.smallest.first();
+        let Some(planned) = smallest.and_then(|run| run.planned.as_deref()) else {
+            return Ok(None);
+        };
+        let report = &planned.run.report;
+        if report.known_digest().is_none() || matches!(report.outcome, Outcome::Diverged { .. }) {
+            return Ok(None);
+        }
+        let limits = ShrinkLimits::default()
+            .time(self.arguments.shrink())
+            .stopped_by(interruption.flag());
+        let watchdog = Watchdog::new(self.arguments.watchdog.limit());
+        let shrunk = shrink(scenario, planned, limits, watchdog)
+            .map_err(|error| CommandError::internal("cannot shrink a failure", &error))?;
+        let origin = CapsuleOrigin::new(scenario, planned.plan.clone(), &shrunk.planned, watchdog);
+        let capsule = self.write(&shrunk.planned, |folder, capsule| {
+            folder.write_shrunk(capsule, &origin)
+        });
+        let test = capsule.as_deref();
+        Ok(Some(ShrunkRun {
+            seed: planned.plan.seed,
+            test: test.and_then(|capsule| write_test(&shrunk.planned, capsule, self.builtins)),
+            capsule,
+            result: shrunk,
+        }))
+    }
+
+    /// Tries to write a capsule. The failure is reported even if the write fails.
+    fn write(
+        &mut self,
+        planned: &PlannedRun,
+        write: impl FnOnce(&CapsuleFolder, &Capsule) -> Result<PathBuf, CapsuleWriteError>,
+    ) -> Option<PathBuf> {
+        let build = match &self.build {
+            Some(build) => Ok(build.clone()),
+            None => current_build().map(|build| self.build.insert(build).clone()),
+        };
+        let written = build.and_then(|build| {
+            let capsule = Capsule::new(build, planned.plan.clone(), &planned.run);
+            write(&self.folder, &capsule).map_err(|error| capsule_error(&error))
+        });
+        match written {
+            Ok(path) => Some(path),
+            Err(error) => {
+                self.unwritten += 1;
+                if self.unwritten == 1 {
+                    error.print();
+                }
+                None
+            }
+        }
+    }
+
+    /// Reports the number of capsules that could not be written, if there was more than
+    /// one.
+    pub(super) fn report_unwritten(&self) {
+        if self.unwritten > 1 {
+            let text = format!("{} capsules could not be written", self.unwritten);
+            CommandError::usage(text, "you can still replay each failure by its seed").print();
+        }
+    }
+}
+
+/// Returns a one-line summary of an outcome.
+fn headline(outcome: &Outcome) -> String {
+    let word = outcome.word();
+    match outcome {
+        Outcome::Passed => word.to_owned(),
+        Outcome::Violated(violation) => {
+            format!("{word}: {}: {}", violation.checker, violation.invariant)
+        }
+        Outcome::Stalled { bound, .. } => format!("{word}: {bound}"),
+        Outcome::Diverged { index, .. } => format!("{word} at record {index}"),
+        Outcome::Panicked { text, .. } => {
+            format!("{word}: {}", text.lines().next().unwrap_or_default())
+        }
+    }
+}

@@ -1,0 +1,173 @@
+//! `steadfast run --guided` and `--until-stable`: sweeps that track new coverage.
+
+use std::collections::BTreeMap;
+use std::ops::ControlFlow;
+
+use steadfast_sim::isolation::Stopwatch;
+use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures};
+
+use super::arguments::{RunArguments, configured_sweep, selected};
+use super::failures::FailureHandler;
+use crate::catalogue::{Builtins, Catalogue};
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::interruption::Interruption;
+use crate::options::Format;
+use crate::output::progress::counter;
+use crate::output::rows::Rows;
+use crate::output::table::{Table, with_separators};
+use crate::output::{Output, write_lines};
+use crate::sweep::failure_groups::FailureGroups;
+use crate::sweep::junit::JunitFile;
+use crate::sweep::results::Totals;
+use crate::sweep::shard::Shard;
+use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
+use crate::sweep::{sweep_error, write_all};
+
+/// Default number of runs per scenario.
+const RUNS_DEFAULT: u64 = 100;
+
+/// Default number of runs per scenario with `--until-stable`.
+const STABLE_RUNS_DEFAULT: u64 = 100_000;
+
+pub(super) fn run_guided(
+    arguments: &RunArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
+    let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
+    let (exploration, count) = exploration(arguments);
+    let seeds = arguments.range(count)?;
+    let mut failures = FailureHandler::open(arguments, &catalogue.builtins)?;
+    let junit = arguments.junit.as_deref().map(JunitFile::open);
+    let mut junit = junit.transpose()?;
+    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let interruption = Interruption::install()?;
+    let planned = names.len() as u64 * seeds.count();
+    let bar = counter(planned);
+    let mut figures = Figures::new(names.iter().copied());
+    let mut groups = FailureGroups::default();
+    let mut failure = None;
+    let since = Stopwatch::start();
+    let sweep = configured_sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
+    let on_progress = |_: &CoveredResult| bar.inc(1);
+    let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
+        figures.add(&covered.result);
+        let planned = &covered.result.planned;
+        let Some(failed) = failures.record(planned, covered.is_drawn, &groups) else {
+            return ControlFlow::Continue(());
+        };
+        let command = failed.command("replay");
+        if groups.add(failed) && groups.len() <= REPORTS_MAX && !arguments.fail_fast {
+            let written = bar.suspend(|| failures.announce(planned, &command, output));
+            failure = written.err();
+        }
+        match failure.is_some() || arguments.fail_fast {
+            true => ControlFlow::Break(()),
+            false => ControlFlow::Continue(()),
+        }
+    });
+    bar.finish_and_clear();
+    let wall = since.elapsed();
+    let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));
+    failures.report_unwritten();
+    let (explored, error) = match explored {
+        Ok(explored) => (explored, failure.or(shrunk.err())),
+        Err(error) => (Vec::new(), Some(sweep_error(&error))),
+    };
+    if let Some(error) = &error {
+        // Still report the results collected before the error.
+        error.print();
+    }
+    let total = Totals {
+        seeds,
+        shard: Shard::WHOLE,
+        digest: figures.digest(),
+        scenarios: figures.scenarios,
+        faults: figures.faults,
+        groups,
+        wall,
+    };
+    let options = SummaryOptions {
+        planned: interruption.is_requested().then_some(planned),
+        was_interrupted: interruption.is_requested(),
+        error: error.map(|error| error.code),
+        reports: REPORTS_MAX,
+        verbose: arguments.verbose,
+    };
+    let explored = names.iter().map(ToString::to_string).zip(explored);
+    let explored: BTreeMap<_, _> = explored.collect();
+    let summary = Summary::new(total, options).with_explored(explored.clone());
+    write_all(
+        &summary,
+        arguments.format,
+        junit,
+        &catalogue.builtins,
+        output,
+    )?;
+    if arguments.format == Format::Text {
+        write_explored(&explored, arguments, &catalogue.builtins, output)?;
+    }
+    Ok(summary.worst())
+}
+
+/// Returns the requested exploration and its default number of runs per scenario.
+fn exploration(arguments: &RunArguments) -> (Exploration, u64) {
+    let exploration = if arguments.guided {
+        Exploration::guided()
+    } else {
+        Exploration::of_seeds()
+    };
+    match arguments.until_stable {
+        Some(runs) => (exploration.until_stable(runs), STABLE_RUNS_DEFAULT),
+        None => (exploration, RUNS_DEFAULT),
+    }
+}
+
+fn write_explored(
+    explored: &BTreeMap<String, Explored>,
+    arguments: &RunArguments,
+    builtins: &Builtins,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    output.line("")?;
+    let scenarios: Vec<_> = explored.iter().collect();
+    let rows = Rows::new(&scenarios, arguments.verbose, builtins, |(name, _)| {
+        (name, None)
+    });
+    let first = if rows.are_grouped {
+        "DOMAIN"
+    } else {
+        "SCENARIO"
+    };
+    let mut table = Table::new(
+        &[first, "RUNS", "FEATURES", "RUNS SINCE NEW COVERAGE"],
+        1..4,
+    );
+    for (label, members) in rows.rows {
+        let all = || members.iter().map(|(_, explored)| explored);
+        table.row([
+            label.to_owned(),
+            with_separators(all().map(|it| it.runs).sum()),
+            with_separators(all().map(|it| it.features).sum()),
+            with_separators(all().map(|it| it.runs_without_news).min().unwrap_or(0)),
+        ]);
+    }
+    write_lines(table, output)?;
+    let Some(runs) = arguments.until_stable else {
+        return Ok(());
+    };
+    let unstable = explored
+        .values()
+        .filter(|explored| !explored.is_stable)
+        .count();
+    output.line("")?;
+    output.line(match unstable {
+        0 => format!("stable: the last {runs} runs of each scenario found no new coverage"),
+        _ => format!(
+            "not stable: {unstable} of {} scenarios still found new coverage",
+            explored.len()
+        ),
+    })
+}

@@ -1,0 +1,42 @@
+//! `steadfast run`: runs scenarios over many seeds.
+//!
+//! It has four modes: [`seeds`], [`guided`], [`specimens`] with its [`comparison`], and
+//! [`real`]. [`arguments`], [`config`] and [`date`] define their options, and [`failures`]
+//! writes capsules and shrinks failed runs.
+
+mod arguments;
+mod comparison;
+mod config;
+mod date;
+mod failures;
+mod guided;
+mod next_steps;
+mod real;
+mod seeds;
+mod specimens;
+
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::output::Output;
+use arguments::World;
+
+pub(super) use arguments::RunArguments;
+pub(super) use real::{NODE, node};
+
+pub(super) fn run(
+    arguments: &RunArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let arguments = &arguments.with_config()?;
+    if arguments.world.world() == World::Real {
+        real::run_real(arguments, catalogue, output)
+    } else if arguments.specimens {
+        specimens::run_specimens(arguments, catalogue, output)
+    } else if arguments.guided || arguments.until_stable.is_some() {
+        guided::run_guided(arguments, catalogue, output)
+    } else {
+        seeds::run_seeds(arguments, catalogue, output)
+    }
+}

@@ -1,0 +1,306 @@
+//! The default mode of `run`: a sweep over a range of seeds.
+
+use std::cell::Cell;
+use std::io;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast_sim::Scenario;
+use steadfast_sim::isolation::Stopwatch;
+use steadfast_sim::sweep::{Hunt, SeedResult};
+
+use super::arguments::{RunArguments, configured_sweep, selected};
+use super::failures::FailureHandler;
+use super::next_steps;
+use crate::capsules::current_build;
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::interruption::Interruption;
+use crate::options::Format;
+use crate::output::Output;
+use crate::output::progress::Progress;
+use crate::sweep::journal::{Header, Journal};
+use crate::sweep::junit::JunitFile;
+use crate::sweep::results::{BatchBuilder, Results, Totals};
+use crate::sweep::runs::{RunId, RunSet};
+use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
+use crate::sweep::{sweep_error, write_all};
+
+/// Default number of seeds per scenario.
+const SEEDS_DEFAULT: u64 = 100;
+
+/// Maximum number of runs per sweep, because every run's digest is kept in memory.
+const RUNS_MAX: u64 = 100_000_000;
+
+/// Number of runs, and time, after which a batch is written to the journal.
+const BATCH_RUNS_MAX: usize = 10_000;
+const BATCH_INTERVAL: Duration = Duration::from_secs(5);
+
+pub(super) fn run_seeds(
+    arguments: &RunArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
+    let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
+    let runs = RunSet {
+        scenarios: scenarios.len(),
+        seeds: arguments.range(SEEDS_DEFAULT)?,
+        shard: arguments.shard,
+    };
+    let failures = FailureHandler::open(arguments, &catalogue.builtins)?;
+    let junit = arguments.junit.as_deref().map(JunitFile::open);
+    let mut junit = junit.transpose()?;
+    let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
+    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let interruption = Interruption::install()?;
+    let error = sweep.run(&scenarios, &interruption, output);
+    let SeedSweep {
+        results,
+        failures,
+        journal,
+        ..
+    } = &mut sweep;
+    let shrunk = failures.shrink(&mut results.groups, &scenarios, &interruption, |shrunk| {
+        journal.as_mut().map_or(Ok(()), |it| it.add_shrunk(shrunk))
+    });
+    failures.report_unwritten();
+    let error = error.or(shrunk.err());
+    if let Some(error) = &error {
+        // Still report the results collected before the error.
+        error.print();
+    }
+    let is_complete = sweep.results.is_complete();
+    if !is_complete && arguments.time.is_some() {
+        sweep.results.drop_unstarted_seeds();
+    }
+    let options = SummaryOptions {
+        planned: (!is_complete).then(|| sweep.results.planned().count()),
+        was_interrupted: interruption.is_requested(),
+        error: error.map(|error| error.code),
+        reports: REPORTS_MAX,
+        verbose: arguments.verbose,
+    };
+    let summary = Summary::new(Totals::of(vec![sweep.results]), options);
+    write_all(
+        &summary,
+        arguments.format,
+        junit,
+        &catalogue.builtins,
+        output,
+    )?;
+    if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
+        next_steps::after_sweep(catalogue, arguments.verbose, output)?;
+    }
+    Ok(summary.worst())
+}
+
+/// A sweep in progress.
+struct SeedSweep<'a> {
+    arguments: &'a RunArguments,
+    builder: BatchBuilder,
+    results: Results,
+    journal: Option<Journal>,
+    failures: FailureHandler<'a>,
+    /// Time since the last batch.
+    since: Stopwatch,
+}
+
+impl<'a> SeedSweep<'a> {
+    /// Opens the journal, if any, and loads the runs that are already complete.
+    fn open(
+        arguments: &'a RunArguments,
+        names: Vec<&'static str>,
+        runs: RunSet,
+        failures: FailureHandler<'a>,
+    ) -> Result<Self, CommandError> {
+        let (journal, results) = match &arguments.journal {
+            None => (None, Results::new(runs, names.iter().copied())),
+            Some(path) => {
+                let scenarios = names.iter().map(|name| (*name).to_owned()).collect();
+                let header = Header::new(current_build()?, scenarios, runs);
+                let (journal, results) = Journal::open(path, &header)?;
+                (Some(journal), results)
+            }
+        };
+        Ok(Self {
+            arguments,
+            builder: BatchBuilder::new(names),
+            results,
+            journal,
+            failures,
+            since: Stopwatch::start(),
+        })
+    }
+
+    /// Executes the remaining runs. Returns the error that stopped the sweep, if any.
+    fn run(
+        &mut self,
+        scenarios: &[Arc<dyn Scenario>],
+        interruption: &Interruption,
+        output: &mut Output,
+    ) -> Option<CommandError> {
+        if self.should_stop() {
+            return None;
+        }
+        let runs = self.results.planned();
+        let time = self.arguments.time.map(|time| {
+            // Time spent before an interruption counts toward the limit.
+            time.saturating_sub(self.results.wall)
+        });
+        let mut progress = match time {
+            Some(time) => Progress::of_time(time, self.results.done),
+            None => Progress::of_runs(runs.count(), self.results.done),
+        };
+        let bar = progress.bar();
+        let since = Stopwatch::start();
+        let last = self.results.last();
+        let cutoff = Cutoff::after(last, self.results.done);
+        let is_time_over = || time.is_some_and(|time| since.elapsed() >= time);
+        let hunts = runs
+            .after(last)
+            .take_while(|run| cutoff.admits(*run, is_time_over))
+            .map(|run| Hunt {
+                scenario: run.scenario,
+                first: run.seed,
+                seeds_max: 1,
+            });
+        let sweep =
+            configured_sweep(scenarios.to_vec(), self.arguments).stopped_by(interruption.flag());
+        let mut failure = None;
+        self.since = Stopwatch::start();
+        let swept = sweep.hunt(
+            hunts,
+            |result| progress.record(result),
+            |result| match bar.suspend(|| self.record(&result, output)) {
+                Ok(flow) => flow,
+                Err(error) => {
+                    failure = Some(error);
+                    ControlFlow::Break(())
+                }
+            },
+        );
+        bar.finish_and_clear();
+        let failure = failure.or_else(|| swept.err().map(|error| sweep_error(&error)));
+        failure.or_else(|| self.finish(&cutoff).err())
+    }
+
+    /// Returns `true` if no more runs should be started.
+    fn should_stop(&self) -> bool {
+        let has_failed = self.results.groups.len() > 0;
+        self.results.done == self.results.planned().count()
+            || (self.arguments.fail_fast && has_failed)
+    }
+
+    /// Processes the next result.
+    fn record(
+        &mut self,
+        result: &SeedResult,
+        output: &mut Output,
+    ) -> Result<ControlFlow<()>, CommandError> {
+        let planned = &result.planned;
+        let Some(failed) = self.failures.record(planned, true, &self.results.groups) else {
+            self.builder.add(result, None);
+            let is_due = self.since.elapsed() >= BATCH_INTERVAL;
+            if is_due || self.builder.count() >= BATCH_RUNS_MAX {
+                self.flush()?;
+            }
+            return Ok(ControlFlow::Continue(()));
+        };
+        let command = failed.command("replay");
+        let known = self.results.groups.len();
+        self.builder.add(result, Some(failed));
+        self.flush()?;
+        if self.arguments.fail_fast {
+            return Ok(ControlFlow::Break(()));
+        }
+        let is_new = self.results.groups.len() > known;
+        if is_new && known < REPORTS_MAX {
+            self.failures.announce(planned, &command, output)?;
+        }
+        Ok(ControlFlow::Continue(()))
+    }
+
+    /// Adds the collected batch to the journal and the results.
+    fn flush(&mut self) -> Result<(), CommandError> {
+        if self.builder.count() == 0 {
+            return Ok(());
+        }
+        let batch = self.builder.take_batch(self.since.elapsed());
+        self.since = Stopwatch::start();
+        let written = match &mut self.journal {
+            Some(journal) => journal.add(&batch),
+            None => Ok(()),
+        };
+        if written.is_err() {
+            // Nothing may be appended after a partially written line.
+            self.journal = None;
+        }
+        let added = self.results.add_batch(batch).map_err(|error| {
+            CommandError::internal(
+                "cannot record the sweep's results",
+                &io::Error::other(error),
+            )
+        });
+        written.and(added)
+    }
+
+    /// Flushes the last batch and records where the sweep stopped.
+    fn finish(&mut self, cutoff: &Cutoff) -> Result<(), CommandError> {
+        self.flush()?;
+        if let Some(seed) = cutoff.ended_before.get()
+            // Fails if the sweep was interrupted before its last runs completed.
+            && self.results.end_before(seed).is_ok()
+            && let Some(journal) = &mut self.journal
+        {
+            journal.end_before(seed)?;
+        }
+        if cutoff.has_hit_limit.get() {
+            return Err(CommandError::usage(
+                format!("a sweep is limited to {RUNS_MAX} runs; the remaining seeds were skipped"),
+                "run the remaining seeds separately, or split the sweep with --shard",
+            ));
+        }
+        Ok(())
+    }
+}
+
+/// Stops a sweep early only between seeds, so that the result equals that of a sweep over
+/// fewer seeds.
+struct Cutoff {
+    /// The most recently started seed.
+    started: Cell<Option<u64>>,
+    runs: Cell<u64>,
+    ended_before: Cell<Option<u64>>,
+    has_hit_limit: Cell<bool>,
+}
+
+impl Cutoff {
+    fn after(last: Option<RunId>, done: u64) -> Self {
+        Self {
+            started: Cell::new(last.map(|last| last.seed)),
+            runs: Cell::new(done),
+            ended_before: Cell::new(None),
+            has_hit_limit: Cell::new(false),
+        }
+    }
+
+    /// Returns `true` if `run` should be started. `should_stop` returns `true` once the sweep
+    /// should stop.
+    fn admits(&self, run: RunId, should_stop: impl Fn() -> bool) -> bool {
+        let starts_seed = self.started.replace(Some(run.seed)) != Some(run.seed);
+        let is_first = self.runs.get() == 0;
+        self.runs.set(self.runs.get() + 1);
+        if !starts_seed || is_first {
+            return true;
+        }
+        self.has_hit_limit.set(self.runs.get() > RUNS_MAX);
+        let admits = !self.has_hit_limit.get() && !should_stop();
+        if !admits {
+            self.ended_before.set(Some(run.seed));
+        }
+        admits
+    }
+}

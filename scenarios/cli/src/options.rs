@@ -1,0 +1,102 @@
+//! Options and value parsers that several commands share.
+
+use std::ops::RangeInclusive;
+use std::time::Duration;
+
+use clap::{Args, ValueEnum};
+use steadfast_sim::sweep::Sweep;
+
+/// The output format of a command.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
+pub(crate) enum Format {
+    /// Human-readable text.
+    Text,
+    /// Machine-readable JSON.
+    Json,
+}
+
+const WATCHDOG_SECONDS: u64 = 60;
+
+/// Allowed range of the timeout, in seconds.
+pub(crate) const WATCHDOG_RANGE: RangeInclusive<u64> = 1..=86_400;
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct WatchdogArguments {
+    /// Wall-clock timeout per run, in seconds; a run that exceeds it counts as stalled
+    /// [default: 60].
+    #[arg(long = "watchdog", value_name = "SECONDS", value_parser = clap::value_parser!(u64).range(WATCHDOG_RANGE))]
+    seconds: Option<u64>,
+}
+
+impl WatchdogArguments {
+    pub(crate) fn is_default(&self) -> bool {
+        self.limit() == Duration::from_secs(WATCHDOG_SECONDS)
+    }
+
+    pub(crate) fn limit(&self) -> Duration {
+        Duration::from_secs(self.seconds.unwrap_or(WATCHDOG_SECONDS))
+    }
+
+    /// Falls back to `seconds` if `--watchdog` was not given.
+    pub(crate) fn or(self, seconds: Option<u64>) -> Self {
+        Self {
+            seconds: self.seconds.or(seconds),
+        }
+    }
+}
+
+/// Parses a duration such as `10s`, `500ms`, `10m`, `1h 30m` or `0`.
+pub(crate) fn parse_duration(text: &str) -> Result<Duration, String> {
+    if text.trim() == "0" {
+        return Ok(Duration::ZERO);
+    }
+    humantime::parse_duration(text)
+        .map_err(|error| format!("{error}; expected a duration such as 10s, 10m or 1h 30m"))
+}
+
+/// Parses a trace timestamp, such as `+1.250000000s`, or a duration.
+pub(crate) fn parse_timestamp(text: &str) -> Result<Duration, String> {
+    let seconds = text.trim().trim_start_matches('+').strip_suffix('s');
+    let seconds = seconds.and_then(|seconds| seconds.parse().ok());
+    match seconds.and_then(|seconds| Duration::try_from_secs_f64(seconds).ok()) {
+        Some(time) => Ok(time),
+        None => parse_duration(text),
+    }
+}
+
+pub(crate) fn parse_jobs(text: &str) -> Result<usize, String> {
+    match text.parse() {
+        Ok(jobs) if (1..=Sweep::WORKERS_MAX).contains(&jobs) => Ok(jobs),
+        Ok(_) | Err(_) => Err(format!(
+            "expected a number from 1 to {}",
+            Sweep::WORKERS_MAX
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn parses_times_in_trace_format() {
+        assert_eq!(
+            parse_timestamp("+1.250000000s"),
+            Ok(Duration::from_millis(1_250))
+        );
+        assert_eq!(parse_timestamp("700ms"), Ok(Duration::from_millis(700)));
+        assert!(parse_timestamp("storm").is_err());
+    }
+
+    #[test]
+    fn parses_durations_with_units() {
+        let seconds = |text| parse_duration(text).map(|span| span.as_secs_f64());
+        assert_eq!(seconds("0"), Ok(0.0));
+        assert_eq!(seconds("500ms"), Ok(0.5));
+        assert_eq!(seconds("10m"), Ok(600.0));
+        assert_eq!(seconds("1h 30m"), Ok(5_400.0));
+        for text in ["", "10", "ten", "-1s", "5 parsecs"] {
+            assert!(parse_duration(text).is_err(), "{text}");
+        }
+    }
+}

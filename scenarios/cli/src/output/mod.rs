@@ -1,0 +1,84 @@
+//! Output for terminals and logs: standard output that tolerates a closed pipe, a [`table`]
+//! and its [`rows`], and [`progress`] bars.
+
+pub(crate) mod progress;
+pub(crate) mod rows;
+pub(crate) mod table;
+
+use std::fmt::Display;
+use std::io::{self, BufWriter, StdoutLock, Write};
+
+use anstream::AutoStream;
+
+use crate::error::CommandError;
+use table::Table;
+
+/// The writer for command results. Uses colour only on a terminal, and only if `NO_COLOR`
+/// is unset. After the reader closes the pipe, output is discarded, so `steadfast … | head`
+/// exits quietly with the exit code of its result. Other write errors, such as a full disk,
+/// are reported once and do not abort the command either.
+pub(crate) struct Output {
+    stream: BufWriter<AutoStream<StdoutLock<'static>>>,
+    closed: bool,
+    lost: bool,
+}
+
+impl Output {
+    pub(crate) fn stdout() -> Self {
+        Self {
+            stream: BufWriter::new(AutoStream::auto(io::stdout().lock())),
+            closed: false,
+            lost: false,
+        }
+    }
+
+    /// Returns `true` if output was lost to an error other than a closed pipe.
+    pub(crate) const fn is_lost(&self) -> bool {
+        self.lost
+    }
+
+    /// Writes one line.
+    pub(crate) fn line(&mut self, text: impl Display) -> Result<(), CommandError> {
+        self.write(|stream| writeln!(stream, "{text}"))
+    }
+
+    /// Calls `write` with the underlying stream.
+    pub(crate) fn write(
+        &mut self,
+        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+    ) -> Result<(), CommandError> {
+        if self.closed {
+            return Ok(());
+        }
+        let written = write(&mut self.stream);
+        self.record_error(written);
+        Ok(())
+    }
+
+    /// Flushes buffered output.
+    pub(crate) fn flush(&mut self) -> Result<(), CommandError> {
+        if self.closed {
+            return Ok(());
+        }
+        let flushed = self.stream.flush();
+        self.record_error(flushed);
+        Ok(())
+    }
+
+    fn record_error(&mut self, written: io::Result<()>) {
+        if let Err(error) = written {
+            self.closed = true;
+            if error.kind() != io::ErrorKind::BrokenPipe {
+                self.lost = true;
+                CommandError::internal("standard output cannot be written", &error).print();
+            }
+        }
+    }
+}
+
+pub(crate) fn write_lines(table: Table, output: &mut Output) -> Result<(), CommandError> {
+    for line in table.lines() {
+        output.line(line)?;
+    }
+    Ok(())
+}

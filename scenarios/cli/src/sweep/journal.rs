@@ -1,0 +1,346 @@
+//! The journal: a results file from which an interrupted sweep can resume.
+//!
+//! The format is JSON Lines, with one write per line: a header, then batches of runs in
+//! order. A process that is killed during a write leaves an unterminated last line, which
+//! is truncated when the journal is reopened.
+
+use std::fmt::Display;
+use std::fs::{File, OpenOptions};
+use std::io::{self, BufRead, BufReader, Read, Seek, SeekFrom, Write};
+use std::path::{Path, PathBuf};
+
+use nix::fcntl::{FcntlArg, fcntl};
+use nix::libc;
+use serde::{Deserialize, Serialize};
+use steadfast_sim::Build;
+use steadfast_sim::sweep::Seeds;
+
+use super::failure_groups::ShrunkRun;
+use super::results::{Batch, Results};
+use super::runs::RunSet;
+use super::shard::Shard;
+use crate::error::CommandError;
+
+/// Maximum length of a line.
+const LINE_BYTES_MAX: u64 = 64 * 1024 * 1024;
+
+/// The prefix of every journal.
+const PREFIX: &[u8] = b"{\"header\":{\"journal_version\":";
+
+/// The format version that is written and read.
+const VERSION: u32 = 1;
+
+/// The parameters that a journal's runs depend on. A sweep resumes only if all of them
+/// match.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Header {
+    journal_version: u32,
+    pub(crate) build: Build,
+    pub(crate) scenarios: Vec<String>,
+    seeds: String,
+    pub(crate) shard: Shard,
+}
+
+/// One line of a journal.
+#[derive(Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Line {
+    Header(Header),
+    #[serde(rename = "runs")]
+    Batch(Batch),
+    /// The result of shrinking a failure.
+    #[serde(rename = "small")]
+    Shrunk(Box<ShrunkRun>),
+    /// The sweep stopped before this seed, as requested.
+    EndedBefore(u64),
+}
+
+/// The parsed contents of a journal.
+pub(crate) struct JournalContents {
+    pub(crate) header: Header,
+    pub(crate) results: Results,
+    /// Total length of the complete lines, in bytes.
+    bytes: u64,
+}
+
+/// A journal that is open for writing.
+pub(crate) struct Journal {
+    path: PathBuf,
+    file: File,
+}
+
+impl Header {
+    pub(crate) fn new(build: Build, scenarios: Vec<String>, runs: RunSet) -> Self {
+        Self {
+            journal_version: VERSION,
+            build,
+            scenarios,
+            seeds: runs.seeds.to_string(),
+            shard: runs.shard,
+        }
+    }
+
+    fn runs(&self) -> Result<RunSet, String> {
+        let seeds: Seeds = self.seeds.parse().map_err(|error| format!("{error}"))?;
+        Ok(RunSet {
+            scenarios: self.scenarios.len(),
+            seeds,
+            shard: self.shard,
+        })
+    }
+
+    /// Describes the first difference between two headers, referring to them by `names`.
+    /// Seeds and shard are not compared.
+    pub(crate) fn difference(&self, other: &Self, names: [&str; 2]) -> Option<String> {
+        let only = |left: &Self, right: &Self| {
+            let mut only = left.scenarios.clone();
+            only.retain(|name| !right.scenarios.contains(name));
+            match only.as_slice() {
+                [] => "none".to_owned(),
+                only => only.join(" "),
+            }
+        };
+        if self.build != other.build {
+            return Some(describe_mismatch(
+                "the build",
+                names,
+                &self.build,
+                &other.build,
+            ));
+        }
+        if self.scenarios == other.scenarios {
+            return None;
+        }
+        let (left, right) = (only(self, other), only(other, self));
+        if left == right {
+            return Some("the scenarios are in a different order".to_owned());
+        }
+        Some(describe_mismatch("scenarios only", names, &left, &right))
+    }
+}
+
+/// Formats the values that two journals have for the same field.
+fn describe_mismatch(
+    field: &str,
+    names: [&str; 2],
+    left: &dyn Display,
+    right: &dyn Display,
+) -> String {
+    let [first, second] = names;
+    format!("{field} {first}: {left}; {second}: {right}")
+}
+
+impl Journal {
+    /// Opens the journal of the sweep that `header` describes and returns it with the
+    /// results so far. Creates the file if it is missing. Any other file is rejected and
+    /// left unchanged.
+    pub(crate) fn open(path: &Path, header: &Header) -> Result<(Self, Results), CommandError> {
+        let unusable = |error: io::Error| {
+            CommandError::usage(
+                format!("journal {}: {error}", path.display()),
+                "choose a writable file",
+            )
+        };
+        let mut options = OpenOptions::new();
+        options.read(true).write(true).create(true).truncate(false);
+        let mut file = options.open(path).map_err(unusable)?;
+        if !lock(&file).map_err(unusable)? {
+            return Err(CommandError::usage(
+                format!("journal {}: locked by another sweep", path.display()),
+                "wait for that sweep to finish, or choose another file",
+            ));
+        }
+        let contents = read_from(path, &file)?;
+        let bytes = contents.as_ref().map_or(0, |contents| contents.bytes);
+        if let Some(contents) = &contents {
+            contents.check(path, header)?;
+        }
+        // Truncate any partial line that a killed writer left behind.
+        file.set_len(bytes)
+            .and_then(|()| file.seek(SeekFrom::Start(bytes)))
+            .map_err(unusable)?;
+        let path = path.to_owned();
+        let mut journal = Self { path, file };
+        let results = match contents {
+            Some(contents) => contents.results,
+            None => {
+                journal.write(&Line::Header(header.clone()))?;
+                let names = header.scenarios.iter().map(String::as_str);
+                let runs = header
+                    .runs()
+                    .map_err(|error| damaged(&journal.path, 1, &error))?;
+                Results::new(runs, names)
+            }
+        };
+        Ok((journal, results))
+    }
+
+    pub(crate) fn add(&mut self, batch: &Batch) -> Result<(), CommandError> {
+        self.write(&Line::Batch(batch.clone()))
+    }
+
+    pub(crate) fn add_shrunk(&mut self, shrunk: &ShrunkRun) -> Result<(), CommandError> {
+        self.write(&Line::Shrunk(Box::new(shrunk.clone())))
+    }
+
+    /// Records that the sweep stopped before `seed`, as requested.
+    pub(crate) fn end_before(&mut self, seed: u64) -> Result<(), CommandError> {
+        self.write(&Line::EndedBefore(seed))
+    }
+
+    fn write(&mut self, line: &Line) -> Result<(), CommandError> {
+        let context = format!("journal {}", self.path.display());
+        let mut bytes =
+            serde_json::to_vec(line).map_err(|error| CommandError::internal(&context, &error))?;
+        bytes.push(b'\n');
+        // Sync each line before writing the next, so that only the last one can be corrupt.
+        self.file
+            .write_all(&bytes)
+            .and_then(|()| self.file.sync_data())
+            .map_err(|error| CommandError::internal(&context, &error))
+    }
+}
+
+impl JournalContents {
+    /// Reads a journal without opening it for writing.
+    pub(crate) fn read(path: &Path) -> Result<Self, CommandError> {
+        let unreadable = |error: io::Error| {
+            CommandError::usage(
+                format!("journal {}: {error}", path.display()),
+                "pass a file written by `run --journal`",
+            )
+        };
+        let file = File::open(path).map_err(unreadable)?;
+        read_from(path, &file)?.ok_or_else(|| damaged(path, 1, "the file is empty"))
+    }
+
+    /// Returns an error if the journal belongs to a different sweep.
+    fn check(&self, path: &Path, header: &Header) -> Result<(), CommandError> {
+        let names = ["in the journal", "in this sweep"];
+        let difference = self.header.difference(header, names).or_else(|| {
+            let (existing, current) = (&self.header, header);
+            if existing.seeds != current.seeds {
+                return Some(describe_mismatch(
+                    "the seeds",
+                    names,
+                    &existing.seeds,
+                    &current.seeds,
+                ));
+            }
+            let differ = existing.shard != current.shard;
+            differ.then(|| describe_mismatch("the shard", names, &existing.shard, &current.shard))
+        });
+        match difference {
+            None => Ok(()),
+            Some(difference) => Err(CommandError::usage(
+                format!(
+                    "journal {} belongs to a different sweep: {difference}",
+                    path.display()
+                ),
+                "resume with the original command and build, or choose a new file",
+            )),
+        }
+    }
+}
+
+/// Reads all complete lines. Returns `None` if the file has no header.
+fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, CommandError> {
+    let failed = |error: io::Error| {
+        CommandError::usage(
+            format!("journal {}: {error}", path.display()),
+            "pass a readable file",
+        )
+    };
+    let mut reader = BufReader::new(file);
+    let mut contents: Option<JournalContents> = None;
+    let mut line = Vec::new();
+    for number in 1_u64.. {
+        line.clear();
+        let mut limited = reader.by_ref().take(LINE_BYTES_MAX);
+        let bytes = limited.read_until(b'\n', &mut line).map_err(failed)? as u64;
+        let is_known = line.starts_with(PREFIX) || PREFIX.starts_with(&line);
+        if number == 1 && !is_known {
+            return Err(CommandError::usage(
+                format!("{} is not a journal file", path.display()),
+                "choose a new file, or one written by `run --journal`",
+            ));
+        }
+        if line.last() != Some(&b'\n') {
+            if bytes == LINE_BYTES_MAX {
+                return Err(damaged(
+                    path,
+                    number,
+                    &format!("longer than {LINE_BYTES_MAX} bytes"),
+                ));
+            }
+            break;
+        }
+        let applied = serde_json::from_slice(&line)
+            .map_err(|error| error.to_string())
+            .and_then(|line| apply(&mut contents, line));
+        match applied {
+            Ok(()) => {}
+            // After a crash, the end of the last line may be on disk without its beginning.
+            Err(_) if number > 1 && reader.fill_buf().map_err(failed)?.is_empty() => break,
+            Err(error) => return Err(damaged(path, number, &error)),
+        }
+        if let Some(contents) = &mut contents {
+            contents.bytes += bytes;
+        }
+    }
+    Ok(contents)
+}
+
+fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), String> {
+    match (&mut *contents, line) {
+        (None, Line::Header(header)) if header.journal_version == VERSION => {
+            let names = header.scenarios.iter().map(String::as_str);
+            *contents = Some(JournalContents {
+                results: Results::new(header.runs()?, names),
+                header,
+                bytes: 0,
+            });
+            Ok(())
+        }
+        (None, Line::Header(header)) => Err(format!(
+            "journal_version is {}, but this build reads {VERSION}",
+            header.journal_version
+        )),
+        (Some(contents), Line::Batch(batch)) => contents.results.add_batch(batch),
+        (Some(contents), Line::Shrunk(shrunk)) => {
+            contents.results.groups.add_shrunk(*shrunk);
+            Ok(())
+        }
+        (Some(contents), Line::EndedBefore(seed)) => contents.results.end_before(seed),
+        (None, _) | (Some(_), Line::Header(_)) => {
+            Err("the header must be the first line".to_owned())
+        }
+    }
+}
+
+fn damaged(path: &Path, line: u64, reason: &str) -> CommandError {
+    CommandError::usage(
+        format!("journal {}: line {line}: {reason}", path.display()),
+        "the file was modified; choose a new file to start over",
+    )
+}
+
+/// Tries to lock `file` until this process exits, and returns `false` if another process
+/// holds the lock. Forked workers, which may briefly outlive a killed sweep, do not inherit
+/// it.
+fn lock(file: &File) -> io::Result<bool> {
+    let whole = libc::flock {
+        l_type: libc::F_WRLCK as libc::c_short,
+        l_whence: libc::SEEK_SET as libc::c_short,
+        l_start: 0,
+        l_len: 0,
+        l_pid: 0,
+    };
+    match fcntl(file, FcntlArg::F_SETLK(&whole)) {
+        Ok(_) => Ok(true),
+        Err(nix::Error::EAGAIN | nix::Error::EACCES) => Ok(false),
+        // The file system does not support locks: proceed without one.
+        Err(nix::Error::ENOLCK | nix::Error::ENOSYS | nix::Error::EOPNOTSUPP) => Ok(true),
+        Err(error) => Err(error.into()),
+    }
+}

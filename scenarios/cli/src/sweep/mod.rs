@@ -1,0 +1,58 @@
+//! The results of a sweep, which `run` produces and `merge` combines.
+//!
+//! [`runs`] and [`shard`] define the runs of a sweep and their order. [`results`] and
+//! [`failure_groups`] accumulate the outcomes, and [`journal`] stores them. [`summary`],
+//! [`junit`] and [`annotations`] report them.
+
+mod annotations;
+pub(crate) mod failure_groups;
+pub(crate) mod journal;
+pub(crate) mod junit;
+pub(crate) mod results;
+pub(crate) mod runs;
+pub(crate) mod shard;
+pub(crate) mod summary;
+
+use std::num::NonZero;
+use std::sync::Arc;
+use std::thread;
+
+use steadfast_sim::Scenario;
+use steadfast_sim::sweep::{PoolError, Sweep, Watchdog};
+
+use crate::catalogue::Builtins;
+use crate::error::CommandError;
+use crate::options::Format;
+use crate::output::Output;
+use junit::JunitFile;
+use summary::Summary;
+
+/// Creates a sweep with `jobs` workers, by default one per CPU.
+pub(crate) fn new_sweep(
+    scenarios: Vec<Arc<dyn Scenario>>,
+    jobs: Option<usize>,
+    watchdog: Watchdog,
+) -> Sweep {
+    let processors = || thread::available_parallelism().map_or(1, NonZero::get);
+    Sweep::new(scenarios, jobs.unwrap_or_else(processors), watchdog)
+}
+
+pub(crate) fn sweep_error(error: &PoolError) -> CommandError {
+    CommandError::internal("the sweep failed", error)
+}
+
+/// Writes the summary in all requested formats.
+pub(crate) fn write_all(
+    summary: &Summary,
+    format: Format,
+    junit: Option<JunitFile>,
+    builtins: &Builtins,
+    output: &mut Output,
+) -> Result<(), CommandError> {
+    match format {
+        Format::Text => summary.write_text(builtins, output)?,
+        Format::Json => summary.write_json(output)?,
+    }
+    annotations::write(summary);
+    junit.map_or(Ok(()), |junit| junit.write(summary))
+}

@@ -1,0 +1,408 @@
+//! The accumulated results of a sweep.
+
+use std::collections::BTreeMap;
+use std::mem;
+use std::time::Duration;
+
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use steadfast_sim::Outcome;
+use steadfast_sim::sweep::{
+    FaultFigures, Figures, ScenarioFigures, SeedResult, Seeds, SweepDigest,
+};
+use steadfast_sim::trace::Digest;
+
+use super::failure_groups::{FailedRun, FailureGroups};
+use super::runs::{RunId, RunSet};
+use super::shard::Shard;
+
+/// A batch of consecutive runs, stored as one line of a journal.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct Batch {
+    /// The digests of the runs, in run order.
+    digests: Digests,
+    /// The failed runs, in run order.
+    failed: Vec<FailedRun>,
+    /// Statistics of the scenarios that were run.
+    scenarios: Vec<ScenarioFigures>,
+    faults: BTreeMap<String, FaultFigures>,
+    /// Wall-clock time of the batch.
+    wall: Duration,
+}
+
+/// Digests, serialized as a single hexadecimal string.
+#[derive(Debug, Clone, Default, PartialEq)]
+struct Digests(Vec<Digest>);
+
+/// Collects runs into a batch.
+pub(crate) struct BatchBuilder {
+    names: Vec<&'static str>,
+    figures: Figures,
+    digests: Vec<Digest>,
+    failed: Vec<FailedRun>,
+}
+
+/// The results of all completed runs of a sweep.
+pub(crate) struct Results {
+    /// The planned runs.
+    runs: RunSet,
+    /// The last completed run. All earlier runs are complete, too.
+    last: Option<RunId>,
+    pub(crate) done: u64,
+    /// The seed before which the sweep stopped as requested. All earlier runs are complete.
+    ended_before: Option<u64>,
+    scenarios: Vec<ScenarioFigures>,
+    faults: BTreeMap<String, FaultFigures>,
+    pub(crate) groups: FailureGroups,
+    pub(crate) wall: Duration,
+    /// The digests of each scenario, in ascending order of seed.
+    digests: Vec<Vec<Digest>>,
+    /// The outcome keys of failed runs, by scenario and seed.
+    outcomes: BTreeMap<(usize, u64), String>,
+}
+
+/// The combined results of all parts of a sweep.
+pub(crate) struct Totals {
+    pub(crate) seeds: Seeds,
+    pub(crate) shard: Shard,
+    pub(crate) scenarios: Vec<ScenarioFigures>,
+    pub(crate) faults: BTreeMap<String, FaultFigures>,
+    pub(crate) groups: FailureGroups,
+    pub(crate) wall: Duration,
+    pub(crate) digest: Digest,
+}
+
+impl BatchBuilder {
+    pub(crate) fn new(names: Vec<&'static str>) -> Self {
+        Self {
+            figures: Figures::new(names.iter().copied()),
+            names,
+            digests: Vec::new(),
+            failed: Vec::new(),
+        }
+    }
+
+    /// Adds the next run, with its details if it failed.
+    pub(crate) fn add(&mut self, result: &SeedResult, failed: Option<FailedRun>) {
+        self.figures.add(result);
+        self.digests.push(result.planned.run.report.digest);
+        self.failed.extend(failed);
+    }
+
+    pub(crate) const fn count(&self) -> usize {
+        self.digests.len()
+    }
+
+    /// Takes the runs collected since the previous batch.
+    pub(crate) fn take_batch(&mut self, wall: Duration) -> Batch {
+        let names = self.names.iter().copied();
+        let figures = mem::replace(&mut self.figures, Figures::new(names));
+        Batch {
+            digests: Digests(mem::take(&mut self.digests)),
+            failed: mem::take(&mut self.failed),
+            scenarios: (figures.scenarios.into_iter())
+                .filter(|scenario| scenario.runs > 0)
+                .collect(),
+            faults: figures.faults,
+            wall,
+        }
+    }
+}
+
+impl Results {
+    /// Creates empty results.
+    pub(crate) fn new<'a>(runs: RunSet, names: impl IntoIterator<Item = &'a str>) -> Self {
+        let figures = Figures::new(names);
+        Self {
+            runs,
+            last: None,
+            done: 0,
+            ended_before: None,
+            digests: vec![Vec::new(); figures.scenarios.len()],
+            scenarios: figures.scenarios,
+            faults: figures.faults,
+            groups: FailureGroups::default(),
+            wall: Duration::ZERO,
+            outcomes: BTreeMap::new(),
+        }
+    }
+
+    /// Returns the last completed run.
+    pub(crate) const fn last(&self) -> Option<RunId> {
+        self.last
+    }
+
+    /// Returns the planned runs.
+    pub(crate) const fn planned(&self) -> RunSet {
+        self.runs
+    }
+
+    /// Removes the seeds that a time-limited sweep never started from the planned runs.
+    pub(crate) fn drop_unstarted_seeds(&mut self) {
+        let started = self.last.map_or(0, |last| last.seed.saturating_add(1));
+        self.runs = self.runs.before(started);
+    }
+
+    /// Returns the planned runs, up to the seed at which the sweep stopped, if any.
+    pub(crate) fn runs(&self) -> RunSet {
+        self.ended_before
+            .map_or(self.runs, |seed| self.runs.before(seed))
+    }
+
+    /// Returns `true` if no run is missing.
+    pub(crate) fn is_complete(&self) -> bool {
+        self.done == self.runs().count()
+    }
+
+    /// Records that the sweep stopped before `seed`, as requested. Adding more runs clears
+    /// this.
+    pub(crate) fn end_before(&mut self, seed: u64) -> Result<(), String> {
+        if self.runs.before(seed).count() != self.done {
+            return Err(format!("runs of seeds before {seed} are missing"));
+        }
+        self.ended_before = Some(seed);
+        Ok(())
+    }
+
+    /// Adds the next batch. Fails if the batch does not belong to this sweep.
+    pub(crate) fn add_batch(&mut self, batch: Batch) -> Result<(), String> {
+        let mut order = self.runs.after(self.last);
+        for digest in &batch.digests.0 {
+            let run = order
+                .next()
+                .ok_or("the batch has more runs than the sweep")?;
+            self.digests[run.scenario].push(*digest);
+            self.last = Some(run);
+            self.done += 1;
+            self.ended_before = None;
+        }
+        self.wall += batch.wall;
+        for failed in batch.failed {
+            let mut names = self.scenarios.iter().map(|scenario| &scenario.name);
+            let scenario = names.position(|name| *name == failed.scenario);
+            let scenario = scenario.ok_or("the batch has a scenario that is not in the sweep")?;
+            let outcome = failed.outcome.clone();
+            self.outcomes.insert((scenario, failed.seed), outcome);
+            self.groups.add(failed);
+        }
+        accumulate(&mut self.scenarios, &batch.scenarios);
+        accumulate_faults(&mut self.faults, &batch.faults);
+        Ok(())
+    }
+}
+
+impl Totals {
+    /// Combines the parts of one sweep. `parts` must not be empty.
+    pub(crate) fn of(parts: Vec<Results>) -> Self {
+        let digest = digest(&parts);
+        let ranges = || parts.iter().map(|part| part.runs().seeds.range());
+        let first = ranges().map(|range| range.start).min();
+        let end = ranges().map(|range| range.end).max();
+        let seeds = Seeds::new(first.unwrap_or(0)..end.unwrap_or(1));
+        let shard = match parts.as_slice() {
+            [part] => part.runs.shard,
+            _ => Shard::WHOLE,
+        };
+        let mut parts = parts.into_iter();
+        let first = parts.next().expect("a sweep has at least one part");
+        let mut total = Self {
+            seeds: seeds.expect("no part has an empty range"),
+            shard,
+            scenarios: first.scenarios,
+            faults: first.faults,
+            groups: first.groups,
+            wall: first.wall,
+            digest,
+        };
+        let names: Vec<_> = (total.scenarios.iter())
+            .map(|scenario| scenario.name.clone())
+            .collect();
+        for part in parts {
+            accumulate(&mut total.scenarios, &part.scenarios);
+            accumulate_faults(&mut total.faults, &part.faults);
+            total.groups.merge(part.groups, &names);
+            total.wall += part.wall;
+        }
+        total
+    }
+
+    /// Returns the totals over all scenarios.
+    pub(crate) fn sum(&self) -> ScenarioFigures {
+        let mut figures = Figures::new([]);
+        figures.scenarios.clone_from(&self.scenarios);
+        figures.total()
+    }
+}
+
+/// Adds `figures` to the totals of the matching scenarios.
+fn accumulate(sums: &mut [ScenarioFigures], figures: &[ScenarioFigures]) {
+    for scenario in figures {
+        if let Some(sum) = sums.iter_mut().find(|sum| sum.name == scenario.name) {
+            sum.absorb(scenario);
+        }
+    }
+}
+
+/// Adds `figures` to the totals of the matching faults.
+fn accumulate_faults(
+    sums: &mut BTreeMap<String, FaultFigures>,
+    figures: &BTreeMap<String, FaultFigures>,
+) {
+    for (fault, figures) in figures {
+        sums.entry(fault.clone()).or_default().absorb(figures);
+    }
+}
+
+/// Returns the digest of all runs, ordered by scenario and seed. It is independent of
+/// execution order and of how the sweep was divided.
+fn digest(parts: &[Results]) -> Digest {
+    let passed = Outcome::Passed.key();
+    let mut digest = SweepDigest::new();
+    let scenarios = parts.iter().map(|part| part.digests.len()).max();
+    for scenario in 0..scenarios.unwrap_or(0) {
+        let mut runs: Vec<(u64, Digest, &str)> = Vec::new();
+        for part in parts {
+            let seeds = part.runs.seeds_of(scenario);
+            runs.extend(seeds.zip(&part.digests[scenario]).map(|(seed, digest)| {
+                let outcome = part.outcomes.get(&(scenario, seed));
+                (seed, *digest, outcome.map_or(&*passed, String::as_str))
+            }));
+        }
+        runs.sort_by_key(|(seed, ..)| *seed);
+        for (seed, of_run, outcome) in runs {
+            digest.add(scenario, seed, of_run, outcome);
+        }
+    }
+    digest.digest()
+}
+
+impl Serialize for Digests {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        let digits: String = self.0.iter().map(Digest::to_string).collect();
+        serializer.serialize_str(&digits)
+    }
+}
+
+impl<'de> Deserialize<'de> for Digests {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        const DIGITS: usize = 32;
+        let digits = String::deserialize(deserializer)?;
+        let digests = digits.as_bytes().chunks(DIGITS).map(|digits| {
+            let digits = str::from_utf8(digits).map_err(serde::de::Error::custom)?;
+            digits.parse().map_err(serde::de::Error::custom)
+        });
+        digests.collect::<Result<_, _>>().map(Self)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast_sim::sweep::PlannedRun;
+    use steadfast_sim::{Plan, Run, RunReport};
+
+    use super::*;
+
+    const NAMES: [&str; 3] = ["a", "b", "c"];
+
+    fn result(run: RunId) -> SeedResult {
+        let outcome = match (run.seed + run.scenario as u64) % 4 {
+            0 => Outcome::Stalled {
+                bound: "liveness".to_owned(),
+                live: Vec::new(),
+            },
+            _ => Outcome::Passed,
+        };
+        let report = RunReport {
+            digest: Digest(u128::from(run.seed) * 1_000 + run.scenario as u128),
+            messages: run.seed,
+            ..RunReport::lost(outcome)
+        };
+        SeedResult {
+            scenario: run.scenario,
+            seed: run.seed,
+            planned: PlannedRun {
+                plan: Plan::new(NAMES[run.scenario], run.seed, 3),
+                run: Run {
+                    report,
+                    trace: Vec::new(),
+                    prefix_digests: Vec::new(),
+                },
+            },
+        }
+    }
+
+    /// Completes all runs, in small batches.
+    fn done(runs: RunSet) -> Results {
+        let mut results = Results::new(runs, NAMES);
+        let mut builder = BatchBuilder::new(NAMES.to_vec());
+        for run in runs.after(None) {
+            let result = result(run);
+            let has_failed = result.planned.run.report.outcome != Outcome::Passed;
+            let failed = has_failed.then(|| FailedRun::new(&result.planned, true));
+            builder.add(&result, failed);
+            if builder.count() == 4 {
+                let batch = builder.take_batch(Duration::from_secs(1));
+                // Round-trip through the journal format.
+                let line = serde_json::to_string(&batch).unwrap();
+                assert_eq!(serde_json::from_str::<Batch>(&line).unwrap(), batch);
+                results.add_batch(batch).unwrap();
+            }
+        }
+        results
+            .add_batch(builder.take_batch(Duration::ZERO))
+            .unwrap();
+        assert!(results.is_complete());
+        results
+    }
+
+    #[test]
+    fn digest_is_independent_of_sharding_and_execution_order() {
+        let runs = |shard: &str| RunSet {
+            scenarios: NAMES.len(),
+            seeds: "5..16".parse().unwrap(),
+            shard: shard.parse().unwrap(),
+        };
+        let mut figures = Figures::new(NAMES);
+        for scenario in 0..NAMES.len() {
+            for seed in 5..16 {
+                figures.add(&result(RunId { seed, scenario }));
+            }
+        }
+        let whole = Totals::of(vec![done(runs("1/1"))]);
+        let shards = ["4/4", "1/4", "3/4", "2/4"].map(|shard| done(runs(shard)));
+        let merged = Totals::of(shards.into());
+        for total in [whole, merged] {
+            assert_eq!(total.digest, figures.digest());
+            assert_eq!(total.scenarios, figures.scenarios);
+            let groups = total.groups.iter();
+            let groups: Vec<_> = groups
+                .map(|group| (&*group.scenario, &*group.seeds))
+                .collect();
+            let expected: [(&str, &[u64]); 3] =
+                [("c", &[6, 10, 14]), ("b", &[7, 11, 15]), ("a", &[8, 12])];
+            assert_eq!(groups, expected);
+        }
+    }
+
+    #[test]
+    fn batch_of_another_sweep_is_rejected() {
+        let runs = RunSet {
+            scenarios: NAMES.len(),
+            seeds: "0..1".parse().unwrap(),
+            shard: Shard::WHOLE,
+        };
+        let mut results = done(runs);
+        let mut builder = BatchBuilder::new(NAMES.to_vec());
+        builder.add(
+            &result(RunId {
+                seed: 1,
+                scenario: 0,
+            }),
+            None,
+        );
+        assert!(
+            results
+                .add_batch(builder.take_batch(Duration::ZERO))
+                .is_err()
+        );
+    }
+}

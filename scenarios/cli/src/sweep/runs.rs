@@ -1,0 +1,138 @@
+//! The set of runs in a sweep, and their order.
+
+use steadfast_sim::sweep::Seeds;
+
+use super::shard::Shard;
+
+/// Every combination of seed and scenario, or one shard of them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct RunSet {
+    /// Number of scenarios.
+    pub(crate) scenarios: usize,
+    pub(crate) seeds: Seeds,
+    pub(crate) shard: Shard,
+}
+
+/// One run: a seed and a scenario index. Runs are executed in ascending order.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct RunId {
+    pub(crate) seed: u64,
+    pub(crate) scenario: usize,
+}
+
+impl RunSet {
+    /// Returns the runs after `last`, or all runs, in execution order. Each seed is run
+    /// with all scenarios before the next seed, so the first runs cover every scenario.
+    pub(crate) fn after(self, last: Option<RunId>) -> impl Iterator<Item = RunId> {
+        let range = self.seeds.range();
+        let first = last.map_or(range.start, |last| last.seed);
+        let runs = (first..range.end).flat_map(move |seed| {
+            (0..self.scenarios).map(move |scenario| RunId { seed, scenario })
+        });
+        runs.filter(move |run| Some(*run) > last && self.contains(*run))
+    }
+
+    /// Returns the seeds of one scenario, in ascending order.
+    pub(crate) fn seeds_of(self, scenario: usize) -> impl Iterator<Item = u64> {
+        let range = self.seeds.range();
+        let first = range.start.saturating_add(self.offset_of(scenario));
+        let step = usize::try_from(self.shard.count()).unwrap_or(usize::MAX);
+        (first..range.end).step_by(step)
+    }
+
+    /// Returns the runs with seeds below `seed`, which must not be the first seed.
+    pub(crate) fn before(self, seed: u64) -> Self {
+        let first = self.seeds.range().start;
+        let seeds = Seeds::new(first..seed.min(self.seeds.range().end));
+        let seeds = seeds.unwrap_or(self.seeds);
+        Self { seeds, ..self }
+    }
+
+    /// Returns the number of runs.
+    pub(crate) fn count(self) -> u64 {
+        let of_scenario = |scenario| {
+            let seeds = self.seeds.count().saturating_sub(self.offset_of(scenario));
+            seeds.div_ceil(self.shard.count())
+        };
+        (0..self.scenarios)
+            .map(of_scenario)
+            .fold(0, u64::saturating_add)
+    }
+
+    /// Returns the offset of the scenario's first seed in this shard from the start of the
+    /// range.
+    const fn offset_of(self, scenario: usize) -> u64 {
+        let shards = self.shard.count();
+        (self.shard.number() - 1 + shards - scenario as u64 % shards) % shards
+    }
+
+    /// Returns `true` if the run is in this shard. Each scenario starts at a different
+    /// shard, so both scenarios and seeds are spread evenly across shards.
+    fn contains(self, run: RunId) -> bool {
+        let shards = self.shard.count();
+        let index = run.seed - self.seeds.range().start;
+        (index % shards + run.scenario as u64 % shards) % shards == self.shard.number() - 1
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn runs(scenarios: usize, seeds: &str, shard: &str) -> RunSet {
+        RunSet {
+            scenarios,
+            seeds: seeds.parse().unwrap(),
+            shard: shard.parse().unwrap(),
+        }
+    }
+
+    #[test]
+    fn first_runs_cover_all_scenarios() {
+        let first = runs(3, "5..9", "1/1").after(None).take(4);
+        let first: Vec<_> = first.map(|run| (run.scenario, run.seed)).collect();
+        assert_eq!(first, [(0, 5), (1, 5), (2, 5), (0, 6)]);
+    }
+
+    #[test]
+    fn shards_partition_the_runs_evenly() {
+        for (scenarios, seeds, shards) in [(3, "7..17", 4), (4, "0..10", 2), (5, "3..5", 7)] {
+            let whole = runs(scenarios, seeds, "1/1");
+            assert_eq!(whole.count(), whole.after(None).count() as u64);
+            let mut all = Vec::new();
+            for number in 1..=shards {
+                let shard = runs(scenarios, seeds, &format!("{number}/{shards}"));
+                let part: Vec<_> = shard.after(None).collect();
+                assert_eq!(shard.count(), part.len() as u64);
+                assert!(shard.count().abs_diff(whole.count() / shards) <= scenarios as u64);
+                for scenario in 0..scenarios {
+                    let of_it = part.iter().filter(|run| run.scenario == scenario);
+                    assert!(of_it.map(|run| run.seed).eq(shard.seeds_of(scenario)));
+                    let even = whole.seeds.count() / shards;
+                    let seeds = shard.seeds_of(scenario).count() as u64;
+                    assert!((even..=even + 1).contains(&seeds));
+                }
+                all.extend(part);
+            }
+            all.sort();
+            assert!(all.into_iter().eq(whole.after(None)));
+        }
+    }
+
+    #[test]
+    fn order_resumes_after_any_run() {
+        let shard = runs(3, "5..12", "2/2");
+        let all: Vec<_> = shard.after(None).collect();
+        for (index, run) in all.iter().enumerate() {
+            assert!(shard.after(Some(*run)).eq(all[index + 1..].iter().copied()));
+        }
+    }
+
+    #[test]
+    fn count_of_a_huge_range_saturates() {
+        let all = format!("0..{}", u64::MAX);
+        assert_eq!(runs(1, &all, "1/1").count(), u64::MAX);
+        assert_eq!(runs(9, &all, "1/1").count(), u64::MAX);
+        assert_eq!(runs(2, &all, "1/2").count(), u64::MAX);
+    }
+}

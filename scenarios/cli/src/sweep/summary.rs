@@ -1,0 +1,395 @@
+//! The summary of a sweep, as tables or as one JSON object.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use clap::builder::styling::{AnsiColor, Style};
+use serde::Serialize;
+use steadfast_sim::report::FailureReport;
+use steadfast_sim::sweep::{Explored, FaultFigures, ScenarioFigures};
+use steadfast_sim::trace::Digest;
+
+use super::failure_groups::FailureGroup;
+use super::results::Totals;
+use super::shard::Shard;
+use crate::catalogue::Builtins;
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::output::rows::Rows;
+use crate::output::table::{Table, abbreviate, pluralize, with_separators};
+use crate::output::{Output, write_lines};
+use crate::shell::{capsule_command, further_commands, program, shell_quote};
+
+/// Maximum number of distinct failures that are shrunk and reported in full.
+pub(crate) const REPORTS_MAX: usize = 8;
+
+const RED: Style = AnsiColor::Red.on_default().bold();
+const GREEN: Style = AnsiColor::Green.on_default();
+
+/// How a sweep ended, and how much of it to print.
+#[derive(Default)]
+pub(crate) struct SummaryOptions {
+    /// Number of planned runs, if the sweep is incomplete.
+    pub(crate) planned: Option<u64>,
+    /// Whether a signal interrupted the sweep.
+    pub(crate) was_interrupted: bool,
+    /// The exit code of an error in the sweep itself.
+    pub(crate) error: Option<ExitCode>,
+    /// Number of distinct failures to report in full.
+    pub(crate) reports: usize,
+    /// Whether to print a row for every scenario and fault.
+    pub(crate) verbose: bool,
+}
+
+/// The report that is printed at the end of a sweep.
+#[derive(Serialize)]
+pub(crate) struct Summary {
+    seeds: String,
+    /// The shard, if the sweep was sharded.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    shard: Option<Shard>,
+    scenarios: Vec<ScenarioFigures>,
+    total: ScenarioFigures,
+    faults: BTreeMap<String, FaultFigures>,
+    failures: Vec<Failure>,
+    /// Digest of all runs, ordered by scenario and seed. Independent of the number of jobs.
+    digest: Digest,
+    wall_seconds: f64,
+    seeds_per_second: f64,
+    simulated_per_wall_second: f64,
+    /// Number of planned runs, if the sweep is incomplete.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    interrupted_of: Option<u64>,
+    /// Coverage reached by guided runs, per scenario.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    explored: Option<BTreeMap<String, Explored>>,
+    #[serde(skip)]
+    options: SummaryOptions,
+}
+
+/// Runs of one scenario that failed the same way.
+#[derive(Serialize)]
+pub(crate) struct Failure {
+    pub(crate) scenario: String,
+    /// The key of the outcome.
+    pub(crate) outcome: String,
+    /// Number of seeds that failed this way.
+    count: u64,
+    /// The first of those seeds.
+    seeds: Vec<u64>,
+    /// The capsule of the first run.
+    capsule: Option<PathBuf>,
+    /// The command that replays the first run.
+    command: String,
+    /// A few seeds with small plans, the smallest first.
+    smallest: Vec<u64>,
+    /// The result of shrinking the smallest run.
+    #[serde(skip_serializing_if = "Option::is_none", rename = "small")]
+    shrunk: Option<ShrunkSummary>,
+    /// The full failure report.
+    #[serde(skip)]
+    pub(crate) report: Option<String>,
+}
+
+/// A shrunk run.
+#[derive(Serialize)]
+struct ShrunkSummary {
+    seed: u64,
+    faults: u64,
+    operations: u64,
+    nodes: u32,
+    /// Number of runs that shrinking took.
+    runs: u64,
+    capsule: Option<PathBuf>,
+    /// Path of the generated test that replays the capsule.
+    test: Option<PathBuf>,
+    command: Option<String>,
+}
+
+impl Failure {
+    fn new(group: &FailureGroup) -> Self {
+        Self {
+            scenario: group.scenario.clone(),
+            outcome: group.outcome.clone(),
+            count: group.count,
+            seeds: group.seeds.clone(),
+            capsule: group.capsule.clone(),
+            command: group.command.clone(),
+            smallest: group.smallest.iter().map(|failed| failed.seed).collect(),
+            shrunk: group.shrunk.as_ref().map(|shrunk| ShrunkSummary {
+                seed: shrunk.seed,
+                faults: shrunk.result.after.episodes,
+                operations: shrunk.result.after.operations,
+                nodes: shrunk.result.after.nodes,
+                runs: shrunk.result.runs,
+                capsule: shrunk.capsule.clone(),
+                test: shrunk.test.clone(),
+                command: (shrunk.capsule.as_deref())
+                    .map(|capsule| capsule_command("replay", capsule)),
+            }),
+            report: failure_report(group),
+        }
+    }
+
+    /// Returns one line with the scenario, the outcome and the number of failed runs.
+    pub(crate) fn headline(&self) -> String {
+        format!(
+            "{}: {} in {}",
+            self.scenario,
+            self.outcome,
+            pluralize(self.count, "run")
+        )
+    }
+}
+
+impl Summary {
+    pub(crate) fn new(total: Totals, options: SummaryOptions) -> Self {
+        let sum = total.sum();
+        // Avoid dividing by zero if the sweep took no time.
+        let wall_seconds = total.wall.as_secs_f64();
+        let per_second = |amount: f64| {
+            if wall_seconds > 0.0 {
+                amount / wall_seconds
+            } else {
+                0.0
+            }
+        };
+        Self {
+            seeds: total.seeds.to_string(),
+            shard: (total.shard != Shard::WHOLE).then_some(total.shard),
+            failures: total.groups.iter().map(Failure::new).collect(),
+            scenarios: total.scenarios,
+            faults: total.faults,
+            digest: total.digest,
+            wall_seconds,
+            seeds_per_second: per_second(sum.runs as f64),
+            simulated_per_wall_second: per_second(sum.simulated.as_secs_f64()),
+            total: sum,
+            interrupted_of: options.planned,
+            explored: None,
+            options,
+        }
+    }
+
+    /// Adds the exploration results of each scenario.
+    pub(crate) fn with_explored(self, explored: BTreeMap<String, Explored>) -> Self {
+        Self {
+            explored: Some(explored),
+            ..self
+        }
+    }
+
+    /// Returns the most severe exit code.
+    pub(crate) fn worst(&self) -> ExitCode {
+        let total = &self.total;
+        let codes = [
+            (total.stalled, ExitCode::Stalled),
+            (total.panicked, ExitCode::Panicked),
+            (total.violated, ExitCode::Violated),
+            (total.diverged, ExitCode::Diverged),
+            (
+                u64::from(self.options.was_interrupted),
+                ExitCode::Interrupted,
+            ),
+        ];
+        let found = codes.into_iter().filter(|(count, _)| *count > 0);
+        let codes = found.map(|(_, code)| code).chain(self.options.error);
+        codes.max().unwrap_or(ExitCode::Passed)
+    }
+
+    pub(crate) const fn scenarios(&self) -> &[ScenarioFigures] {
+        self.scenarios.as_slice()
+    }
+
+    pub(crate) const fn failures(&self) -> &[Failure] {
+        self.failures.as_slice()
+    }
+
+    pub(crate) fn seeds(&self) -> &str {
+        &self.seeds
+    }
+
+    pub(crate) const fn wall_seconds(&self) -> f64 {
+        self.wall_seconds
+    }
+
+    /// Describes how many runs completed, if the sweep is incomplete.
+    pub(crate) fn shortfall(&self) -> Option<String> {
+        let planned = self.interrupted_of?;
+        let word = if self.options.was_interrupted || self.options.error.is_some() {
+            "INTERRUPTED"
+        } else {
+            "stopped"
+        };
+        let (runs, planned) = (with_separators(self.total.runs), with_separators(planned));
+        Some(format!("{word} after {runs} of {planned} runs"))
+    }
+
+    pub(crate) fn write_json(&self, output: &mut Output) -> Result<(), CommandError> {
+        let text = serde_json::to_string_pretty(self)
+            .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
+        output.line(text)
+    }
+
+    pub(crate) fn write_text(
+        &self,
+        builtins: &Builtins,
+        output: &mut Output,
+    ) -> Result<(), CommandError> {
+        for failure in self.failures.iter().take(self.options.reports) {
+            if let Some(report) = &failure.report {
+                output.line(report)?;
+                output.line("")?;
+            }
+        }
+        self.write_scenarios(builtins, output)?;
+        if self.options.verbose && !self.faults.is_empty() {
+            output.line("")?;
+            self.write_faults(output)?;
+        }
+        if !self.failures.is_empty() {
+            output.line("")?;
+            self.write_failures(output)?;
+        }
+        output.line("")?;
+        let shard = match self.shard {
+            Some(shard) => format!(" in shard {shard}"),
+            None => String::new(),
+        };
+        output.line(format!(
+            "{} of seeds {}{shard} in {:.1} s: {:.0} runs/s, {:.0}x real time",
+            pluralize(self.total.runs, "run"),
+            self.seeds,
+            self.wall_seconds,
+            self.seeds_per_second,
+            self.simulated_per_wall_second,
+        ))?;
+        output.line(format!("digest of all runs: {}", self.digest))?;
+        if let Some(shortfall) = self.shortfall() {
+            output.line(shortfall)?;
+        }
+        let failed = self.total.runs - self.total.passed;
+        let (style, verdict) = match failed {
+            0 if self.worst() <= ExitCode::Interrupted => (GREEN, "passed".to_owned()),
+            0 => (RED, "the sweep itself FAILED".to_owned()),
+            _ => (RED, format!("FAILED: {}", pluralize(failed, "run"))),
+        };
+        output.line(format!("{style}{verdict}{style:#}"))
+    }
+
+    fn write_scenarios(
+        &self,
+        builtins: &Builtins,
+        output: &mut Output,
+    ) -> Result<(), CommandError> {
+        let Rows { are_grouped, rows } =
+            Rows::new(&self.scenarios, self.options.verbose, builtins, |it| {
+                (&it.name, None)
+            });
+        let mut headings = match are_grouped {
+            true => vec!["DOMAIN", "SCENARIOS", "RUNS"],
+            false => vec!["SCENARIO", "RUNS"],
+        };
+        let has_failed = self.total.passed < self.total.runs;
+        if has_failed {
+            headings.push("FAILED");
+        }
+        headings.extend(["FAULTS", "MESSAGES", "TASKS", "SIMULATED"]);
+        let mut table = Table::new(&headings, 1..headings.len());
+        let total = (rows.len() > 1).then(|| ("all", self.scenarios.iter().collect()));
+        // The first line is the header.
+        let mut failing = vec![false];
+        for (label, members) in rows.into_iter().chain(total) {
+            let mut figures = members[0].clone();
+            members[1..].iter().for_each(|it| figures.absorb(it));
+            let failed = figures.runs - figures.passed;
+            failing.push(failed > 0);
+            let mut cells = vec![label.to_owned()];
+            cells.extend(are_grouped.then(|| members.len().to_string()));
+            cells.push(abbreviate(figures.runs));
+            if has_failed {
+                cells.push(abbreviate(failed));
+            }
+            cells.extend([
+                abbreviate(figures.effective),
+                abbreviate(figures.messages),
+                abbreviate(figures.tasks),
+                format!("{} s", abbreviate(figures.simulated.as_secs())),
+            ]);
+            table.row(cells);
+        }
+        for (line, has_failed) in table.lines().into_iter().zip(failing) {
+            if has_failed {
+                output.line(format!("{RED}{line}{RED:#}"))?;
+            } else {
+                output.line(line)?;
+            }
+        }
+        Ok(())
+    }
+
+    fn write_faults(&self, output: &mut Output) -> Result<(), CommandError> {
+        let mut table = Table::new(&["FAULT", "PLANNED", "FIRED", "EFFECTIVE", "HEALED"], 1..5);
+        for (fault, figures) in &self.faults {
+            table.row([
+                fault.clone(),
+                with_separators(figures.planned),
+                with_separators(figures.fired),
+                with_separators(figures.effective),
+                with_separators(figures.healed),
+            ]);
+        }
+        write_lines(table, output)
+    }
+
+    fn write_failures(&self, output: &mut Output) -> Result<(), CommandError> {
+        let mut table = Table::new(&["FAILURE", "RUNS", "SMALLEST SEEDS"], 1..2);
+        for failure in &self.failures {
+            let seeds: Vec<_> = failure.smallest.iter().map(u64::to_string).collect();
+            table.row([
+                &failure.scenario,
+                &with_separators(failure.count),
+                &seeds.join(" "),
+            ]);
+            table.row([&format!("  {}", failure.outcome), "", ""]);
+        }
+        write_lines(table, output)?;
+        let program = program();
+        output.line(format!(
+            "replay one with: {program} replay SCENARIO --seed SEED"
+        ))
+    }
+}
+
+/// Returns the report for a kind of failure, at most 40 lines long. It describes the shrunk
+/// run if there is one, and otherwise the smallest failed run.
+fn failure_report(group: &FailureGroup) -> Option<String> {
+    if let Some(shrunk) = &group.shrunk
+        && let Some(capsule) = &shrunk.capsule
+    {
+        let report = FailureReport {
+            planned: &shrunk.result.planned,
+            capsule: Some(capsule),
+            trace: Some(&format!("{} --numbers", capsule_command("trace", capsule))),
+            command: &capsule_command("replay", capsule),
+        };
+        let mut more = vec![format!("shrunk: {}", shrunk.result)];
+        more.extend(
+            (shrunk.test.iter()).map(|test| format!("regression test: {}", test.display())),
+        );
+        let stem = capsule.file_stem().unwrap_or_default().to_string_lossy();
+        more.extend(further_commands(
+            &shell_quote(&capsule.to_string_lossy()),
+            &stem,
+        ));
+        return Some(report.text_with(&more));
+    }
+    let failed = group.smallest.first()?;
+    let report = FailureReport {
+        planned: failed.planned.as_deref()?,
+        capsule: failed.capsule.as_deref(),
+        trace: Some(&format!("{} --numbers", failed.command("trace"))),
+        command: &failed.command("replay"),
+    };
+    Some(report.to_string())
+}

@@ -1,0 +1,157 @@
+//! The target of `replay`, `trace` and similar commands: a seed, capsule, plan or trace
+//! file.
+
+use std::fs::File;
+use std::io::{self, Write};
+use std::path::Path;
+use std::sync::Arc;
+
+use steadfast_sim::sweep::Source;
+use steadfast_sim::trace::file::{DecodedText, TraceFile};
+use steadfast_sim::{Capsule, CapsuleError, Plan, Scenario, SimulationModel};
+
+use crate::capsules::current_build;
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
+
+/// The prefix of every trace file.
+const TRACE_FILE_PREFIX: &[u8] = b"{\"header\":";
+
+/// The run or file that is named on the command line.
+pub(crate) enum Target {
+    /// A seed of a scenario.
+    Seed {
+        scenario: Arc<dyn Scenario>,
+        seed: u64,
+    },
+    /// A capsule.
+    Capsule {
+        scenario: Arc<dyn Scenario>,
+        capsule: Box<Capsule>,
+        /// Whether this build wrote the capsule, in which case the digest must match.
+        is_same_build: bool,
+    },
+    /// A plan without a capsule.
+    Plan {
+        scenario: Arc<dyn Scenario>,
+        plan: Box<Plan>,
+    },
+    /// A trace file, which is read instead of run.
+    TraceFile,
+}
+
+impl Target {
+    /// Returns the model to run under: a capsule's own, or else the latest.
+    pub(crate) fn model(&self) -> SimulationModel {
+        match self {
+            Self::Capsule { capsule, .. } => capsule.model(),
+            Self::Seed { .. } | Self::Plan { .. } | Self::TraceFile => SimulationModel::default(),
+        }
+    }
+
+    /// Resolves a command-line argument to a target.
+    pub(crate) fn resolve(
+        catalogue: &Catalogue,
+        name: &str,
+        seed: Option<u64>,
+        any_build: bool,
+    ) -> Result<Self, CommandError> {
+        let path = Path::new(name);
+        if let Some(seed) = seed {
+            if path.is_file() && catalogue.iter().all(|it| it.scenario.name() != name) {
+                return Err(CommandError::usage(
+                    format!("--seed: {name} is a file, which already determines the run"),
+                    "omit --seed",
+                ));
+            }
+            let scenario = catalogue.find(name, "--seed")?.scenario.clone();
+            return Ok(Self::Seed { scenario, seed });
+        }
+        if !path.exists() {
+            let entry = catalogue.find(name, "no such file or scenario")?;
+            return Err(CommandError::usage(
+                format!(
+                    "{} is a scenario, but no seed was given",
+                    entry.scenario.name()
+                ),
+                format!("pass a seed: {name} --seed N"),
+            ));
+        }
+        let prefix = read_prefix(path);
+        if prefix.starts_with(TRACE_FILE_PREFIX) {
+            return Ok(Self::TraceFile);
+        }
+        if prefix.starts_with(b"+") || prefix.starts_with(b" ") {
+            return Err(CommandError::usage(
+                format!("{name} is a text trace, which cannot be read back"),
+                "export the trace with --format json",
+            ));
+        }
+        let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
+        let find = |plan: &Plan, input: String| {
+            let entry = catalogue.find(&plan.scenario, &input);
+            entry.map(|entry| entry.scenario.clone())
+        };
+        if let Some(plan) = Capsule::read_bare_plan(path).map_err(unusable)? {
+            return Ok(Self::Plan {
+                scenario: find(&plan, format!("plan {name}: scenario"))?,
+                plan: Box::new(plan),
+            });
+        }
+        let (capsule, is_same_build) = read_capsule(path, any_build)?;
+        Ok(Self::Capsule {
+            scenario: find(&capsule.plan, format!("capsule {name}: plan.scenario"))?,
+            capsule: Box::new(capsule),
+            is_same_build,
+        })
+    }
+}
+
+/// Reads a capsule and returns whether this build wrote it. Prints a note if another build
+/// did, unless `any_build` is set.
+fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), CommandError> {
+    let unusable = |error: CapsuleError| CommandError::usage(error.to_string(), error.remedy());
+    if any_build {
+        return Ok((Capsule::read(path, None).map_err(unusable)?, false));
+    }
+    let mismatch = match Capsule::read(path, Some(&current_build()?)) {
+        Ok(capsule) => return Ok((capsule, true)),
+        Err(error @ CapsuleError::OtherBuild { .. }) => error,
+        Err(error) => return Err(unusable(error)),
+    };
+    let capsule = Capsule::read(path, None).map_err(|error| {
+        CommandError::usage(
+            format!("{mismatch}, which cannot read it: {error}"),
+            error.remedy(),
+        )
+    })?;
+    // Ignore write errors: the note is optional.
+    drop(writeln!(
+        io::stderr(),
+        "note: {mismatch}. Running its plan with this build: the digest may differ, as may the \
+         outcome (recorded: {}).",
+        capsule.outcome
+    ));
+    Ok((capsule, false))
+}
+
+/// Returns the scenario and plan source to run, or `None` for a trace file.
+pub(crate) fn source(target: &Target) -> Option<(&dyn Scenario, Source<'_>)> {
+    match target {
+        Target::Seed { scenario, seed } => Some((&**scenario, Source::Seed(*seed))),
+        Target::Capsule {
+            scenario, capsule, ..
+        } => Some((&**scenario, Source::Plan(&capsule.plan))),
+        Target::Plan { scenario, plan } => Some((&**scenario, Source::Plan(plan))),
+        Target::TraceFile => None,
+    }
+}
+
+/// Returns the first bytes of a file's decoded text.
+fn read_prefix(path: &Path) -> Vec<u8> {
+    // Read errors are reported later, when the file is read as a capsule.
+    let prefix = File::open(path)
+        .and_then(DecodedText::new)
+        .and_then(|mut text| Ok(text.peek(TRACE_FILE_PREFIX.len())?.to_vec()));
+    prefix.unwrap_or_default()
+}
