@@ -1,4 +1,18 @@
-//! The command line of the Steadfast simulator.
+//! The command line of the Steadfast simulator, for your own scenarios.
+//!
+//! [`command_line`] gives a program the commands of `steadfast`, such as `run`, `replay`,
+//! `shrink` and `trace`.
+//!
+//! ```no_run,standalone_crate
+//! use std::process::ExitCode;
+//!
+//! use steadfast_sim::ScenarioBuilder;
+//!
+//! fn main() -> ExitCode {
+//!     let idle = ScenarioBuilder::new("idle", "three nodes that do nothing");
+//!     steadfast_cli::command_line(vec![idle.build()], Vec::new())
+//! }
+//! ```
 
 mod capsules;
 mod catalogue;
@@ -25,7 +39,16 @@ use commands::Arguments;
 pub use catalogue::Builtins;
 pub use specimen::{CaughtBy, Specimen};
 
-/// Like `command_line`, for a program that may include Steadfast's built-in scenarios.
+/// Runs the command line with the given scenarios and specimens, whose names must be unique.
+/// Parses the process's arguments, executes the subcommand and returns its exit code.
+///
+/// Call it before spawning any thread: each run is forked, and a multi-threaded process
+/// cannot be forked safely.
+pub fn command_line(scenarios: Vec<Arc<dyn Scenario>>, specimens: Vec<Specimen>) -> ExitCode {
+    command_line_with(scenarios, specimens, Builtins::default())
+}
+
+/// Like [`command_line`], for a program that may include Steadfast's built-in scenarios.
 #[doc(hidden)]
 pub fn command_line_with(
     scenarios: Vec<Arc<dyn Scenario>>,
