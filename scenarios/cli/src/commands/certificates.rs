@@ -80,7 +80,7 @@ pub(super) fn certificates(
         let [certificate_file, key_file] = files(directory, name);
         write(&key_file, &key, true)?;
         write(&certificate_file, &certificate, false)?;
-        output.line(format_args!("{}: {host}", certificate_file.display()))?;
+        output.line(format_args!("{}: {host}", certificate_file.display()));
     }
     let authority = &files(directory, "authority")[0];
     let node_files = files(directory, &names[0]);
@@ -88,7 +88,7 @@ pub(super) fn certificates(
         "\nDevelopment configuration for {}:\n\n[tls]\nauthority = {:?}\ncertificate = {:?}\nkey \
          = {:?}",
         names[0], authority, node_files[0], node_files[1]
-    ))?;
+    ));
     Ok(ExitCode::Passed)
 }
 

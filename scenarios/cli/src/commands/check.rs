@@ -140,7 +140,7 @@ pub(super) fn check(
     };
     match arguments.format {
         Format::Json => report.write_json(output)?,
-        Format::Text => report.write_text(output)?,
+        Format::Text => report.write_text(output),
     }
     Ok(match report.keys.judgement.verdict {
         Verdict::Linearizable => ExitCode::Passed,
@@ -388,37 +388,37 @@ struct JsonReport<'a> {
 }
 
 impl Report {
-    fn write_text(&self, output: &mut Output) -> Result<(), CommandError> {
+    fn write_text(&self, output: &mut Output) {
         let result = &self.keys.judgement;
         let word = result.verdict.word();
         match &result.verdict {
-            Verdict::Linearizable => output.line(word)?,
+            Verdict::Linearizable => output.line(word),
             Verdict::Illegal(witness) => {
-                output.line(word)?;
-                output.line(witness.text(self.position_unit))?;
+                output.line(word);
+                output.line(witness.text(self.position_unit));
                 for witness in &self.keys.others {
-                    output.line("")?;
-                    output.line(witness.text(self.position_unit))?;
+                    output.line("");
+                    output.line(witness.text(self.position_unit));
                 }
                 let more = self.keys.unexplained.len();
                 if let Some(first) = self.keys.unexplained.first() {
                     output.line(format!(
                         "\nand {more} more non-linearizable keys, starting with {first:?}"
-                    ))?;
+                    ));
                 }
             }
             Verdict::Unknown(reason) => {
-                output.line(format!("{word}: {reason}"))?;
+                output.line(format!("{word}: {reason}"));
                 output.line(match reason.bound {
                     Bound::Memory { .. } => "raise the limit with --memory",
                     Bound::Steps { .. } => "raise the limit with --steps",
-                })?;
+                });
             }
         }
         if let Some(hint) = &self.hint {
-            output.line(format!("hint: {hint}"))?;
+            output.line(format!("hint: {hint}"));
         }
-        output.line(counts(result))
+        output.line(counts(result));
     }
 
     fn write_json(&self, output: &mut Output) -> Result<(), CommandError> {
@@ -445,9 +445,7 @@ impl Report {
             more_witnesses: &self.keys.others,
             unexplained_keys: &self.keys.unexplained,
         };
-        let text = serde_json::to_string_pretty(&report)
-            .map_err(|error| CommandError::internal("cannot serialize the verdict", &error))?;
-        output.line(text)
+        output.json(&report, "the verdict")
     }
 }
 

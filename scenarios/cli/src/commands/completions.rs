@@ -34,6 +34,6 @@ pub(super) fn completions(
     });
     let mut script = Vec::new();
     clap_complete::generate(arguments.shell, &mut command, program_name(), &mut script);
-    output.write(|stream| stream.write_all(&script))?;
+    output.write(|stream| stream.write_all(&script));
     Ok(ExitCode::Passed)
 }

@@ -14,9 +14,9 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
 use crate::options::{Format, WatchdogArguments, parse_jobs};
+use crate::output::Output;
 use crate::output::progress::counter;
 use crate::output::table::{Table, with_separators};
-use crate::output::{Output, write_lines};
 use crate::shell::program;
 use crate::sweep::{new_sweep, sweep_error};
 
@@ -101,12 +101,8 @@ pub(super) fn coverage(
         events_never_seen: never.iter().map(ToString::to_string).collect(),
     };
     match arguments.format {
-        Format::Json => {
-            let text = serde_json::to_string_pretty(&report)
-                .map_err(|error| CommandError::internal("cannot serialize the coverage", &error))?;
-            output.line(text)?;
-        }
-        Format::Text => report.write(output)?,
+        Format::Json => output.json(&report, "the coverage")?,
+        Format::Text => report.write(output),
     }
     if arguments.complete && report.empty().next().is_some() {
         code = code.max(ExitCode::Violated);
@@ -121,14 +117,14 @@ impl Report {
         self.cells.iter().filter(is_empty)
     }
 
-    fn write(&self, output: &mut Output) -> Result<(), CommandError> {
-        output.line("Number of faults that took effect while the affected node was")?;
+    fn write(&self, output: &mut Output) {
+        output.line("Number of faults that took effect while the affected node was");
         for phase in ProtocolPhase::ALL {
-            output.line(format!("  {:<6} {}", phase.word(), phase.story()))?;
+            output.line(format!("  {:<6} {}", phase.word(), phase.story()));
         }
-        output.line("")?;
-        self.write_cells(output)?;
-        output.line("")?;
+        output.line("");
+        self.write_cells(output);
+        output.line("");
         let mut empty: BTreeMap<&str, Vec<&str>> = BTreeMap::new();
         for cell in self.empty() {
             let phases = empty.entry(&cell.fault).or_default();
@@ -138,39 +134,38 @@ impl Report {
             let count = self.empty().count();
             output.line(format!(
                 "{count} possible combinations were not covered (0 above):"
-            ))?;
+            ));
             for (fault, phases) in &empty {
-                output.line(format!("  {fault:<17} {}", phases.join(" ")))?;
+                output.line(format!("  {fault:<17} {}", phases.join(" ")));
             }
-            output.line("")?;
+            output.line("");
         }
         if !self.events_never_seen.is_empty() {
             output.line(format!(
                 "{} event kinds never occurred:",
                 self.events_never_seen.len()
-            ))?;
+            ));
             for line in wrap(&self.events_never_seen) {
-                output.line(line)?;
+                output.line(line);
             }
-            output.line("")?;
+            output.line("");
         }
         output.line(format!(
             "{} runs of seeds {}",
             with_separators(self.runs),
             self.seeds
-        ))?;
+        ));
         if self.failed > 0 {
             let failed = with_separators(self.failed);
             output.line(format!(
                 "FAILED: {failed} runs; see them with: {} run",
                 program()
-            ))?;
+            ));
         }
-        Ok(())
     }
 
     /// Prints a row per fault and a column per phase. Impossible combinations are blank.
-    fn write_cells(&self, output: &mut Output) -> Result<(), CommandError> {
+    fn write_cells(&self, output: &mut Output) {
         let mut headings = vec!["FAULT"];
         headings.extend(ProtocolPhase::ALL.map(ProtocolPhase::word));
         let mut table = Table::new(&headings, 1..headings.len()).narrow();
@@ -178,7 +173,7 @@ impl Report {
             let fault = row.first().map_or("", |cell| &cell.fault).to_owned();
             table.row([fault].into_iter().chain(row.iter().map(format_cell)));
         }
-        write_lines(table, output)
+        output.table(table);
     }
 }
 

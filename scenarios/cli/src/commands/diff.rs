@@ -72,7 +72,7 @@ pub(super) fn diff(
         )?,
         None => nearest(&first, &left, watchdog, output)?,
     };
-    write_difference(&left, &right, output)
+    Ok(write_difference(&left, &right, output))
 }
 
 /// Runs the target, or reads it if it is a trace file.
@@ -151,28 +151,24 @@ fn nearest(
             "no similar passing run was found: pass a run to compare with, such as another --seed",
         ));
     };
-    output.line(format!("{}: {}", failed.name, outcome.key()))?;
+    output.line(format!("{}: {}", failed.name, outcome.key()));
     output.line(format!(
         "it passes {} (the most similar of {} runs)",
         found.change, found.runs
-    ))?;
+    ));
     Ok(Side {
         name: "passing run".to_owned(),
         planned: found.planned,
     })
 }
 
-fn write_difference(
-    left: &Side,
-    right: &Side,
-    output: &mut Output,
-) -> Result<ExitCode, CommandError> {
+fn write_difference(left: &Side, right: &Side, output: &mut Output) -> ExitCode {
     let traces = (&left.planned.run.trace, &right.planned.run.trace);
     let Some(parting) = parting(traces.0, traces.1) else {
-        output.line(format!("no difference in {} records", traces.0.len()))?;
-        return Ok(ExitCode::Passed);
+        output.line(format!("no difference in {} records", traces.0.len()));
+        return ExitCode::Passed;
     };
-    output.line(format!("the first difference is record {}", parting.index))?;
+    output.line(format!("the first difference is record {}", parting.index));
     let parts = [
         ("common prefix".to_owned(), parting.both),
         (left.name.clone(), parting.left),
@@ -182,13 +178,13 @@ fn write_difference(
         if lines.is_empty() && name == "common prefix" {
             continue;
         }
-        output.line(format!("{name}:"))?;
+        output.line(format!("{name}:"));
         if lines.is_empty() {
-            output.line("  the end of the trace")?;
+            output.line("  the end of the trace");
         }
         for line in lines {
-            output.line(format!("  {line}"))?;
+            output.line(format!("  {line}"));
         }
     }
-    Ok(ExitCode::Violated)
+    ExitCode::Violated
 }

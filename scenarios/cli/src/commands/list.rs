@@ -47,17 +47,13 @@ pub(super) fn list(
 ) -> Result<ExitCode, CommandError> {
     let listing = listing(catalogue);
     match arguments.format {
-        Format::Json => {
-            let text = serde_json::to_string_pretty(&listing)
-                .map_err(|error| CommandError::internal("cannot serialize the list", &error))?;
-            output.line(text)?;
-        }
+        Format::Json => output.json(&listing, "the list")?,
         Format::Text => {
-            section(output, "SCENARIOS", &listing.scenarios)?;
-            output.line("")?;
-            section(output, "SPECIMENS (known-bad)", &listing.specimens)?;
-            output.line("")?;
-            section(output, "FAULTS", &listing.faults)?;
+            section(output, "SCENARIOS", &listing.scenarios);
+            output.line("");
+            section(output, "SPECIMENS (known-bad)", &listing.specimens);
+            output.line("");
+            section(output, "FAULTS", &listing.faults);
         }
     }
     Ok(ExitCode::Passed)
@@ -91,7 +87,7 @@ fn listing(catalogue: &Catalogue) -> Listing {
     }
 }
 
-fn section(output: &mut Output, heading: &str, items: &[Item]) -> Result<(), CommandError> {
+fn section(output: &mut Output, heading: &str, items: &[Item]) {
     // Wrap the descriptions on a terminal.
     let is_narrow = io::stdout().is_terminal();
     let has_caught_by = items.iter().any(|item| item.caught_by.is_some());
@@ -116,10 +112,7 @@ fn section(output: &mut Output, heading: &str, items: &[Item]) -> Result<(), Com
     if is_narrow {
         table = table.wrapped(WIDTH);
     }
-    for line in table.lines() {
-        output.line(line)?;
-    }
-    Ok(())
+    output.table(table);
 }
 
 /// One fault of each kind.

@@ -44,6 +44,6 @@ pub(super) fn man(arguments: &ManArguments, output: &mut Output) -> Result<ExitC
     Man::new(page)
         .render(&mut text)
         .map_err(|error| CommandError::internal("cannot render the manual page", &error))?;
-    output.write(|stream| stream.write_all(&text))?;
+    output.write(|stream| stream.write_all(&text));
     Ok(ExitCode::Passed)
 }

@@ -95,7 +95,7 @@ pub(crate) fn execute(command: &Command, catalogue: &Catalogue) -> Result<ExitCo
         Command::Man(arguments) => man::man(arguments, &mut output),
         Command::Node => return run::node(catalogue),
     }?;
-    output.flush()?;
+    output.flush();
     // The exit code of a detected failure takes precedence over that of lost output.
     if code == ExitCode::Passed && output.is_lost() {
         return Ok(ExitCode::Internal);

@@ -96,7 +96,7 @@ pub(super) fn replay(
     {
         difference = compare_with_capsule(capsule, &first);
     }
-    write_result(arguments, &mut first, difference, output)
+    Ok(write_result(arguments, &mut first, difference, output))
 }
 
 /// Repeats the run in a newly executed process, which shares no state with this one, not
@@ -178,7 +178,7 @@ fn write_result(
     first: &mut PlannedRun,
     difference: Option<Outcome>,
     output: &mut Output,
-) -> Result<ExitCode, CommandError> {
+) -> ExitCode {
     let is_same = difference.is_none();
     if let Some(diverged) = difference {
         first.run.report.outcome = diverged;
@@ -196,13 +196,13 @@ fn write_result(
                 report.records
             ),
             None => "same outcome in two processes, neither of which produced a trace".to_owned(),
-        })?;
+        });
     }
     if report.outcome == Outcome::Passed {
         output.line(format!(
             "{} seed {}: passed",
             first.plan.scenario, first.plan.seed
-        ))?;
+        ));
     } else {
         let report = FailureReport {
             planned: first,
@@ -223,9 +223,9 @@ fn write_result(
             more.push(format!("shrink: {} shrink {target}", program()));
             more.extend(further_commands(&target, &stem));
         }
-        output.line(report.text_with(&more))?;
+        output.line(report.text_with(&more));
     }
-    Ok(ExitCode::of(&report.outcome))
+    ExitCode::of(&report.outcome)
 }
 
 /// Maximum number of events shown from the interval in which the failure became likely.
@@ -263,32 +263,32 @@ fn reseed(
         first.plan.scenario,
         first.plan.seed,
         report.outcome.key()
-    ))?;
-    output.line("runs that fail the same way when reseeded at each time:")?;
+    ));
+    output.line("runs that fail the same way when reseeded at each time:");
     let runs = arguments.runs;
     if let Some(after) = after {
         let point = chance_after(scenario, &first, after, runs, watchdog).map_err(failed)?;
-        output.line(format_point(&point))?;
+        output.line(format_point(&point));
         return Ok(ExitCode::Passed);
     }
     let points = curve(scenario, &first, runs, watchdog).map_err(failed)?;
     for point in &points {
-        output.line(format_point(point))?;
+        output.line(format_point(point));
     }
     let Some(step) = steepest(&points) else {
         output.line(
             "the failure is equally likely from the start: examine the plan, not a point in time",
-        )?;
+        );
         return Ok(ExitCode::Passed);
     };
     let (from, to) = (points[step].after, points[step + 1].after);
     output.line(format!(
         "the failure probability rises most between +{from:?} and +{to:?}:"
-    ))?;
+    ));
     let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
     let (from, to) = (nanoseconds(from), nanoseconds(to));
     for event in story_between(&first.run.trace, from, to, EVENTS_MAX) {
-        output.line(format!("  {event}"))?;
+        output.line(format!("  {event}"));
     }
     Ok(ExitCode::Passed)
 }

@@ -64,7 +64,7 @@ pub(super) fn selftest(
             let count = left.len();
             output.line(format!(
                 "{name}: {count} seeds, deterministic across two processes"
-            ))?;
+            ));
         } else {
             let found = format!(
                 "the processes reported {} and {} seeds",
@@ -107,7 +107,7 @@ fn print_digests(
             output.line(format!(
                 "{seed} {outcome}, {} records, {digest}",
                 report.records
-            ))?;
+            ));
         }
     }
     Ok(ExitCode::Passed)
@@ -139,14 +139,15 @@ fn write_divergence(
     });
     output.line(format!(
         "{name} seed {seed}: runs diverged between two processes"
-    ))?;
-    output.line(format!("  first difference: record {}", difference.index))?;
-    output.line(format!("  first process:  {}", difference.expected))?;
-    output.line(format!("  second process: {}", difference.found))?;
+    ));
+    output.line(format!("  first difference: record {}", difference.index));
+    output.line(format!("  first process:  {}", difference.expected));
+    output.line(format!("  second process: {}", difference.found));
     output.line(format!(
         "  reproduce with: {} selftest {name} --seeds {seed}",
         program()
-    ))
+    ));
+    Ok(())
 }
 
 /// Spawns this executable with the given arguments and additional environment variables.

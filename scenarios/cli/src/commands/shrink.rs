@@ -80,7 +80,7 @@ pub(super) fn shrink(
     let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
     let capsule = folder.write_shrunk(&capsule, &origin);
     let capsule = capsule.map_err(|error| capsule_error(&error))?;
-    write_result(&shrunk, &capsule, &catalogue.builtins, output)?;
+    write_result(&shrunk, &capsule, &catalogue.builtins, output);
     Ok(ExitCode::of(outcome))
 }
 
@@ -106,26 +106,20 @@ fn failed_run(
     Ok(first)
 }
 
-fn write_result(
-    shrunk: &Shrunk,
-    capsule: &Path,
-    builtins: &Builtins,
-    output: &mut Output,
-) -> Result<(), CommandError> {
+fn write_result(shrunk: &Shrunk, capsule: &Path, builtins: &Builtins, output: &mut Output) {
     output.line(FailureReport {
         planned: &shrunk.planned,
         capsule: Some(capsule),
         trace: Some(&format!("{} --numbers", capsule_command("trace", capsule))),
         command: &capsule_command("replay", capsule),
-    })?;
-    output.line("")?;
+    });
+    output.line("");
     let seconds = shrunk.elapsed.as_secs_f64();
-    output.line(format!("{shrunk}, in {seconds:.1} s"))?;
+    output.line(format!("{shrunk}, in {seconds:.1} s"));
     if !shrunk.finished {
-        output.line("shrinking stopped early: a longer --time may give a smaller run")?;
+        output.line("shrinking stopped early: a longer --time may give a smaller run");
     }
     if let Some(test) = write_test(&shrunk.planned, capsule, builtins) {
-        output.line(format!("regression test: {}", test.display()))?;
+        output.line(format!("regression test: {}", test.display()));
     }
-    Ok(())
 }

@@ -229,7 +229,7 @@ pub(super) fn trace(
     )?;
     let Some(path) = &arguments.output else {
         let selection = Selection::new(load(&target, arguments)?, arguments)?;
-        output.write(|mut stream| selection.write(&mut stream))?;
+        output.write(|mut stream| selection.write(&mut stream));
         return Ok(ExitCode::Passed);
     };
     // Create the file first, so that a name collision fails before the run.

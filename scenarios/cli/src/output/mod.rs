@@ -9,6 +9,7 @@ use std::fmt::Display;
 use std::io::{self, BufWriter, StdoutLock, Write};
 
 use anstream::AutoStream;
+use serde::Serialize;
 
 use crate::error::CommandError;
 use table::Table;
@@ -38,35 +39,35 @@ impl Output {
     }
 
     /// Writes one line.
-    pub(crate) fn line(&mut self, text: impl Display) -> Result<(), CommandError> {
-        self.write(|stream| writeln!(stream, "{text}"))
+    pub(crate) fn line(&mut self, text: impl Display) {
+        self.write(|stream| writeln!(stream, "{text}"));
     }
 
-    /// Calls `write` with the underlying stream.
-    pub(crate) fn write(
+    /// Writes the lines of a table.
+    pub(crate) fn table(&mut self, table: Table) {
+        for line in table.lines() {
+            self.line(line);
+        }
+    }
+
+    /// Writes a value as indented JSON. `subject` describes the value in the error.
+    pub(crate) fn json(
         &mut self,
-        write: impl FnOnce(&mut dyn Write) -> io::Result<()>,
+        value: &impl Serialize,
+        subject: &str,
     ) -> Result<(), CommandError> {
-        if self.closed {
-            return Ok(());
-        }
-        let written = write(&mut self.stream);
-        self.record_error(written);
+        let text = serde_json::to_string_pretty(value).map_err(|error| {
+            CommandError::internal(&format!("cannot serialize {subject}"), &error)
+        })?;
+        self.line(text);
         Ok(())
     }
 
-    /// Flushes buffered output.
-    pub(crate) fn flush(&mut self) -> Result<(), CommandError> {
-        if self.closed {
-            return Ok(());
-        }
-        let flushed = self.stream.flush();
-        self.record_error(flushed);
-        Ok(())
-    }
-
-    fn record_error(&mut self, written: io::Result<()>) {
-        if let Err(error) = written {
+    /// Calls `write` with the underlying stream, unless an earlier write failed.
+    pub(crate) fn write(&mut self, write: impl FnOnce(&mut dyn Write) -> io::Result<()>) {
+        if !self.closed
+            && let Err(error) = write(&mut self.stream)
+        {
             self.closed = true;
             if error.kind() != io::ErrorKind::BrokenPipe {
                 self.lost = true;
@@ -74,11 +75,9 @@ impl Output {
             }
         }
     }
-}
 
-pub(crate) fn write_lines(table: Table, output: &mut Output) -> Result<(), CommandError> {
-    for line in table.lines() {
-        output.line(line)?;
+    /// Flushes buffered output.
+    pub(crate) fn flush(&mut self) {
+        self.write(|stream| stream.flush());
     }
-    Ok(())
 }

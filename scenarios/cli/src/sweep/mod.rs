@@ -50,8 +50,8 @@ pub(crate) fn write_all(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     match format {
-        Format::Text => summary.write_text(builtins, output)?,
-        Format::Json => summary.write_json(output)?,
+        Format::Text => summary.write_text(builtins, output),
+        Format::Json => output.json(summary, "the summary")?,
     }
     annotations::write(summary);
     junit.map_or(Ok(()), |junit| junit.write(summary))

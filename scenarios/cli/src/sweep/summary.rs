@@ -13,11 +13,10 @@ use super::failure_groups::FailureGroup;
 use super::results::Totals;
 use super::shard::Shard;
 use crate::catalogue::Builtins;
-use crate::error::CommandError;
 use crate::exit_code::ExitCode;
+use crate::output::Output;
 use crate::output::rows::Rows;
 use crate::output::table::{Table, abbreviate, pluralize, with_separators};
-use crate::output::{Output, write_lines};
 use crate::shell::{capsule_command, further_commands, program, shell_quote};
 
 /// Maximum number of distinct failures that are shrunk and reported in full.
@@ -225,33 +224,23 @@ impl Summary {
         Some(format!("{word} after {runs} of {planned} runs"))
     }
 
-    pub(crate) fn write_json(&self, output: &mut Output) -> Result<(), CommandError> {
-        let text = serde_json::to_string_pretty(self)
-            .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
-        output.line(text)
-    }
-
-    pub(crate) fn write_text(
-        &self,
-        builtins: &Builtins,
-        output: &mut Output,
-    ) -> Result<(), CommandError> {
+    pub(crate) fn write_text(&self, builtins: &Builtins, output: &mut Output) {
         for failure in self.failures.iter().take(self.options.reports) {
             if let Some(report) = &failure.report {
-                output.line(report)?;
-                output.line("")?;
+                output.line(report);
+                output.line("");
             }
         }
-        self.write_scenarios(builtins, output)?;
+        self.write_scenarios(builtins, output);
         if self.options.verbose && !self.faults.is_empty() {
-            output.line("")?;
-            self.write_faults(output)?;
+            output.line("");
+            self.write_faults(output);
         }
         if !self.failures.is_empty() {
-            output.line("")?;
-            self.write_failures(output)?;
+            output.line("");
+            self.write_failures(output);
         }
-        output.line("")?;
+        output.line("");
         let shard = match self.shard {
             Some(shard) => format!(" in shard {shard}"),
             None => String::new(),
@@ -263,10 +252,10 @@ impl Summary {
             self.wall_seconds,
             self.seeds_per_second,
             self.simulated_per_wall_second,
-        ))?;
-        output.line(format!("digest of all runs: {}", self.digest))?;
+        ));
+        output.line(format!("digest of all runs: {}", self.digest));
         if let Some(shortfall) = self.shortfall() {
-            output.line(shortfall)?;
+            output.line(shortfall);
         }
         let failed = self.total.runs - self.total.passed;
         let (style, verdict) = match failed {
@@ -274,14 +263,10 @@ impl Summary {
             0 => (RED, "the sweep itself FAILED".to_owned()),
             _ => (RED, format!("FAILED: {}", pluralize(failed, "run"))),
         };
-        output.line(format!("{style}{verdict}{style:#}"))
+        output.line(format!("{style}{verdict}{style:#}"));
     }
 
-    fn write_scenarios(
-        &self,
-        builtins: &Builtins,
-        output: &mut Output,
-    ) -> Result<(), CommandError> {
+    fn write_scenarios(&self, builtins: &Builtins, output: &mut Output) {
         let Rows { are_grouped, rows } =
             Rows::new(&self.scenarios, self.options.verbose, builtins, |it| {
                 (&it.name, None)
@@ -320,15 +305,14 @@ impl Summary {
         }
         for (line, has_failed) in table.lines().into_iter().zip(failing) {
             if has_failed {
-                output.line(format!("{RED}{line}{RED:#}"))?;
+                output.line(format!("{RED}{line}{RED:#}"));
             } else {
-                output.line(line)?;
+                output.line(line);
             }
         }
-        Ok(())
     }
 
-    fn write_faults(&self, output: &mut Output) -> Result<(), CommandError> {
+    fn write_faults(&self, output: &mut Output) {
         let mut table = Table::new(&["FAULT", "PLANNED", "FIRED", "EFFECTIVE", "HEALED"], 1..5);
         for (fault, figures) in &self.faults {
             table.row([
@@ -339,10 +323,10 @@ impl Summary {
                 with_separators(figures.healed),
             ]);
         }
-        write_lines(table, output)
+        output.table(table);
     }
 
-    fn write_failures(&self, output: &mut Output) -> Result<(), CommandError> {
+    fn write_failures(&self, output: &mut Output) {
         let mut table = Table::new(&["FAILURE", "RUNS", "SMALLEST SEEDS"], 1..2);
         for failure in &self.failures {
             let seeds: Vec<_> = failure.smallest.iter().map(u64::to_string).collect();
@@ -353,11 +337,11 @@ impl Summary {
             ]);
             table.row([&format!("  {}", failure.outcome), "", ""]);
         }
-        write_lines(table, output)?;
+        output.table(table);
         let program = program();
         output.line(format!(
             "replay one with: {program} replay SCENARIO --seed SEED"
-        ))
+        ));
     }
 }
 

@@ -13,9 +13,9 @@ use super::arguments::{RunArguments, configured_sweep};
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
+use crate::output::Output;
 use crate::output::progress::counter;
 use crate::output::table::Table;
-use crate::output::{Output, write_lines};
 use crate::specimen::CaughtBy;
 
 /// The number of runs that each search took with one strategy. All strategies perform the
@@ -136,7 +136,7 @@ pub(super) fn sizes(
 }
 
 /// Prints the table, with the medians over all specimens as its last row.
-pub(super) fn write(rows: &[Row<'_>], output: &mut Output) -> Result<(), CommandError> {
+pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     let headings = ["SPECIMEN", "UNIFORM", "SWARM", "GUIDED", "BEFORE", "AFTER"];
     let mut table = Table::new(&headings, 1..headings.len());
     let runs = |costs: Option<&SearchCosts>| match costs {
@@ -199,12 +199,12 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) -> Result<(), Command
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);
-    output.line("")?;
-    write_lines(table, output)?;
-    output.line("")?;
-    output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen")?;
-    output.line("with uniform plans, the default swarm plans and coverage-guided plans.")?;
-    output.line("BEFORE, AFTER: faults+operations of one plan, before and after shrinking.")
+    output.line("");
+    output.table(table);
+    output.line("");
+    output.line("UNIFORM, SWARM, GUIDED: median number of runs needed to catch the specimen");
+    output.line("with uniform plans, the default swarm plans and coverage-guided plans.");
+    output.line("BEFORE, AFTER: faults+operations of one plan, before and after shrinking.");
 }
 
 #[cfg(test)]

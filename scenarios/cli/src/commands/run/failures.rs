@@ -78,26 +78,21 @@ impl<'a> FailureHandler<'a> {
 
     /// Prints a short notice for the first run of a new kind of failure. The full report
     /// follows after the sweep, which may take hours.
-    pub(super) fn announce(
-        &self,
-        planned: &PlannedRun,
-        command: &str,
-        output: &mut Output,
-    ) -> Result<(), CommandError> {
+    pub(super) fn announce(&self, planned: &PlannedRun, command: &str, output: &mut Output) {
         if self.arguments.format != Format::Text {
-            return Ok(());
+            return;
         }
         let (plan, outcome) = (&planned.plan, &planned.run.report.outcome);
         let headline = headline(outcome);
-        output.line(format!("{} seed {}: {headline}", plan.scenario, plan.seed))?;
+        output.line(format!("{} seed {}: {headline}", plan.scenario, plan.seed));
         if let Outcome::Violated(violation) = outcome
             && let Some(detail) = violation.detail.lines().next()
         {
-            output.line(format!("  {}", detail.trim_end_matches(':')))?;
+            output.line(format!("  {}", detail.trim_end_matches(':')));
         }
-        output.line(command)?;
-        output.line("")?;
-        output.flush()
+        output.line(command);
+        output.line("");
+        output.flush();
     }
 
     /// Shrinks the smallest run of each of the first [`REPORTS_MAX`] kinds of failure and

@@ -13,10 +13,10 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
 use crate::options::Format;
+use crate::output::Output;
 use crate::output::progress::counter;
 use crate::output::rows::Rows;
 use crate::output::table::{Table, with_separators};
-use crate::output::{Output, write_lines};
 use crate::sweep::failure_groups::FailureGroups;
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::Totals;
@@ -48,7 +48,7 @@ pub(super) fn run_guided(
     let bar = counter(planned);
     let mut figures = Figures::new(names.iter().copied());
     let mut groups = FailureGroups::default();
-    let mut failure = None;
+
     let since = Stopwatch::start();
     let sweep = configured_sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
     let on_progress = |_: &CoveredResult| bar.inc(1);
@@ -60,10 +60,9 @@ pub(super) fn run_guided(
         };
         let command = failed.command("replay");
         if groups.add(failed) && groups.len() <= REPORTS_MAX && !arguments.fail_fast {
-            let written = bar.suspend(|| failures.announce(planned, &command, output));
-            failure = written.err();
+            bar.suspend(|| failures.announce(planned, &command, output));
         }
-        match failure.is_some() || arguments.fail_fast {
+        match arguments.fail_fast {
             true => ControlFlow::Break(()),
             false => ControlFlow::Continue(()),
         }
@@ -73,7 +72,7 @@ pub(super) fn run_guided(
     let shrunk = failures.shrink(&mut groups, &scenarios, &interruption, |_| Ok(()));
     failures.report_unwritten();
     let (explored, error) = match explored {
-        Ok(explored) => (explored, failure.or(shrunk.err())),
+        Ok(explored) => (explored, shrunk.err()),
         Err(error) => (Vec::new(), Some(sweep_error(&error))),
     };
     if let Some(error) = &error {
@@ -107,7 +106,7 @@ pub(super) fn run_guided(
         output,
     )?;
     if arguments.format == Format::Text {
-        write_explored(&explored, arguments, &catalogue.builtins, output)?;
+        write_explored(&explored, arguments, &catalogue.builtins, output);
     }
     Ok(summary.worst())
 }
@@ -130,8 +129,8 @@ fn write_explored(
     arguments: &RunArguments,
     builtins: &Builtins,
     output: &mut Output,
-) -> Result<(), CommandError> {
-    output.line("")?;
+) {
+    output.line("");
     let scenarios: Vec<_> = explored.iter().collect();
     let rows = Rows::new(&scenarios, arguments.verbose, builtins, |(name, _)| {
         (name, None)
@@ -154,20 +153,20 @@ fn write_explored(
             with_separators(all().map(|it| it.runs_without_news).min().unwrap_or(0)),
         ]);
     }
-    write_lines(table, output)?;
+    output.table(table);
     let Some(runs) = arguments.until_stable else {
-        return Ok(());
+        return;
     };
     let unstable = explored
         .values()
         .filter(|explored| !explored.is_stable)
         .count();
-    output.line("")?;
+    output.line("");
     output.line(match unstable {
         0 => format!("stable: the last {runs} runs of each scenario found no new coverage"),
         _ => format!(
             "not stable: {unstable} of {} scenarios still found new coverage",
             explored.len()
         ),
-    })
+    });
 }

@@ -123,12 +123,8 @@ pub(super) fn run_real(
     }
     let report = Report { runs, skipped };
     match arguments.format {
-        Format::Json => {
-            let text = serde_json::to_string_pretty(&report)
-                .map_err(|error| CommandError::internal("cannot serialize the results", &error))?;
-            output.line(text)?;
-        }
-        Format::Text => write_summary(&report, worst, output)?,
+        Format::Json => output.json(&report, "the results")?,
+        Format::Text => write_summary(&report, worst, output),
     }
     Ok(worst)
 }
@@ -181,7 +177,7 @@ fn report_run(
         output.line(format!(
             "{} seed {}: {outcome} after {seconds:.1} s",
             plan.scenario, plan.seed
-        ))?;
+        ));
         if let Some(trace) = &trace {
             let trace_command = format!(
                 "{} trace {}",
@@ -194,9 +190,9 @@ fn report_run(
                 trace: Some(&trace_command),
                 command: &rerun_command(arguments, plan),
             };
-            output.line(format!("{report}\n"))?;
+            output.line(format!("{report}\n"));
         }
-        output.flush()?;
+        output.flush();
     }
     let effective = report.episodes.iter().filter(|episode| episode.effective);
     let mut kinds = BTreeMap::new();
@@ -269,11 +265,7 @@ fn write_trace(folder: &Path, planned: &PlannedRun) -> Result<PathBuf, CommandEr
     unreachable!("a directory cannot hold this many files")
 }
 
-fn write_summary(
-    report: &Report,
-    worst: ExitCode,
-    output: &mut Output,
-) -> Result<(), CommandError> {
+fn write_summary(report: &Report, worst: ExitCode, output: &mut Output) {
     let headings = [
         "SCENARIO",
         "SEED",
@@ -307,13 +299,11 @@ fn write_summary(
             quarters(figures, |it| it.descriptors),
         ]);
     }
-    output.line("")?;
-    for line in table.lines() {
-        output.line(line)?;
-    }
-    write_faults(report, output)?;
+    output.line("");
+    output.table(table);
+    write_faults(report, output);
     for reason in &report.skipped {
-        output.line(reason)?;
+        output.line(reason);
     }
     let time: Duration = report.runs.iter().map(|run| run.figures.time).sum();
     let left: u64 = report.runs.iter().map(|run| run.figures.left).sum();
@@ -322,17 +312,17 @@ fn write_summary(
         pluralize(report.runs.len() as u64, "run"),
         time.as_secs_f64(),
         pluralize(left, "process"),
-    ))?;
+    ));
     output.line(if worst == ExitCode::Passed {
         "passed"
     } else if worst == ExitCode::Interrupted {
         "INTERRUPTED"
     } else {
         "FAILED"
-    })
+    });
 }
 
-fn write_faults(report: &Report, output: &mut Output) -> Result<(), CommandError> {
+fn write_faults(report: &Report, output: &mut Output) {
     let mut kinds = BTreeMap::<&str, u64>::new();
     for (kind, count) in report.runs.iter().flat_map(|run| &run.faults.kinds) {
         *kinds.entry(kind).or_default() += count;
@@ -341,7 +331,7 @@ fn write_faults(report: &Report, output: &mut Output) -> Result<(), CommandError
     output.line(format!(
         "effective faults: {}",
         kinds.collect::<Vec<_>>().join(", ")
-    ))?;
+    ));
     let left_out = report.runs.iter().flat_map(|run| &run.figures.left_out);
     let mut left_out: Vec<_> = left_out.cloned().collect();
     left_out.sort();
@@ -350,9 +340,8 @@ fn write_faults(report: &Report, output: &mut Output) -> Result<(), CommandError
         output.line(format!(
             "faults not supported on real processes: {}",
             left_out.join(", ")
-        ))?;
+        ));
     }
-    Ok(())
 }
 
 /// Formats a resource's peak usage in each quarter of a run, so that growth is visible.

@@ -92,7 +92,7 @@ pub(super) fn run_seeds(
         output,
     )?;
     if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
-        next_steps::after_sweep(catalogue, arguments.verbose, output)?;
+        next_steps::after_sweep(catalogue, arguments.verbose, output);
     }
     Ok(summary.worst())
 }
@@ -218,7 +218,7 @@ impl<'a> SeedSweep<'a> {
         }
         let is_new = self.results.groups.len() > known;
         if is_new && known < REPORTS_MAX {
-            self.failures.announce(planned, &command, output)?;
+            self.failures.announce(planned, &command, output);
         }
         Ok(ControlFlow::Continue(()))
     }

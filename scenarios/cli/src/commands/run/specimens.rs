@@ -17,10 +17,10 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
 use crate::options::Format;
+use crate::output::Output;
 use crate::output::progress::counter;
 use crate::output::rows::Rows;
 use crate::output::table::{Table, pluralize};
-use crate::output::{Output, write_lines};
 use crate::specimen::CaughtBy;
 use crate::sweep::sweep_error;
 
@@ -128,18 +128,18 @@ pub(super) fn run_specimens(
     let is_compared = arguments.compare || arguments.shrink_specimens().is_some();
     if is_compared && arguments.format == Format::Text {
         let rows: Vec<_> = results.iter().map(SpecimenResult::row).collect();
-        comparison::write(&rows, output)?;
+        comparison::write(&rows, output);
     }
     if ended_early && arguments.format == Format::Text {
         let done: u64 = results.iter().map(|specimen| specimen.searches).sum();
         output.line(format!(
             "INTERRUPTED after {done} of {} searches",
             searches.len()
-        ))?;
+        ));
     }
     if code == ExitCode::Passed && arguments.format == Format::Text {
         let example = results.iter().find_map(|it| Some((it.name, it.example?)));
-        next_steps::after_specimens(example, arguments.verbose, output)?;
+        next_steps::after_specimens(example, arguments.verbose, output);
     }
     Ok(code)
 }
@@ -268,42 +268,38 @@ fn write(
     output: &mut Output,
 ) -> Result<(), CommandError> {
     if arguments.format == Format::Json {
-        let text = serde_json::to_string_pretty(results)
-            .map_err(|error| CommandError::internal("cannot serialize the summary", &error))?;
-        return output.line(text);
+        return output.json(&results, "the summary");
     }
     let missed: Vec<_> = results.iter().filter(|it| !it.is_caught()).collect();
     if arguments.verbose {
-        write_details(results.iter(), output)?;
+        write_details(results.iter(), output);
     } else {
-        write_overview(results, builtins, output)?;
+        write_overview(results, builtins, output);
         if !missed.is_empty() {
-            output.line("")?;
-            write_details(missed.iter().copied(), output)?;
+            output.line("");
+            write_details(missed.iter().copied(), output);
         }
     }
-    output.line("")?;
+    output.line("");
     if results.is_empty() {
-        return output.line("no search was completed");
+        output.line("no search was completed");
+        return Ok(());
     }
     output.line(format!(
         "Each specimen has a known bug, and is searched from {}.",
         pluralize(arguments.searches, "starting seed")
-    ))?;
-    output.line("MEDIAN and MAX are the number of seeds that a search needed to catch the bug.")?;
+    ));
+    output.line("MEDIAN and MAX are the number of seeds that a search needed to catch the bug.");
     let specimens = pluralize(results.len() as u64, "specimen");
     output.line(match missed.len() {
         0 => format!("passed: {} of {specimens} caught", results.len()),
         missed => format!("FAILED: {missed} of {specimens} not caught as expected"),
-    })
+    });
+    Ok(())
 }
 
 /// Prints a row per domain, or per specimen if there are few.
-fn write_overview(
-    results: &[SpecimenResult],
-    builtins: &Builtins,
-    output: &mut Output,
-) -> Result<(), CommandError> {
+fn write_overview(results: &[SpecimenResult], builtins: &Builtins, output: &mut Output) {
     let Rows { are_grouped, rows } =
         Rows::new(results, false, builtins, |it| (it.name, Some(it.expected)));
     let headings: &[&str] = match are_grouped {
@@ -328,14 +324,11 @@ fn write_overview(
         ]);
         table.row(cells);
     }
-    write_lines(table, output)
+    output.table(table);
 }
 
 /// Prints a row per specimen, with the expected and any unexpected outcomes.
-fn write_details<'a>(
-    results: impl Iterator<Item = &'a SpecimenResult>,
-    output: &mut Output,
-) -> Result<(), CommandError> {
+fn write_details<'a>(results: impl Iterator<Item = &'a SpecimenResult>, output: &mut Output) {
     let headings = [
         "SPECIMEN",
         "CAUGHT BY",
@@ -362,7 +355,7 @@ fn write_details<'a>(
             wrong.join(", "),
         ]);
     }
-    write_lines(table, output)
+    output.table(table);
 }
 
 fn median(sorted: &[u64]) -> Option<u64> {
