@@ -52,6 +52,16 @@ pub(crate) struct Entry {
     pub(crate) caught_by: Option<CaughtBy>,
 }
 
+impl Entry {
+    pub(crate) const fn is_scenario(&self) -> bool {
+        self.caught_by.is_none()
+    }
+
+    pub(crate) const fn is_specimen(&self) -> bool {
+        self.caught_by.is_some()
+    }
+}
+
 /// The scenarios and specimens that the program passed to the command line.
 pub(crate) struct Catalogue {
     /// All scenarios, then all specimens.
@@ -81,7 +91,33 @@ impl Catalogue {
         self.entries.iter()
     }
 
-    /// Looks up a subject by name. `input` describes the source of the name in the error.
+    /// Returns the named scenarios, or those of all entries that match `filter` if `names` is
+    /// empty. `command` is named in errors.
+    pub(crate) fn select(
+        &self,
+        names: &[String],
+        command: &str,
+        filter: fn(&Entry) -> bool,
+    ) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
+        if names.is_empty() {
+            let all = self.iter().filter(|entry| filter(entry));
+            let all: Vec<_> = all.map(|entry| entry.scenario.clone()).collect();
+            if all.is_empty() {
+                return Err(CommandError::usage("there is nothing to run", "see `list`"));
+            }
+            return Ok(all);
+        }
+        let mut selected: Vec<Arc<dyn Scenario>> = Vec::new();
+        for name in names {
+            let entry = self.find(name, command)?;
+            if selected.iter().all(|scenario| scenario.name() != name) {
+                selected.push(entry.scenario.clone());
+            }
+        }
+        Ok(selected)
+    }
+
+    /// Looks up an entry by name. `input` describes the source of the name in the error.
     pub(crate) fn find(&self, name: &str, input: &str) -> Result<&Entry, CommandError> {
         let named = self.iter().find(|entry| entry.scenario.name() == name);
         named.ok_or_else(|| {
@@ -109,31 +145,6 @@ fn suggestions<'a>(name: &str, names: impl Iterator<Item = &'a str>) -> Vec<&'a 
         .take(SUGGESTIONS_MAX)
         .map(|(_, known)| known)
         .collect()
-}
-
-/// Like [`selected`], but for any command.
-pub(crate) fn named_or_all(
-    names: &[String],
-    catalogue: &Catalogue,
-    command: &str,
-    filter: impl Fn(&Entry) -> bool,
-) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
-    if names.is_empty() {
-        let all = catalogue.iter().filter(|entry| filter(entry));
-        let all: Vec<_> = all.map(|entry| entry.scenario.clone()).collect();
-        if all.is_empty() {
-            return Err(CommandError::usage("there is nothing to run", "see `list`"));
-        }
-        return Ok(all);
-    }
-    let mut selected: Vec<Arc<dyn Scenario>> = Vec::new();
-    for name in names {
-        let entry = catalogue.find(name, command)?;
-        if selected.iter().all(|scenario| scenario.name() != name) {
-            selected.push(entry.scenario.clone());
-        }
-    }
-    Ok(selected)
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::ops::RangeInclusive;
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
-use steadfast_sim::sweep::Sweep;
+use steadfast_sim::sweep::{Sweep, Watchdog};
 
 /// The output format of a command.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, ValueEnum)]
@@ -35,6 +35,10 @@ impl WatchdogArguments {
 
     pub(crate) fn limit(&self) -> Duration {
         Duration::from_secs(self.seconds.unwrap_or(WATCHDOG_SECONDS))
+    }
+
+    pub(crate) fn build(&self) -> Watchdog {
+        Watchdog::new(self.limit())
     }
 
     /// Falls back to `seconds` if `--watchdog` was not given.

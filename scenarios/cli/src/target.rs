@@ -2,13 +2,13 @@
 //! file.
 
 use std::fs::File;
-use std::io::{self, Write};
+use std::io::{self, BufReader, Write};
 use std::path::Path;
 use std::sync::Arc;
 
-use steadfast_sim::sweep::Source;
-use steadfast_sim::trace::file::{DecodedText, TraceFile};
-use steadfast_sim::{Capsule, CapsuleError, Plan, Scenario, SimulationModel};
+use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, run_isolated};
+use steadfast_sim::trace::file::{self, DecodedText, TraceFile};
+use steadfast_sim::{Capsule, CapsuleError, Plan, Run, RunReport, Scenario, SimulationModel};
 
 use crate::capsules::current_build;
 use crate::catalogue::Catalogue;
@@ -47,6 +47,28 @@ impl Target {
             Self::Capsule { capsule, .. } => capsule.model(),
             Self::Seed { .. } | Self::Plan { .. } | Self::TraceFile => SimulationModel::default(),
         }
+    }
+
+    /// Returns the scenario and plan source to run, or `None` for a trace file.
+    pub(crate) fn source(&self) -> Option<(&dyn Scenario, Source<'_>)> {
+        match self {
+            Self::Seed { scenario, seed } => Some((&**scenario, Source::Seed(*seed))),
+            Self::Capsule {
+                scenario, capsule, ..
+            } => Some((&**scenario, Source::Plan(&capsule.plan))),
+            Self::Plan { scenario, plan } => Some((&**scenario, Source::Plan(plan))),
+            Self::TraceFile => None,
+        }
+    }
+
+    /// Like [`Self::source`], but fails for a trace file. `name` is the command-line argument.
+    pub(crate) fn runnable(&self, name: &str) -> Result<(&dyn Scenario, Source<'_>), CommandError> {
+        self.source().ok_or_else(|| {
+            CommandError::usage(
+                format!("{name} is a trace file, which cannot be run"),
+                "pass the scenario and seed from its first line",
+            )
+        })
     }
 
     /// Resolves a command-line argument to a target.
@@ -135,18 +157,6 @@ fn read_capsule(path: &Path, any_build: bool) -> Result<(Capsule, bool), Command
     Ok((capsule, false))
 }
 
-/// Returns the scenario and plan source to run, or `None` for a trace file.
-pub(crate) fn source(target: &Target) -> Option<(&dyn Scenario, Source<'_>)> {
-    match target {
-        Target::Seed { scenario, seed } => Some((&**scenario, Source::Seed(*seed))),
-        Target::Capsule {
-            scenario, capsule, ..
-        } => Some((&**scenario, Source::Plan(&capsule.plan))),
-        Target::Plan { scenario, plan } => Some((&**scenario, Source::Plan(plan))),
-        Target::TraceFile => None,
-    }
-}
-
 /// Returns the first bytes of a file's decoded text.
 fn read_prefix(path: &Path) -> Vec<u8> {
     // Read errors are reported later, when the file is read as a capsule.
@@ -154,4 +164,40 @@ fn read_prefix(path: &Path) -> Vec<u8> {
         .and_then(DecodedText::new)
         .and_then(|mut text| Ok(text.peek(TRACE_FILE_PREFIX.len())?.to_vec()));
     prefix.unwrap_or_default()
+}
+
+/// Executes a run in its own process.
+pub(crate) fn run_once(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, CommandError> {
+    run_isolated(scenario, source, keep, watchdog)
+        .map_err(|error| CommandError::internal("cannot execute the run", &error))
+}
+
+/// Reads a trace file.
+pub(crate) fn read_trace(path: &Path) -> Result<TraceFile, CommandError> {
+    let named = |error: &dyn std::fmt::Display| format!("trace file {}: {error}", path.display());
+    let file = File::open(path)
+        .map_err(|error| CommandError::usage(named(&error), "pass a readable file"))?;
+    file::read(BufReader::new(file))
+        .map_err(|error| CommandError::usage(named(&error), error.remedy()))
+}
+
+/// Returns the run that a trace file records.
+pub(crate) fn recorded_run(trace: TraceFile) -> PlannedRun {
+    PlannedRun {
+        plan: trace.header.plan,
+        run: Run {
+            report: RunReport {
+                digest: trace.footer.digest,
+                records: trace.footer.records,
+                ..RunReport::lost(trace.footer.outcome)
+            },
+            trace: trace.records,
+            prefix_digests: Vec::new(),
+        },
+    }
 }

@@ -201,7 +201,7 @@ fn register(arguments: &CheckArguments) -> Result<Report, CommandError> {
         if check_history(&model, &file.history, bounds).verdict == Verdict::Linearizable {
             report.hint = Some(format!(
                 "the history is linearizable if the registers start as {observed}: pass --initial {}",
-                shell_quote(&json(&observed)?)
+                shell_quote(&to_json(&observed)?)
             ));
         }
     }
@@ -428,7 +428,7 @@ impl Report {
             Verdict::Illegal(witness) => (None, Some(&**witness)),
             Verdict::Unknown(reason) => (Some(reason.to_string()), None),
         };
-        let report = JsonReport {
+        let json = JsonReport {
             verdict: result.verdict.word(),
             model: self.model,
             input: self.input.word(),
@@ -445,7 +445,7 @@ impl Report {
             more_witnesses: &self.keys.others,
             unexplained_keys: &self.keys.unexplained,
         };
-        output.json(&report, "the verdict")
+        output.json(&json, "the verdict")
     }
 }
 
@@ -462,7 +462,7 @@ fn counts(result: &CheckResult) -> String {
     )
 }
 
-fn json(value: &Value) -> Result<String, CommandError> {
+fn to_json(value: &Value) -> Result<String, CommandError> {
     serde_json::to_string(value)
         .map_err(|error| CommandError::internal("cannot serialize a value", &error))
 }

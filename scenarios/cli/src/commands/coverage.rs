@@ -7,9 +7,9 @@ use clap::Args;
 use serde::Serialize;
 use steadfast_sim::Outcome;
 use steadfast_sim::coverage::{Cell, Coverage, ProtocolPhase};
-use steadfast_sim::sweep::{Exploration, Seeds, Watchdog};
+use steadfast_sim::sweep::{Exploration, Seeds};
 
-use crate::catalogue::{Catalogue, named_or_all};
+use crate::catalogue::{Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -60,13 +60,11 @@ pub(super) fn coverage(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = named_or_all(&arguments.scenarios, catalogue, "coverage", |entry| {
-        entry.caught_by.is_none()
-    })?;
+    let scenarios = catalogue.select(&arguments.scenarios, "coverage", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let interruption = Interruption::install()?;
     let bar = counter(names.len() as u64 * arguments.seeds.count());
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = arguments.watchdog.build();
     let sweep = new_sweep(scenarios, arguments.jobs, watchdog);
     let mut coverage = Coverage::new();
     let (mut code, mut failures) = (ExitCode::Passed, 0);

@@ -1,21 +1,18 @@
 //! `steadfast diff`: finds the first difference between two runs.
 
-use std::fs::File;
-use std::io::BufReader;
 use std::path::Path;
 
 use clap::Args;
+use steadfast_sim::Outcome;
 use steadfast_sim::explain::{nearest_passing, parting};
-use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, run_isolated};
-use steadfast_sim::trace::file;
-use steadfast_sim::{Outcome, Run, RunReport};
+use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog};
 
 use crate::catalogue::Catalogue;
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
 use crate::output::Output;
-use crate::target::{Target, source};
+use crate::target::{Target, read_trace, recorded_run, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct DiffArguments {
@@ -50,7 +47,7 @@ pub(super) fn diff(
 ) -> Result<ExitCode, CommandError> {
     let resolve =
         |name: &str, seed: Option<u64>| Target::resolve(catalogue, name, seed, arguments.any_build);
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = arguments.watchdog.build();
     let first = resolve(&arguments.left, arguments.seeds.first().copied())?;
     let second = match (&arguments.right, arguments.seeds.as_slice()) {
         (Some(right), [] | [_]) => Some(resolve(right, None)?),
@@ -78,10 +75,9 @@ pub(super) fn diff(
 /// Runs the target, or reads it if it is a trace file.
 fn load_side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, CommandError> {
     let watchdog = watchdog.with_model(target.model());
-    let planned = match source(target) {
-        Some((scenario, source)) => run_isolated(scenario, source, Keep::Trace, watchdog)
-            .map_err(|error| CommandError::internal("cannot execute the run", &error))?,
-        None => read(Path::new(name))?,
+    let planned = match target.source() {
+        Some((scenario, source)) => run_once(scenario, source, Keep::Trace, watchdog)?,
+        None => recorded_run(read_trace(Path::new(name))?),
     };
     if planned.run.trace.is_empty() {
         return Err(CommandError::no_trace(
@@ -94,26 +90,6 @@ fn load_side(name: &str, target: &Target, watchdog: Watchdog) -> Result<Side, Co
         Target::Capsule { .. } | Target::Plan { .. } | Target::TraceFile => name.to_owned(),
     };
     Ok(Side { name, planned })
-}
-
-fn read(path: &Path) -> Result<PlannedRun, CommandError> {
-    let named = |error: &dyn std::fmt::Display| format!("trace file {}: {error}", path.display());
-    let file = File::open(path)
-        .map_err(|error| CommandError::usage(named(&error), "pass a readable file"))?;
-    let trace = file::read(BufReader::new(file))
-        .map_err(|error| CommandError::usage(named(&error), error.remedy()))?;
-    Ok(PlannedRun {
-        plan: trace.header.plan,
-        run: Run {
-            report: RunReport {
-                digest: trace.footer.digest,
-                records: trace.footer.records,
-                ..RunReport::lost(trace.footer.outcome)
-            },
-            trace: trace.records,
-            prefix_digests: Vec::new(),
-        },
-    })
 }
 
 /// Finds the passing run that is most similar to a failed run.
@@ -130,7 +106,7 @@ fn nearest(
             "pass a failing run, or add a second run with another --seed or a file",
         ));
     }
-    let Some((scenario, _)) = source(target) else {
+    let Some((scenario, _)) = target.source() else {
         return Err(CommandError::usage(
             format!("{} is a trace file, which cannot be run", failed.name),
             "pass a second file, or the scenario and seed from its first line",

@@ -13,7 +13,7 @@ use crate::sweep::journal::JournalContents;
 use crate::sweep::junit::JunitFile;
 use crate::sweep::results::Totals;
 use crate::sweep::runs::RunSet;
-use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
+use crate::sweep::summary::{Summary, SummaryOptions};
 use crate::sweep::write_all;
 
 #[derive(Debug, Args)]
@@ -64,12 +64,11 @@ pub(super) fn merge(
         runs: part.results.runs(),
     });
     check(ranges.collect()).map_err(mismatched_journals)?;
-    let junit: Option<&PathBuf> = arguments.junit.as_ref();
-    let mut junit = junit.map(|path| JunitFile::open(path)).transpose()?;
+    let junit = arguments.junit.as_deref().map(JunitFile::open);
+    let mut junit = junit.transpose()?;
     junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
     let results = parts.into_iter().map(|(_, part)| part.results);
     let options = SummaryOptions {
-        reports: REPORTS_MAX,
         verbose: arguments.verbose,
         ..SummaryOptions::default()
     };

@@ -7,9 +7,7 @@ use std::time::Duration;
 use clap::Args;
 use steadfast_sim::explain::{CurvePoint, chance_after, curve, steepest, story_between};
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::sweep::{
-    Keep, PlannedRun, Watchdog, compare, compare_with_capsule, run_isolated,
-};
+use steadfast_sim::sweep::{Keep, PlannedRun, compare, compare_with_capsule, run_isolated};
 use steadfast_sim::trace::file;
 use steadfast_sim::{Build, Outcome, Run, RunReport};
 
@@ -19,7 +17,7 @@ use crate::exit_code::ExitCode;
 use crate::options::{WatchdogArguments, parse_timestamp};
 use crate::output::Output;
 use crate::shell::{further_commands, program, shell_quote};
-use crate::target::{Target, source};
+use crate::target::{Target, recorded_run, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct ReplayArguments {
@@ -60,7 +58,7 @@ pub(super) fn replay(
     if let Some(after) = arguments.reseed_after {
         return reseed(arguments, &target, after, output);
     }
-    let Some((scenario, source)) = source(&target) else {
+    let Some((scenario, source)) = target.source() else {
         return Err(CommandError::usage(
             format!(
                 "{} is a trace file, which cannot be replayed",
@@ -69,11 +67,8 @@ pub(super) fn replay(
             "replay the scenario and seed from its first line",
         ));
     };
-    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
-    let run = || {
-        run_isolated(scenario, source, Keep::Trace, watchdog)
-            .map_err(|error| CommandError::internal("cannot execute the run", &error))
-    };
+    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let run = || run_once(scenario, source, Keep::Trace, watchdog);
     let mut first = run()?;
     let second = match first.run.report.known_digest() {
         Some(_) => run_in_new_process(&first, arguments)?,
@@ -121,31 +116,19 @@ fn run_in_new_process(
         .take()
         .map(|stdout| file::read(BufReader::new(stdout)));
     let status = process.wait().map_err(|error| failed(&error))?;
-    let (report, records) = match trace {
-        Some(Ok(trace)) => {
-            let report = RunReport {
-                digest: trace.footer.digest,
-                records: trace.footer.records,
-                ..RunReport::lost(trace.footer.outcome)
-            };
-            (report, trace.records)
-        }
-        Some(Err(_)) | None => {
-            let lost = RunReport::lost(Outcome::Panicked {
+    let run = match trace {
+        Some(Ok(trace)) => recorded_run(trace).run,
+        Some(Err(_)) | None => Run {
+            report: RunReport::lost(Outcome::Panicked {
                 text: format!("the second process produced no trace ({status})"),
                 place: None,
-            });
-            (lost, Vec::new())
-        }
-    };
-    Ok(PlannedRun {
-        plan: first.plan.clone(),
-        run: Run {
-            report,
-            trace: records,
+            }),
+            trace: Vec::new(),
             prefix_digests: Vec::new(),
         },
-    })
+    };
+    let plan = first.plan.clone();
+    Ok(PlannedRun { plan, run })
 }
 
 /// Returns the arguments that select the same target with the same options.
@@ -164,13 +147,13 @@ fn target_arguments(arguments: &ReplayArguments) -> Vec<String> {
     words
 }
 
-/// Returns the shell command that runs subcommand `subcommand` on the same target.
-fn command_for(subcommand: &str, arguments: &ReplayArguments) -> String {
-    let words: Vec<_> = target_arguments(arguments)
-        .iter()
-        .map(|word| shell_quote(word))
-        .collect();
-    format!("{} {subcommand} {}", program(), words.join(" "))
+/// Returns [`target_arguments`], quoted for a shell.
+fn quoted_target(arguments: &ReplayArguments) -> String {
+    let words = target_arguments(arguments).into_iter();
+    words
+        .map(|word| shell_quote(&word))
+        .collect::<Vec<_>>()
+        .join(" ")
 }
 
 fn write_result(
@@ -184,11 +167,9 @@ fn write_result(
         first.run.report.outcome = diverged;
     }
     let report = &first.run.report;
-    let (command, trace) = (
-        command_for("replay", arguments),
-        command_for("trace", arguments),
-    );
-    let trace = format!("{trace} --numbers");
+    let (program, target) = (program(), quoted_target(arguments));
+    let command = format!("{program} replay {target}");
+    let trace = format!("{program} trace {target} --numbers");
     if is_same {
         output.line(match report.known_digest() {
             Some(digest) => format!(
@@ -212,15 +193,11 @@ fn write_result(
         };
         let plan = &first.plan;
         let stem = format!("{}-{}", plan.scenario, plan.seed);
-        let target: Vec<_> = target_arguments(arguments)
-            .iter()
-            .map(|word| shell_quote(word))
-            .collect();
-        let target = target.join(" ");
+
         let mut more = Vec::new();
         // The other commands need a trace.
         if first.run.report.known_digest().is_some() {
-            more.push(format!("shrink: {} shrink {target}", program()));
+            more.push(format!("shrink: {program} shrink {target}"));
             more.extend(further_commands(&target, &stem));
         }
         output.line(report.text_with(&more));
@@ -242,13 +219,8 @@ fn reseed(
     after: Option<Duration>,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let Some((scenario, source)) = source(target) else {
-        return Err(CommandError::usage(
-            format!("{} is a trace file, which cannot be run", arguments.target),
-            "pass the scenario and seed from its first line",
-        ));
-    };
-    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
+    let (scenario, source) = target.runnable(&arguments.target)?;
+    let watchdog = arguments.watchdog.build().with_model(target.model());
     let failed = |error| CommandError::internal("cannot execute a run", &error);
     let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
     let report = &first.run.report;

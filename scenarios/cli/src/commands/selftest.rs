@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use clap::Args;
 use steadfast_sim::isolation::OTHER_ENVIRONMENT;
-use steadfast_sim::sweep::{Keep, Seeds, Source, Watchdog, run_isolated};
+use steadfast_sim::sweep::{Keep, Seeds, Source, run_isolated};
 use steadfast_sim::trace::{Difference, file, first_difference};
 use steadfast_sim::{Build, Scenario};
 
@@ -82,7 +82,7 @@ fn selected(
     catalogue: &Catalogue,
 ) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
     if arguments.scenarios.is_empty() {
-        let all = catalogue.iter().filter(|entry| entry.caught_by.is_none());
+        let all = catalogue.iter().filter(|entry| entry.is_scenario());
         return Ok(all.map(|entry| entry.scenario.clone()).collect());
     }
     let names = arguments.scenarios.iter();
@@ -97,7 +97,7 @@ fn print_digests(
     scenarios: &[Arc<dyn Scenario>],
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = arguments.watchdog.build();
     for scenario in scenarios {
         for seed in arguments.seeds.range() {
             let planned = run_isolated(&**scenario, Source::Seed(seed), Keep::Report, watchdog)

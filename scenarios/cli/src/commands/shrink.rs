@@ -6,7 +6,7 @@ use std::time::Duration;
 use clap::Args;
 use steadfast_sim::report::FailureReport;
 use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run};
-use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare, run_isolated};
+use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare};
 use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
 
 use crate::capsules::{capsule_error, current_build, write_test};
@@ -17,7 +17,7 @@ use crate::interruption::Interruption;
 use crate::options::{WatchdogArguments, parse_duration};
 use crate::output::Output;
 use crate::shell::capsule_command;
-use crate::target::{Target, source};
+use crate::target::{Target, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct ShrinkArguments {
@@ -44,14 +44,9 @@ pub(super) fn shrink(
 ) -> Result<ExitCode, CommandError> {
     // Accept capsules from any build: only a failure in this build matters.
     let target = Target::resolve(catalogue, &arguments.target, arguments.seed, true)?;
-    let Some((scenario, source)) = source(&target) else {
-        return Err(CommandError::usage(
-            format!("{} is a trace file, which cannot be run", arguments.target),
-            "pass the scenario and seed from its first line",
-        ));
-    };
+    let (scenario, source) = target.runnable(&arguments.target)?;
     let folder = CapsuleFolder::open(&arguments.out).map_err(|error| capsule_error(&error))?;
-    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
+    let watchdog = arguments.watchdog.build().with_model(target.model());
     let failed = failed_run(scenario, source, watchdog)?;
     let outcome = &failed.run.report.outcome;
     if *outcome == Outcome::Passed {
@@ -91,10 +86,7 @@ fn failed_run(
     source: Source<'_>,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, CommandError> {
-    let run = || {
-        run_isolated(scenario, source, Keep::Report, watchdog)
-            .map_err(|error| CommandError::internal("cannot execute the run", &error))
-    };
+    let run = || run_once(scenario, source, Keep::Report, watchdog);
     let mut first = run()?;
     let report = &first.run.report;
     if report.outcome != Outcome::Passed

@@ -1,14 +1,14 @@
 //! `steadfast trace`: prints or exports the events of a run.
 
 use std::fs::{self, File};
-use std::io::{self, BufReader, BufWriter, IsTerminal, Write};
+use std::io::{self, BufWriter, IsTerminal, Write};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use clap::{Args, ValueEnum};
 use steadfast::runtime::NodeId;
 use steadfast_sim::Outcome;
-use steadfast_sim::sweep::{Keep, PlannedRun, Watchdog, run_isolated};
+use steadfast_sim::sweep::{Keep, PlannedRun};
 use steadfast_sim::trace::file::{self, Footer, Header, TraceFile};
 use steadfast_sim::trace::render::{Domain, Options, Renderer};
 use steadfast_sim::trace::{Filter, FilterError, SHIVIZ_EXPRESSION, StableTrace, shiviz_of};
@@ -20,7 +20,7 @@ use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::options::WatchdogArguments;
 use crate::output::Output;
-use crate::target::{Target, source};
+use crate::target::{Target, read_trace, run_once};
 
 #[derive(Debug, Args)]
 pub(crate) struct TraceArguments {
@@ -288,21 +288,12 @@ fn check(arguments: &TraceArguments) -> Result<(), CommandError> {
 
 /// Reads the trace from a file, or runs the target to record it.
 fn load(target: &Target, arguments: &TraceArguments) -> Result<TraceFile, CommandError> {
-    let Some((scenario, source)) = source(target) else {
-        return read(Path::new(&arguments.target));
+    let Some((scenario, source)) = target.source() else {
+        return read_trace(Path::new(&arguments.target));
     };
-    let watchdog = Watchdog::new(arguments.watchdog.limit()).with_model(target.model());
-    let planned = run_isolated(scenario, source, Keep::Trace, watchdog)
-        .map_err(|error| CommandError::internal("cannot execute the run", &error))?;
+    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let planned = run_once(scenario, source, Keep::Trace, watchdog)?;
     into_trace(planned)
-}
-
-fn read(path: &Path) -> Result<TraceFile, CommandError> {
-    let named = |error: &dyn std::fmt::Display| format!("trace file {}: {error}", path.display());
-    let file = File::open(path)
-        .map_err(|error| CommandError::usage(named(&error), "pass a readable file"))?;
-    file::read(BufReader::new(file))
-        .map_err(|error| CommandError::usage(named(&error), error.remedy()))
 }
 
 fn into_trace(planned: PlannedRun) -> Result<TraceFile, CommandError> {

@@ -25,7 +25,7 @@ pub(super) fn write(summary: &Summary) {
 
 fn lines(summary: &Summary) -> String {
     let mut lines = String::new();
-    for failure in summary.failures().iter().take(ANNOTATIONS_MAX) {
+    for failure in summary.failures.iter().take(ANNOTATIONS_MAX) {
         let title = failure.headline();
         let text = failure.report.as_deref().unwrap_or(&title);
         lines += &annotation(&title, text);

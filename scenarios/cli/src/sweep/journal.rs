@@ -135,12 +135,7 @@ impl Journal {
     /// results so far. Creates the file if it is missing. Any other file is rejected and
     /// left unchanged.
     pub(crate) fn open(path: &Path, header: &Header) -> Result<(Self, Results), CommandError> {
-        let unusable = |error: io::Error| {
-            CommandError::usage(
-                format!("journal {}: {error}", path.display()),
-                "choose a writable file",
-            )
-        };
+        let unusable = |error: io::Error| io_error(path, &error, "choose a writable file");
         let mut options = OpenOptions::new();
         options.read(true).write(true).create(true).truncate(false);
         let mut file = options.open(path).map_err(unusable)?;
@@ -204,12 +199,8 @@ impl Journal {
 impl JournalContents {
     /// Reads a journal without opening it for writing.
     pub(crate) fn read(path: &Path) -> Result<Self, CommandError> {
-        let unreadable = |error: io::Error| {
-            CommandError::usage(
-                format!("journal {}: {error}", path.display()),
-                "pass a file written by `run --journal`",
-            )
-        };
+        let unreadable =
+            |error: io::Error| io_error(path, &error, "pass a file written by `run --journal`");
         let file = File::open(path).map_err(unreadable)?;
         read_from(path, &file)?.ok_or_else(|| damaged(path, 1, "the file is empty"))
     }
@@ -245,12 +236,7 @@ impl JournalContents {
 
 /// Reads all complete lines. Returns `None` if the file has no header.
 fn read_from(path: &Path, file: &File) -> Result<Option<JournalContents>, CommandError> {
-    let failed = |error: io::Error| {
-        CommandError::usage(
-            format!("journal {}: {error}", path.display()),
-            "pass a readable file",
-        )
-    };
+    let failed = |error: io::Error| io_error(path, &error, "pass a readable file");
     let mut reader = BufReader::new(file);
     let mut contents: Option<JournalContents> = None;
     let mut line = Vec::new();
@@ -316,6 +302,10 @@ fn apply(contents: &mut Option<JournalContents>, line: Line) -> Result<(), Strin
             Err("the header must be the first line".to_owned())
         }
     }
+}
+
+fn io_error(path: &Path, error: &io::Error, hint: &str) -> CommandError {
+    CommandError::usage(format!("journal {}: {error}", path.display()), hint)
 }
 
 fn damaged(path: &Path, line: u64, reason: &str) -> CommandError {

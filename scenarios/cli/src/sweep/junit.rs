@@ -41,11 +41,9 @@ impl JunitFile {
         self.is_new = false;
         let truncated = self.file.metadata().and_then(|metadata| {
             // Only regular files need truncating; the path may be a pipe.
-            let is_file = metadata.is_file();
-            if is_file {
-                self.file.set_len(0)
-            } else {
-                Ok(())
+            match metadata.is_file() {
+                true => self.file.set_len(0),
+                false => Ok(()),
             }
         });
         truncated.map_err(|error| unwritable(&self.path, &error))
@@ -78,9 +76,9 @@ fn document(summary: &Summary) -> String {
     let shortfall = summary.shortfall();
     let mut suites = String::new();
     let mut count = Count::default();
-    for scenario in summary.scenarios() {
+    for scenario in &summary.scenarios {
         let name = &scenario.name;
-        let failures = summary.failures().iter();
+        let failures = summary.failures.iter();
         let failures: Vec<_> = failures.filter(|it| it.scenario == *name).collect();
         let text = format!("{} of {} runs passed", scenario.passed, scenario.runs);
         let mut cases: String = failures.iter().copied().map(failed_case).collect();
@@ -109,8 +107,8 @@ fn document(summary: &Summary) -> String {
         "<?xml version=\"1.0\" encoding=\"UTF-8\"?>\n\
          <testsuites name=\"steadfast run, seeds {}\" {count} \
          time=\"{:.3}\">\n{suites}</testsuites>\n",
-        escaped(summary.seeds()),
-        summary.wall_seconds(),
+        escaped(&summary.seeds),
+        summary.wall_seconds,
     )
 }
 

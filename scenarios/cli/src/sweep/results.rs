@@ -331,7 +331,7 @@ mod tests {
     }
 
     /// Completes all runs, in small batches.
-    fn done(runs: RunSet) -> Results {
+    fn completed(runs: RunSet) -> Results {
         let mut results = Results::new(runs, NAMES);
         let mut builder = BatchBuilder::new(NAMES.to_vec());
         for run in runs.after(None) {
@@ -367,8 +367,8 @@ mod tests {
                 figures.add(&result(RunId { seed, scenario }));
             }
         }
-        let whole = Totals::of(vec![done(runs("1/1"))]);
-        let shards = ["4/4", "1/4", "3/4", "2/4"].map(|shard| done(runs(shard)));
+        let whole = Totals::of(vec![completed(runs("1/1"))]);
+        let shards = ["4/4", "1/4", "3/4", "2/4"].map(|shard| completed(runs(shard)));
         let merged = Totals::of(shards.into());
         for total in [whole, merged] {
             assert_eq!(total.digest, figures.digest());
@@ -390,7 +390,7 @@ mod tests {
             seeds: "0..1".parse().unwrap(),
             shard: Shard::WHOLE,
         };
-        let mut results = done(runs);
+        let mut results = completed(runs);
         let mut builder = BatchBuilder::new(NAMES.to_vec());
         builder.add(
             &result(RunId {

@@ -34,8 +34,7 @@ pub(crate) struct SummaryOptions {
     pub(crate) was_interrupted: bool,
     /// The exit code of an error in the sweep itself.
     pub(crate) error: Option<ExitCode>,
-    /// Number of distinct failures to report in full.
-    pub(crate) reports: usize,
+
     /// Whether to print a row for every scenario and fault.
     pub(crate) verbose: bool,
 }
@@ -43,17 +42,17 @@ pub(crate) struct SummaryOptions {
 /// The report that is printed at the end of a sweep.
 #[derive(Serialize)]
 pub(crate) struct Summary {
-    seeds: String,
+    pub(super) seeds: String,
     /// The shard, if the sweep was sharded.
     #[serde(skip_serializing_if = "Option::is_none")]
     shard: Option<Shard>,
-    scenarios: Vec<ScenarioFigures>,
+    pub(super) scenarios: Vec<ScenarioFigures>,
     total: ScenarioFigures,
     faults: BTreeMap<String, FaultFigures>,
-    failures: Vec<Failure>,
+    pub(super) failures: Vec<Failure>,
     /// Digest of all runs, ordered by scenario and seed. Independent of the number of jobs.
     digest: Digest,
-    wall_seconds: f64,
+    pub(super) wall_seconds: f64,
     seeds_per_second: f64,
     simulated_per_wall_second: f64,
     /// Number of planned runs, if the sweep is incomplete.
@@ -196,22 +195,6 @@ impl Summary {
         codes.max().unwrap_or(ExitCode::Passed)
     }
 
-    pub(crate) const fn scenarios(&self) -> &[ScenarioFigures] {
-        self.scenarios.as_slice()
-    }
-
-    pub(crate) const fn failures(&self) -> &[Failure] {
-        self.failures.as_slice()
-    }
-
-    pub(crate) fn seeds(&self) -> &str {
-        &self.seeds
-    }
-
-    pub(crate) const fn wall_seconds(&self) -> f64 {
-        self.wall_seconds
-    }
-
     /// Describes how many runs completed, if the sweep is incomplete.
     pub(crate) fn shortfall(&self) -> Option<String> {
         let planned = self.interrupted_of?;
@@ -225,7 +208,7 @@ impl Summary {
     }
 
     pub(crate) fn write_text(&self, builtins: &Builtins, output: &mut Output) {
-        for failure in self.failures.iter().take(self.options.reports) {
+        for failure in self.failures.iter().take(REPORTS_MAX) {
             if let Some(report) = &failure.report {
                 output.line(report);
                 output.line("");

@@ -7,12 +7,12 @@ use std::time::Duration;
 use clap::{Args, ValueEnum};
 use steadfast_sim::Scenario;
 use steadfast_sim::real::NODES_MAX;
-use steadfast_sim::sweep::{Seeds, Sweep, Watchdog};
+use steadfast_sim::sweep::{Seeds, Sweep};
 
 use super::config::Config;
 use super::date::Date;
-use crate::catalogue::{Catalogue, Entry, named_or_all};
 use crate::error::CommandError;
+use crate::interruption::Interruption;
 use crate::options::{Format, WatchdogArguments, parse_duration, parse_jobs};
 use crate::sweep::new_sweep;
 use crate::sweep::shard::Shard;
@@ -132,13 +132,26 @@ impl RunArguments {
         self
     }
 
-    /// Returns the seeds of the sweep, by default the first `count`.
+    /// Returns `--seeds`, by default the first `count`.
+    pub(crate) fn seeds_or_first(&self, count: u64) -> Seeds {
+        let first = || Seeds::new(0..count).expect("the default seed range is not empty");
+        self.seeds.unwrap_or_else(first)
+    }
+
+    /// Creates a sweep that `interruption` stops.
+    pub(crate) fn sweep(
+        &self,
+        scenarios: Vec<Arc<dyn Scenario>>,
+        interruption: &Interruption,
+    ) -> Sweep {
+        new_sweep(scenarios, self.jobs, self.watchdog.build()).stopped_by(interruption.flag())
+    }
+
+    /// Like [`Self::seeds_or_first`], but also applies `--for` and `--date`.
     pub(crate) fn range(&self, count: u64) -> Result<Seeds, CommandError> {
         // A time-limited sweep defaults to as many seeds as a date has.
         let count = self.time.map_or(count, |_| Date::SEEDS);
-        let seeds = self
-            .seeds
-            .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"));
+        let seeds = self.seeds_or_first(count);
         self.date.map_or(Ok(seeds), |date| {
             let seeds = date.seeds(&seeds);
             seeds.map_err(|error| CommandError::usage(error, "omit --date, or choose other seeds"))
@@ -198,27 +211,4 @@ impl WorldArguments {
     pub(crate) fn world(&self) -> World {
         self.world.unwrap_or_default()
     }
-}
-
-/// Returns the named scenarios, or all that match `filter` if none is named.
-pub(super) fn selected(
-    arguments: &RunArguments,
-    catalogue: &Catalogue,
-    filter: impl Fn(&Entry) -> bool,
-) -> Result<Vec<Arc<dyn Scenario>>, CommandError> {
-    named_or_all(&arguments.scenarios, catalogue, "run", filter)
-}
-
-pub(super) fn seeds_or_first(arguments: &RunArguments, count: u64) -> Seeds {
-    arguments
-        .seeds
-        .unwrap_or_else(|| Seeds::new(0..count).expect("the default seed range is not empty"))
-}
-
-pub(super) fn configured_sweep(
-    scenarios: Vec<Arc<dyn Scenario>>,
-    arguments: &RunArguments,
-) -> Sweep {
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
-    new_sweep(scenarios, arguments.jobs, watchdog)
 }

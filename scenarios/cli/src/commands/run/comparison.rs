@@ -6,10 +6,10 @@ use std::time::Duration;
 
 use serde::Serialize;
 use steadfast_sim::shrink::{PlanSize, ShrinkLimits, shrink};
-use steadfast_sim::sweep::{Hunt, PlannedRun, PoolError, Watchdog};
+use steadfast_sim::sweep::{Hunt, PlannedRun, PoolError};
 use steadfast_sim::{Outcome, Scenario};
 
-use super::arguments::{RunArguments, configured_sweep};
+use super::arguments::RunArguments;
 use crate::catalogue::Builtins;
 use crate::error::CommandError;
 use crate::interruption::Interruption;
@@ -68,8 +68,8 @@ impl SearchCosts {
 
     /// Returns the median over all searches, or `None` if more than half of them missed.
     fn median(&self) -> Option<u64> {
-        let median = self.searches.saturating_sub(1) / 2;
-        self.runs.get(median as usize).copied()
+        let middle = self.searches.saturating_sub(1) / 2;
+        self.runs.get(middle as usize).copied()
     }
 }
 
@@ -87,7 +87,7 @@ pub(super) fn search_with_alternatives(
     let bar = counter(2 * searches.len() as u64);
     let uniform = scenarios.iter().cloned().map(builtins.uniform).collect();
     let mut started = searches.iter();
-    let uniform = configured_sweep(uniform, arguments).stopped_by(interruption.flag());
+    let uniform = arguments.sweep(uniform, interruption);
     uniform.hunt(
         searches.iter().copied(),
         |_| bar.inc(1),
@@ -101,7 +101,7 @@ pub(super) fn search_with_alternatives(
             ControlFlow::Continue(())
         },
     )?;
-    let guided = configured_sweep(scenarios.to_vec(), arguments).stopped_by(interruption.flag());
+    let guided = arguments.sweep(scenarios.to_vec(), interruption);
     guided.hunt_guided(
         searches.iter().copied(),
         |_| bar.inc(1),
@@ -124,7 +124,7 @@ pub(super) fn sizes(
     time: Duration,
     arguments: &RunArguments,
 ) -> Result<Sizes, CommandError> {
-    let watchdog = Watchdog::new(arguments.watchdog.limit());
+    let watchdog = arguments.watchdog.build();
     let limits = ShrinkLimits::default().time(time);
     let shrunk = shrink(scenario, caught, limits, watchdog)
         .map_err(|error| CommandError::internal("cannot shrink a specimen", &error))?;
@@ -149,32 +149,26 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     for row in rows {
         table.row([
             row.name.to_owned(),
-            runs(row.alternatives.map(|alternatives| &alternatives.uniform)),
+            runs(row.alternatives.map(|it| &it.uniform)),
             runs(Some(&row.swarm)),
-            runs(row.alternatives.map(|alternatives| &alternatives.guided)),
+            runs(row.alternatives.map(|it| &it.guided)),
             row.sizes
                 .map_or_else(String::new, |sizes| size(sizes.before)),
             row.sizes
                 .map_or_else(String::new, |sizes| size(sizes.after)),
         ]);
     }
-    let median = |numbers: Vec<u64>| {
-        let mut numbers = numbers;
+    let median = |mut numbers: Vec<u64>| {
         numbers.sort_unstable();
-        let median = numbers.len().saturating_sub(1) / 2;
-        match numbers.get(median) {
+        match numbers.get(numbers.len().saturating_sub(1) / 2) {
             Some(&u64::MAX) => "missed".to_owned(),
             Some(number) => number.to_string(),
             None => String::new(),
         }
     };
     let of_runs = |costs: &dyn Fn(&Row<'_>) -> Option<SearchCosts>| {
-        let medians = rows.iter().filter_map(costs);
-        median(
-            medians
-                .map(|costs| costs.median().unwrap_or(u64::MAX))
-                .collect(),
-        )
+        let costs = rows.iter().filter_map(costs);
+        median(costs.map(|it| it.median().unwrap_or(u64::MAX)).collect())
     };
     let of_sizes = |of: &dyn Fn(&Sizes) -> PlanSize| {
         let sizes = || rows.iter().filter_map(|row| row.sizes).map(of);
@@ -187,15 +181,9 @@ pub(super) fn write(rows: &[Row<'_>], output: &mut Output) {
     };
     table.row([
         "median".to_owned(),
-        of_runs(&|row| {
-            row.alternatives
-                .map(|alternatives| alternatives.uniform.clone())
-        }),
+        of_runs(&|row| row.alternatives.map(|it| it.uniform.clone())),
         of_runs(&|row| Some(row.swarm.clone())),
-        of_runs(&|row| {
-            row.alternatives
-                .map(|alternatives| alternatives.guided.clone())
-        }),
+        of_runs(&|row| row.alternatives.map(|it| it.guided.clone())),
         of_sizes(&|sizes| sizes.before),
         of_sizes(&|sizes| sizes.after),
     ]);

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::sync::Arc;
 
 use steadfast_sim::shrink::{ShrinkLimits, shrink};
-use steadfast_sim::sweep::{PlannedRun, Watchdog};
+use steadfast_sim::sweep::PlannedRun;
 use steadfast_sim::{
     Build, Capsule, CapsuleFolder, CapsuleOrigin, CapsuleWriteError, Outcome, Scenario,
 };
@@ -149,7 +149,7 @@ impl<'a> FailureHandler<'a> {
         let limits = ShrinkLimits::default()
             .time(self.arguments.shrink())
             .stopped_by(interruption.flag());
-        let watchdog = Watchdog::new(self.arguments.watchdog.limit());
+        let watchdog = self.arguments.watchdog.build();
         let shrunk = shrink(scenario, planned, limits, watchdog)
             .map_err(|error| CommandError::internal("cannot shrink a failure", &error))?;
         let origin = CapsuleOrigin::new(scenario, planned.plan.clone(), &shrunk.planned, watchdog);

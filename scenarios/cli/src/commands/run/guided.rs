@@ -6,9 +6,9 @@ use std::ops::ControlFlow;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{CoveredResult, Exploration, Explored, Figures};
 
-use super::arguments::{RunArguments, configured_sweep, selected};
+use super::arguments::RunArguments;
 use super::failures::FailureHandler;
-use crate::catalogue::{Builtins, Catalogue};
+use crate::catalogue::{Builtins, Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -35,7 +35,7 @@ pub(super) fn run_guided(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
+    let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
@@ -50,7 +50,7 @@ pub(super) fn run_guided(
     let mut groups = FailureGroups::default();
 
     let since = Stopwatch::start();
-    let sweep = configured_sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
+    let sweep = arguments.sweep(scenarios.clone(), &interruption);
     let on_progress = |_: &CoveredResult| bar.inc(1);
     let explored = sweep.explore(exploration, seeds, on_progress, |covered| {
         figures.add(&covered.result);
@@ -92,7 +92,6 @@ pub(super) fn run_guided(
         planned: interruption.is_requested().then_some(planned),
         was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
-        reports: REPORTS_MAX,
         verbose: arguments.verbose,
     };
     let explored = names.iter().map(ToString::to_string).zip(explored);

@@ -12,13 +12,13 @@ use steadfast_sim::real::{
     Figures, Length, LengthError, Played, enter_network_namespace, play, run_node,
 };
 use steadfast_sim::report::FailureReport;
-use steadfast_sim::sweep::{PlannedRun, Seeds};
+use steadfast_sim::sweep::PlannedRun;
 use steadfast_sim::trace::file::{self, Footer, Header};
 use steadfast_sim::{EpisodeReport, Outcome, Plan, Scenario};
 
-use super::arguments::{RunArguments, selected};
+use super::arguments::RunArguments;
 use crate::capsules::current_build;
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -82,10 +82,8 @@ pub(super) fn run_real(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
-    let seeds = arguments.seeds.unwrap_or_else(|| {
-        Seeds::new(0..SEEDS_DEFAULT).expect("the default seed range is not empty")
-    });
+    let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
+    let seeds = arguments.seeds_or_first(SEEDS_DEFAULT);
     let length = Length {
         time: arguments.time,
         nodes: arguments.world.nodes,

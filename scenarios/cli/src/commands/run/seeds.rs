@@ -10,11 +10,11 @@ use steadfast_sim::Scenario;
 use steadfast_sim::isolation::Stopwatch;
 use steadfast_sim::sweep::{Hunt, SeedResult};
 
-use super::arguments::{RunArguments, configured_sweep, selected};
+use super::arguments::RunArguments;
 use super::failures::FailureHandler;
 use super::next_steps;
 use crate::capsules::current_build;
-use crate::catalogue::Catalogue;
+use crate::catalogue::{Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -43,7 +43,7 @@ pub(super) fn run_seeds(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_none())?;
+    let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
     let runs = RunSet {
         scenarios: scenarios.len(),
@@ -80,7 +80,6 @@ pub(super) fn run_seeds(
         planned: (!is_complete).then(|| sweep.results.planned().count()),
         was_interrupted: interruption.is_requested(),
         error: error.map(|error| error.code),
-        reports: REPORTS_MAX,
         verbose: arguments.verbose,
     };
     let summary = Summary::new(Totals::of(vec![sweep.results]), options);
@@ -167,8 +166,7 @@ impl<'a> SeedSweep<'a> {
                 first: run.seed,
                 seeds_max: 1,
             });
-        let sweep =
-            configured_sweep(scenarios.to_vec(), self.arguments).stopped_by(interruption.flag());
+        let sweep = self.arguments.sweep(scenarios.to_vec(), interruption);
         let mut failure = None;
         self.since = Stopwatch::start();
         let swept = sweep.hunt(

@@ -7,12 +7,12 @@ use serde::Serialize;
 use steadfast_sim::sweep::{Hunt, PlannedRun, SeedResult, Seeds};
 use steadfast_sim::{Outcome, Scenario};
 
-use super::arguments::{RunArguments, configured_sweep, seeds_or_first, selected};
+use super::arguments::RunArguments;
 use super::comparison::{
     self, Alternatives, Row, SearchCosts, Sizes, search_with_alternatives, sizes,
 };
 use super::next_steps;
-use crate::catalogue::{Builtins, Catalogue};
+use crate::catalogue::{Builtins, Catalogue, Entry};
 use crate::error::CommandError;
 use crate::exit_code::ExitCode;
 use crate::interruption::Interruption;
@@ -62,7 +62,7 @@ pub(super) fn run_specimens(
     catalogue: &Catalogue,
     output: &mut Output,
 ) -> Result<ExitCode, CommandError> {
-    let scenarios = selected(arguments, catalogue, |entry| entry.caught_by.is_some())?;
+    let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_specimen)?;
     let builtins = &catalogue.builtins;
     let mut results = Vec::new();
     for scenario in &scenarios {
@@ -78,12 +78,12 @@ pub(super) fn run_specimens(
         };
         results.push(SpecimenResult::new(scenario.name(), expected));
     }
-    let seeds = seeds_or_first(arguments, SEEDS_DEFAULT);
+    let seeds = arguments.seeds_or_first(SEEDS_DEFAULT);
     let searches = plan_searches(scenarios.len(), arguments.searches, seeds);
     let interruption = Interruption::install()?;
     let bar = counter(searches.len() as u64);
     let mut started = searches.iter();
-    let sweep = configured_sweep(scenarios.clone(), arguments).stopped_by(interruption.flag());
+    let sweep = arguments.sweep(scenarios.clone(), &interruption);
     let swept = sweep.hunt(
         searches.iter().copied(),
         |_| bar.inc(1),
