@@ -27,7 +27,7 @@ pub(crate) fn shell_quote(word: &str) -> String {
     format!("'{}'", word.replace('\'', r"'\''"))
 }
 
-/// Returns the command line that runs subcommand `subcommand` on a capsule.
+/// Returns the command line that runs `subcommand` on a capsule.
 pub(crate) fn capsule_command(subcommand: &str, capsule: &Path) -> String {
     let file = shell_quote(&capsule.to_string_lossy());
     format!("{} {subcommand} {file}", program())

@@ -200,7 +200,8 @@ fn register(arguments: &CheckArguments) -> Result<Report, CommandError> {
         let model = WithInitialState::new(Register, observed.clone());
         if check_history(&model, &file.history, bounds).verdict == Verdict::Linearizable {
             report.hint = Some(format!(
-                "the history is linearizable if the registers start as {observed}: pass --initial {}",
+                "the history is linearizable if the registers start as {observed}: pass \
+                 --initial {}",
                 shell_quote(&to_json(&observed)?)
             ));
         }

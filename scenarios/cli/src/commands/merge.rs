@@ -14,7 +14,7 @@ use crate::sweep::junit::JunitFile;
 use crate::sweep::results::Totals;
 use crate::sweep::runs::RunSet;
 use crate::sweep::summary::{Summary, SummaryOptions};
-use crate::sweep::write_all;
+use crate::sweep::write_summary;
 
 #[derive(Debug, Args)]
 pub(crate) struct MergeArguments {
@@ -73,7 +73,7 @@ pub(super) fn merge(
         ..SummaryOptions::default()
     };
     let summary = Summary::new(Totals::of(results.collect()), options);
-    write_all(&summary, arguments.format, junit, builtins, output)?;
+    write_summary(&summary, arguments.format, junit, builtins, output)?;
     Ok(summary.worst())
 }
 

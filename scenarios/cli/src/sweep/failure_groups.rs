@@ -30,7 +30,7 @@ pub(crate) struct FailedRun {
     /// Whether the plan is the one generated from the seed.
     #[serde(rename = "is_drawn")]
     is_from_seed: bool,
-    /// The run itself, if it was among the smallest of its kind when it was found.
+    /// The run itself, if it was among the smallest of its group when it was found.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub(crate) planned: Option<Box<PlannedRun>>,
 }
@@ -86,7 +86,7 @@ impl FailedRun {
         }
     }
 
-    /// Returns the command line that runs subcommand `subcommand` on this run.
+    /// Returns the command line that runs `subcommand` on this run.
     pub(crate) fn command(&self, subcommand: &str) -> String {
         match &self.capsule {
             Some(capsule) if !self.is_from_seed => capsule_command(subcommand, capsule),
@@ -122,7 +122,7 @@ impl FailureGroups {
         self.0.iter_mut().find(|group| group.is(scenario, outcome))
     }
 
-    /// Returns `true` if this run would be among the smallest of its kind.
+    /// Returns `true` if this run would be among the smallest of its group.
     pub(crate) fn would_keep(&self, failed: &FailedRun) -> bool {
         let mut groups = self.0.iter();
         match groups.find(|group| group.is(&failed.scenario, &failed.outcome)) {
@@ -131,7 +131,7 @@ impl FailureGroups {
         }
     }
 
-    /// Adds a failed run. Returns `true` if it is the first of its kind.
+    /// Adds a failed run. Returns `true` if it is the first of its group.
     pub(crate) fn add(&mut self, failed: FailedRun) -> bool {
         let is_full = self.0.len() >= GROUPS_MAX;
         if let Some(group) = self.find(&failed.scenario, &failed.outcome) {
@@ -176,7 +176,7 @@ impl FailureGroups {
                 None => self.0.push(incoming),
             }
         }
-        let rank = |name: &str| scenarios.iter().position(|existing| existing == name);
+        let rank = |name: &str| scenarios.iter().position(|it| it == name);
         self.0
             .sort_by_key(|group| (group.seeds.first().copied(), rank(&group.scenario)));
     }

@@ -42,7 +42,7 @@ pub(crate) fn sweep_error(error: &PoolError) -> CommandError {
 }
 
 /// Writes the summary in all requested formats.
-pub(crate) fn write_all(
+pub(crate) fn write_summary(
     summary: &Summary,
     format: Format,
     junit: Option<JunitFile>,

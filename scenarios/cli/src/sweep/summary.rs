@@ -328,7 +328,7 @@ impl Summary {
     }
 }
 
-/// Returns the report for a kind of failure, at most 40 lines long. It describes the shrunk
+/// Returns the report for a failure group, at most 40 lines long. It describes the shrunk
 /// run if there is one, and otherwise the smallest failed run.
 fn failure_report(group: &FailureGroup) -> Option<String> {
     if let Some(shrunk) = &group.shrunk

@@ -53,8 +53,8 @@ impl<'a> FailureHandler<'a> {
     }
 
     /// Writes the capsule of a failed run and returns the entry to add to `groups`, or
-    /// `None` if the run passed. `is_from_seed` is `true` if the plan is the one generated from
-    /// its seed.
+    /// `None` if the run passed. `is_from_seed` is `true` if the plan is the one generated
+    /// from its seed.
     pub(super) fn record(
         &mut self,
         planned: &PlannedRun,
@@ -76,7 +76,7 @@ impl<'a> FailureHandler<'a> {
         Some(failed)
     }
 
-    /// Prints a short notice for the first run of a new kind of failure. The full report
+    /// Prints a short notice for the first run of a distinct failure. The full report
     /// follows after the sweep, which may take hours.
     pub(super) fn announce(&self, planned: &PlannedRun, command: &str, output: &mut Output) {
         if self.arguments.format != Format::Text {
@@ -95,7 +95,7 @@ impl<'a> FailureHandler<'a> {
         output.flush();
     }
 
-    /// Shrinks the smallest run of each of the first [`REPORTS_MAX`] kinds of failure and
+    /// Shrinks the smallest run of each of the first [`REPORTS_MAX`] failure groups and
     /// passes each result to `on_shrunk`.
     pub(super) fn shrink(
         &mut self,

@@ -22,7 +22,7 @@ use crate::sweep::junit::JunitFile;
 use crate::sweep::results::Totals;
 use crate::sweep::shard::Shard;
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
-use crate::sweep::{sweep_error, write_all};
+use crate::sweep::{sweep_error, write_summary};
 
 /// Default number of runs per scenario.
 const RUNS_DEFAULT: u64 = 100;
@@ -37,9 +37,10 @@ pub(super) fn run_guided(
 ) -> Result<ExitCode, CommandError> {
     let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
+    let builtins = &catalogue.builtins;
     let (exploration, count) = exploration(arguments);
     let seeds = arguments.range(count)?;
-    let mut failures = FailureHandler::open(arguments, &catalogue.builtins)?;
+    let mut failures = FailureHandler::open(arguments, builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
     junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
@@ -48,7 +49,6 @@ pub(super) fn run_guided(
     let bar = counter(planned);
     let mut figures = Figures::new(names.iter().copied());
     let mut groups = FailureGroups::default();
-
     let since = Stopwatch::start();
     let sweep = arguments.sweep(scenarios.clone(), &interruption);
     let on_progress = |_: &CoveredResult| bar.inc(1);
@@ -97,15 +97,9 @@ pub(super) fn run_guided(
     let explored = names.iter().map(ToString::to_string).zip(explored);
     let explored: BTreeMap<_, _> = explored.collect();
     let summary = Summary::new(total, options).with_explored(explored.clone());
-    write_all(
-        &summary,
-        arguments.format,
-        junit,
-        &catalogue.builtins,
-        output,
-    )?;
+    write_summary(&summary, arguments.format, junit, builtins, output)?;
     if arguments.format == Format::Text {
-        write_explored(&explored, arguments, &catalogue.builtins, output);
+        write_explored(&explored, arguments, builtins, output);
     }
     Ok(summary.worst())
 }

@@ -26,7 +26,7 @@ use crate::sweep::junit::JunitFile;
 use crate::sweep::results::{BatchBuilder, Results, Totals};
 use crate::sweep::runs::{RunId, RunSet};
 use crate::sweep::summary::{REPORTS_MAX, Summary, SummaryOptions};
-use crate::sweep::{sweep_error, write_all};
+use crate::sweep::{sweep_error, write_summary};
 
 /// Default number of seeds per scenario.
 const SEEDS_DEFAULT: u64 = 100;
@@ -45,12 +45,13 @@ pub(super) fn run_seeds(
 ) -> Result<ExitCode, CommandError> {
     let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_scenario)?;
     let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
+    let builtins = &catalogue.builtins;
     let runs = RunSet {
         scenarios: scenarios.len(),
         seeds: arguments.range(SEEDS_DEFAULT)?,
         shard: arguments.shard,
     };
-    let failures = FailureHandler::open(arguments, &catalogue.builtins)?;
+    let failures = FailureHandler::open(arguments, builtins)?;
     let junit = arguments.junit.as_deref().map(JunitFile::open);
     let mut junit = junit.transpose()?;
     let mut sweep = SeedSweep::open(arguments, names, runs, failures)?;
@@ -83,13 +84,7 @@ pub(super) fn run_seeds(
         verbose: arguments.verbose,
     };
     let summary = Summary::new(Totals::of(vec![sweep.results]), options);
-    write_all(
-        &summary,
-        arguments.format,
-        junit,
-        &catalogue.builtins,
-        output,
-    )?;
+    write_summary(&summary, arguments.format, junit, builtins, output)?;
     if arguments.format == Format::Text && summary.worst() == ExitCode::Passed {
         next_steps::after_sweep(catalogue, arguments.verbose, output);
     }

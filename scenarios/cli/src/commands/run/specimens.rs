@@ -64,20 +64,7 @@ pub(super) fn run_specimens(
 ) -> Result<ExitCode, CommandError> {
     let scenarios = catalogue.select(&arguments.scenarios, "run", Entry::is_specimen)?;
     let builtins = &catalogue.builtins;
-    let mut results = Vec::new();
-    for scenario in &scenarios {
-        let entry = catalogue.find(scenario.name(), "run --specimens")?;
-        let Some(expected) = entry.caught_by else {
-            return Err(CommandError::usage(
-                format!(
-                    "run --specimens: {:?} is a scenario, not a specimen",
-                    scenario.name()
-                ),
-                "omit --specimens to run it",
-            ));
-        };
-        results.push(SpecimenResult::new(scenario.name(), expected));
-    }
+    let mut results = empty_results(&scenarios, catalogue)?;
     let seeds = arguments.seeds_or_first(SEEDS_DEFAULT);
     let searches = plan_searches(scenarios.len(), arguments.searches, seeds);
     let interruption = Interruption::install()?;
@@ -142,6 +129,21 @@ pub(super) fn run_specimens(
         next_steps::after_specimens(example, arguments.verbose, output);
     }
     Ok(code)
+}
+
+/// Returns an empty result for each of `scenarios`. Fails if one is not a specimen.
+fn empty_results(
+    scenarios: &[Arc<dyn Scenario>],
+    catalogue: &Catalogue,
+) -> Result<Vec<SpecimenResult>, CommandError> {
+    let result = |name| match catalogue.find(name, "run --specimens")?.caught_by {
+        Some(expected) => Ok(SpecimenResult::new(name, expected)),
+        None => Err(CommandError::usage(
+            format!("run --specimens: {name:?} is a scenario, not a specimen"),
+            "omit --specimens to run it",
+        )),
+    };
+    scenarios.iter().map(|it| result(it.name())).collect()
 }
 
 /// Returns the searches for the given number of specimens.
