@@ -1,19 +1,19 @@
-//! The command line, run as people and scripts run it.
+//! End-to-end tests of the `steadfast` binary.
 
 #![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
 
 mod bad_input;
-mod checking;
-mod explaining;
-mod exploring;
-mod fitting_in;
-mod listing;
+mod check;
+mod coverage;
+mod explain;
+mod generated;
+mod harness;
+mod integration;
+mod list;
 mod real_processes;
-mod replaying;
-mod replays;
-mod running;
+mod replay;
+mod run;
 mod selftest;
-mod shrinking;
-mod steadfast;
+mod shrink;
 mod sweeps;
-mod tracing;
+mod trace;

@@ -2,22 +2,25 @@
 
 use std::fs;
 
-use crate::steadfast::Steadfast;
+use crate::harness::Steadfast;
 
 #[test]
 fn real_run_passes_and_leaves_no_processes() {
     let steadfast = Steadfast::new();
     // A seed in whose plan nodes are killed.
-    let told = steadfast.json("run --world real outages --seeds 1 --for 5s --format json");
-    let run = &told["runs"][0];
-    assert_eq!(run["outcome"], "passed", "{told:#}");
-    assert_eq!(run["left"], 0, "{told:#}");
-    assert!(run["processes"].as_u64().unwrap() >= 3, "{told:#}");
+    let summary = steadfast.json("run --world real outages --seeds 1 --for 5s --format json");
+    let run = &summary["runs"][0];
+    assert_eq!(run["outcome"], "passed", "{summary:#}");
+    assert_eq!(run["left"], 0, "{summary:#}");
+    assert!(run["processes"].as_u64().unwrap() >= 3, "{summary:#}");
     let operations = &run["operations"];
-    assert!(operations["acknowledged"].as_u64().unwrap() > 0, "{told:#}");
+    assert!(
+        operations["acknowledged"].as_u64().unwrap() > 0,
+        "{summary:#}"
+    );
     assert!(
         run["resources"][0]["memory"].as_u64().unwrap() > 0,
-        "{told:#}"
+        "{summary:#}"
     );
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
 }
@@ -27,31 +30,31 @@ fn partitions_drop_packets_in_a_network_namespace() {
     let steadfast = Steadfast::new();
     // A seed in whose plan a link is cut.
     let line = "run --world real outages --seeds 5 --for 8s --namespace --format json";
-    let said = steadfast.say(line);
-    if said.code == 2 {
+    let output = steadfast.run(line);
+    if output.code == 2 {
         // A system without `ip` or `nft`, or one that allows no namespaces.
         assert!(
-            said.stderr.contains("cannot create a network namespace"),
-            "{said:?}"
+            output.stderr.contains("cannot create a network namespace"),
+            "{output:?}"
         );
         return;
     }
-    let told: serde_json::Value = serde_json::from_str(&said.stdout).unwrap();
-    let run = &told["runs"][0];
-    assert_eq!(run["outcome"], "passed", "{told:#}");
-    assert_eq!(run["faults"]["kinds"]["cut"], 1, "{told:#}");
-    assert_eq!(run["left"], 0, "{told:#}");
+    let summary: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+    let run = &summary["runs"][0];
+    assert_eq!(run["outcome"], "passed", "{summary:#}");
+    assert_eq!(run["faults"]["kinds"]["cut"], 1, "{summary:#}");
+    assert_eq!(run["left"], 0, "{summary:#}");
 }
 
 #[test]
-fn a_planted_bug_is_caught_on_processes_and_its_trace_can_be_read() {
+fn failing_real_run_writes_a_readable_trace() {
     let steadfast = Steadfast::new();
-    let said = steadfast.say("run --world real commit_without_quorum --for 5s --out here");
-    assert_eq!(said.code, 10, "{said:?}");
-    assert!(said.stdout.contains("raft_logs"), "{said:?}");
+    let output = steadfast.run("run --world real commit_without_quorum --for 5s --out here");
+    assert_eq!(output.code, 10, "{output:?}");
+    assert!(output.stdout.contains("raft_logs"), "{output:?}");
     let files = steadfast.files();
     let trace = files.iter().find(|name| name.ends_with(".trace")).unwrap();
-    let shown = steadfast.say(&format!("trace {trace}"));
+    let shown = steadfast.run(&format!("trace {trace}"));
     assert_eq!(shown.code, 0, "{shown:?}");
     assert!(shown.stdout.contains("n1.1"), "{shown:?}");
 }
@@ -75,10 +78,10 @@ fn unsupported_real_run_is_rejected_before_it_starts() {
         ("run --world elsewhere locks", "simulated, real"),
     ];
     for (line, reason) in cases {
-        let said = steadfast.say(line);
-        assert_eq!(said.code, 2, "{line}: {said:?}");
-        assert!(said.stderr.contains(reason), "{line}: {said:?}");
-        assert!(said.stdout.is_empty(), "{line}: {said:?}");
+        let output = steadfast.run(line);
+        assert_eq!(output.code, 2, "{line}: {output:?}");
+        assert!(output.stderr.contains(reason), "{line}: {output:?}");
+        assert!(output.stdout.is_empty(), "{line}: {output:?}");
     }
     assert!(steadfast.files().is_empty());
 }

@@ -3,30 +3,30 @@
 use std::path::Path;
 use std::process::Command;
 
-use crate::steadfast::{Said, Steadfast, said};
+use crate::harness::{CommandOutput, Steadfast, decode};
 
-/// The example with scenarios of its own, which `cargo test` builds beside the command.
-fn own_scenarios(line: &str) -> Said {
+/// Runs the `own_scenarios` example, which `cargo test` builds next to the command.
+fn own_scenarios(line: &str) -> CommandOutput {
     let programs = Path::new(env!("CARGO_BIN_EXE_steadfast")).parent().unwrap();
     let mut command = Command::new(programs.join("examples/own_scenarios"));
-    said(&command.args(line.split_whitespace()).output().unwrap())
+    decode(&command.args(line.split_whitespace()).output().unwrap())
 }
 
 #[test]
-fn scenarios_are_the_same_in_two_processes() {
-    let said = Steadfast::new().say("selftest boot locks --seeds 0..2");
-    assert_eq!((said.code, said.stderr.as_str()), (0, ""), "{said:?}");
+fn deterministic_scenarios_pass() {
+    let output = Steadfast::new().run("selftest boot locks --seeds 0..2");
+    assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{output:?}");
     let expected = "boot: 2 seeds, deterministic across two processes\n\
                     locks: 2 seeds, deterministic across two processes\n";
-    assert_eq!(said.stdout, expected);
-    assert_eq!(Steadfast::new().say("selftest boat").code, 2);
+    assert_eq!(output.stdout, expected);
+    assert_eq!(Steadfast::new().run("selftest boat").code, 2);
 }
 
 #[test]
-fn the_first_event_that_differs_is_named() {
-    let said = own_scenarios("selftest --seeds 3..5");
-    assert_eq!(said.code, 12, "{said:?}");
-    let mut lines = said.stdout.lines();
+fn nondeterministic_scenario_reports_its_first_difference() {
+    let output = own_scenarios("selftest --seeds 3..5");
+    assert_eq!(output.code, 12, "{output:?}");
+    let mut lines = output.stdout.lines();
     assert_eq!(
         lines.next(),
         Some("calm: 2 seeds, deterministic across two processes")
@@ -40,12 +40,12 @@ fn the_first_event_that_differs_is_named() {
     ] {
         assert!(
             lines.next().is_some_and(|line| line.contains(part)),
-            "{part}: {said:?}"
+            "{part}: {output:?}"
         );
     }
     assert_eq!(
-        said.stdout.matches(".1 note process ").count(),
+        output.stdout.matches(".1 note process ").count(),
         2,
-        "{said:?}"
+        "{output:?}"
     );
 }

@@ -6,7 +6,7 @@ use std::process::{Command, Stdio};
 
 use serde_json::Value;
 
-use crate::steadfast::{Steadfast, said};
+use crate::harness::{Steadfast, decode};
 
 /// Two fast scenarios: one passes and one always fails.
 const SWEEP: &str = "run storm_one_for_all unsupervised_spawn --shrink 0 --format json";
@@ -25,7 +25,7 @@ fn result(summary: &Value) -> [&Value; 6] {
 }
 
 #[test]
-fn merged_shards_are_the_whole_sweep() {
+fn merged_shards_equal_the_whole_sweep() {
     let steadfast = Steadfast::new();
     let whole = steadfast.json(&format!("{SWEEP} --seeds 3..10"));
     let mut runs = 0;
@@ -38,24 +38,28 @@ fn merged_shards_are_the_whole_sweep() {
         runs += part["total"]["runs"].as_u64().unwrap();
     }
     assert_eq!(whole["total"]["runs"], runs);
-    let merged = steadfast.say("merge 3.journal 1.journal 2.journal --format json");
+    let merged = steadfast.run("merge 3.journal 1.journal 2.journal --format json");
     assert_eq!(merged.code, 10, "{merged:?}");
     let merged = serde_json::from_str(&merged.stdout).unwrap();
     assert_eq!(result(&merged), result(&whole));
-    let refused = |line: &str, reason: &str| {
-        let said = steadfast.say(line);
-        assert_eq!((said.code, &*said.stdout), (2, ""), "{line}: {said:?}");
-        assert!(said.stderr.contains(reason), "{line}: {said:?}");
+    let rejected = |line: &str, reason: &str| {
+        let output = steadfast.run(line);
+        assert_eq!(
+            (output.code, &*output.stdout),
+            (2, ""),
+            "{line}: {output:?}"
+        );
+        assert!(output.stderr.contains(reason), "{line}: {output:?}");
     };
-    refused(
+    rejected(
         "merge 1.journal 3.journal",
         "shard 2/3 of seeds 3..10 is missing",
     );
-    refused(
+    rejected(
         "merge 1.journal 2.journal 3.journal 2.journal",
         "they overlap",
     );
-    refused("merge 1.journal none.journal", "none.journal: ");
+    rejected("merge 1.journal none.journal", "none.journal: ");
     let text = fs::read_to_string(steadfast.path().join("2.journal")).unwrap();
     let write = |name: &str, text: &str| fs::write(steadfast.path().join(name), text).unwrap();
     let executable = text.split("\"executable\":\"").nth(1).unwrap();
@@ -63,13 +67,13 @@ fn merged_shards_are_the_whole_sweep() {
         "foreign.journal",
         &text.replace(&executable[..32], &"0".repeat(32)),
     );
-    refused(
+    rejected(
         "merge 1.journal foreign.journal 3.journal",
         "the build in 1.journal: ",
     );
     let (header, _) = text.split_once('\n').unwrap();
     write("begun.journal", &format!("{header}\n"));
-    refused(
+    rejected(
         "merge 1.journal begun.journal 3.journal",
         "is not finished: 0 of ",
     );
@@ -105,7 +109,7 @@ fn sweep_resumes_from_a_truncated_journal() {
 }
 
 /// Waits until the file has `count` lines.
-fn await_lines(path: &Path, count: usize) {
+fn wait_for_lines(path: &Path, count: usize) {
     while fs::read(path).map_or(0, |text| text.iter().filter(|byte| **byte == b'\n').count())
         < count
     {
@@ -124,10 +128,10 @@ fn sweep_resumes_after_a_signal() {
         let mut command = steadfast.command(&format!("{line} --jobs 1"));
         let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped());
         let sweep = sweep.spawn().unwrap();
-        await_lines(&path, lines);
+        wait_for_lines(&path, lines);
         // The journal is locked against a second sweep.
         if signal == "-INT" {
-            let other = steadfast.say(&line);
+            let other = steadfast.run(&line);
             assert_eq!(other.code, 2, "{other:?}");
             assert!(
                 other.stderr.contains("locked by another sweep"),
@@ -135,11 +139,11 @@ fn sweep_resumes_after_a_signal() {
             );
         }
         let id = sweep.id().to_string();
-        let asked = Command::new("kill").args([signal, &id]).status().unwrap();
-        assert!(asked.success());
+        let sent = Command::new("kill").args([signal, &id]).status().unwrap();
+        assert!(sent.success());
         let output = sweep.wait_with_output().unwrap();
         if signal == "-INT" {
-            let summary: Value = serde_json::from_str(&said(&output).stdout).unwrap();
+            let summary: Value = serde_json::from_str(&decode(&output).stdout).unwrap();
             assert_eq!(summary["interrupted_of"], 80);
         }
     }
@@ -150,13 +154,13 @@ fn sweep_resumes_after_a_signal() {
 fn foreign_journal_is_rejected_and_unchanged() {
     let steadfast = Steadfast::new();
     let path = steadfast.path().join("the.journal");
-    let run = |line: &str| steadfast.say(&format!("run {line} --journal the.journal"));
+    let run = |line: &str| steadfast.run(&format!("run {line} --journal the.journal"));
     fs::write(&path, "my notes").unwrap();
-    let said = run("node_crash --seeds 0..2");
-    assert_eq!(said.code, 2, "{said:?}");
+    let output = run("node_crash --seeds 0..2");
+    assert_eq!(output.code, 2, "{output:?}");
     assert!(
-        said.stderr.contains("the.journal is not a journal"),
-        "{said:?}"
+        output.stderr.contains("the.journal is not a journal"),
+        "{output:?}"
     );
     assert_eq!(fs::read_to_string(&path).unwrap(), "my notes");
     fs::remove_file(&path).unwrap();
@@ -172,9 +176,9 @@ fn foreign_journal_is_rejected_and_unchanged() {
             "scenarios only in the journal: node_crash; in this sweep: journal",
         ),
     ] {
-        let said = run(line);
-        assert_eq!(said.code, 2, "{said:?}");
-        assert!(said.stderr.contains(what), "{what}: {said:?}");
+        let output = run(line);
+        assert_eq!(output.code, 2, "{output:?}");
+        assert!(output.stderr.contains(what), "{what}: {output:?}");
     }
 }
 
@@ -232,8 +236,8 @@ fn slurm_script_runs_one_shard_per_task() {
         command
             .env("SLURM_ARRAY_TASK_ID", task)
             .env("SLURM_ARRAY_TASK_COUNT", "2");
-        let said = said(&command.env("SLURM_CPUS_PER_TASK", "1").output().unwrap());
-        assert_eq!(said.code, 0, "{said:?}");
+        let output = decode(&command.env("SLURM_CPUS_PER_TASK", "1").output().unwrap());
+        assert_eq!(output.code, 0, "{output:?}");
     }
     let merged = steadfast.json("merge journals/1.journal journals/2.journal --format json");
     let whole = steadfast.json("run --seeds 0..5 --format json");

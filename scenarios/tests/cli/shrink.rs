@@ -4,7 +4,7 @@ use std::fs;
 
 use serde_json::Value;
 
-use crate::steadfast::Steadfast;
+use crate::harness::Steadfast;
 
 fn read(steadfast: &Steadfast, name: &str) -> String {
     fs::read_to_string(steadfast.path().join(name)).unwrap()
@@ -13,25 +13,25 @@ fn read(steadfast: &Steadfast, name: &str) -> String {
 #[test]
 fn failing_seed_shrinks_to_a_capsule_and_a_test() {
     let steadfast = Steadfast::new();
-    let said = steadfast.say("shrink swallowed_send_error --seed 0");
-    assert_eq!(said.code, 10, "{said:?}");
+    let output = steadfast.run("shrink swallowed_send_error --seed 0");
+    assert_eq!(output.code, 10, "{output:?}");
     for part in [
         "books: every_failure_is_settled",
         "replay capsules/swallowed_send_error-0-small.json\n",
         " faults became 1 after ",
         "\nregression test: capsules/swallowed_send_error-0-small.rs\n",
     ] {
-        assert!(said.stdout.contains(part), "{part}: {said:?}");
+        assert!(output.stdout.contains(part), "{part}: {output:?}");
     }
     let capsule = "capsules/swallowed_send_error-0-small.json";
     let plan: Value = serde_json::from_str(&read(&steadfast, capsule)).unwrap();
     assert_eq!(plan["plan"]["episodes"].as_array().unwrap().len(), 1);
-    let replayed = steadfast.say(&format!("replay {capsule}"));
+    let replayed = steadfast.run(&format!("replay {capsule}"));
     assert_eq!(replayed.code, 10, "{replayed:?}");
     assert!(replayed.stdout.starts_with("same digest"), "{replayed:?}");
     // Shrinking again changes nothing: the capsule and the test already exist.
     let files = steadfast.files();
-    let again = steadfast.say(&format!("shrink {capsule} --time 5s"));
+    let again = steadfast.run(&format!("shrink {capsule} --time 5s"));
     assert_eq!(again.code, 10, "{again:?}");
     assert!(
         again.stdout.contains("\n1 fault stayed after "),
@@ -41,11 +41,11 @@ fn failing_seed_shrinks_to_a_capsule_and_a_test() {
 }
 
 #[test]
-fn a_seed_that_passes_cannot_be_shrunk() {
+fn passing_seed_cannot_be_shrunk() {
     let steadfast = Steadfast::new();
-    let said = steadfast.say("shrink node_crash --seed 5");
-    assert_eq!(said.code, 2, "{said:?}");
+    let output = steadfast.run("shrink node_crash --seed 5");
+    assert_eq!(output.code, 2, "{output:?}");
     let text = "node_crash seed 5 passes, so there is nothing to shrink";
-    assert!(said.stderr.contains(text), "{said:?}");
+    assert!(output.stderr.contains(text), "{output:?}");
     assert!(steadfast.files().is_empty());
 }

@@ -1,4 +1,4 @@
-//! Tests as `steadfast shrink` writes them.
+//! The regression tests that `steadfast shrink` generates.
 
 use std::panic::{AssertUnwindSafe, catch_unwind};
 
@@ -37,7 +37,7 @@ fn generated_test_matches_the_compiled_copy() {
 }
 
 /// Returns the panic message of a stored run that fails its test.
-fn complaint(scenario: &str) -> String {
+fn failure_message(scenario: &str) -> String {
     let mut specimens = specimens().into_iter().map(|specimen| specimen.scenario);
     let scenario = specimens
         .find(|specimen| specimen.name() == scenario)
@@ -48,14 +48,14 @@ fn complaint(scenario: &str) -> String {
 }
 
 #[test]
-fn a_run_that_still_fails_fails_its_test() {
-    let text = complaint("panic_at_boot");
+fn unfixed_run_fails_its_generated_test() {
+    let text = failure_message("panic_at_boot");
     assert!(text.contains("no state to start from"), "{text}");
 }
 
 #[test]
-fn a_run_of_another_scenario_is_refused() {
-    let text = complaint("unsupervised_spawn");
-    let refused = "this is a stored run of \"panic_at_boot\", not of \"unsupervised_spawn\"";
-    assert!(text.contains(refused), "{text}");
+fn capsule_of_another_scenario_is_rejected() {
+    let text = failure_message("unsupervised_spawn");
+    let expected = "this is a stored run of \"panic_at_boot\", not of \"unsupervised_spawn\"";
+    assert!(text.contains(expected), "{text}");
 }

@@ -6,14 +6,14 @@ use std::process::{Command, Output, Stdio};
 use serde_json::Value;
 use tempfile::TempDir;
 
-/// The command in an empty folder of its own.
+/// The built command, with an empty temporary working directory.
 pub(crate) struct Steadfast {
     pub(crate) folder: TempDir,
 }
 
 /// The exit code and output of the command.
 #[derive(Debug)]
-pub(crate) struct Said {
+pub(crate) struct CommandOutput {
     pub(crate) code: i32,
     pub(crate) stdout: String,
     pub(crate) stderr: String,
@@ -40,14 +40,14 @@ impl Steadfast {
     }
 
     /// Runs the command with these space-separated arguments.
-    pub(crate) fn say(&self, line: &str) -> Said {
-        said(&self.command(line).output().unwrap())
+    pub(crate) fn run(&self, line: &str) -> CommandOutput {
+        decode(&self.command(line).output().unwrap())
     }
 
     /// Runs the command and parses its output as JSON.
     pub(crate) fn json(&self, line: &str) -> Value {
-        let said = self.say(line);
-        serde_json::from_str(&said.stdout).unwrap_or_else(|error| panic!("{error}: {said:?}"))
+        let output = self.run(line);
+        serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
     }
 
     /// Returns the sorted paths of all files and subdirectories.
@@ -59,8 +59,8 @@ impl Steadfast {
     }
 }
 
-pub(crate) fn said(output: &Output) -> Said {
-    Said {
+pub(crate) fn decode(output: &Output) -> CommandOutput {
+    CommandOutput {
         code: output.status.code().unwrap(),
         stdout: String::from_utf8(output.stdout.clone()).unwrap(),
         stderr: String::from_utf8(output.stderr.clone()).unwrap(),

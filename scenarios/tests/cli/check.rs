@@ -5,19 +5,19 @@ use std::io::Write;
 use std::path::{Path, PathBuf};
 use std::process::Stdio;
 
-use crate::steadfast::{Said, Steadfast, said};
+use crate::harness::{CommandOutput, Steadfast, decode};
 
-/// The recorded histories of the repository.
+/// Returns the directory of the recorded histories.
 fn histories() -> PathBuf {
     Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/histories")
 }
 
-fn check(steadfast: &Steadfast, options: &str, file: &Path) -> Said {
+fn check(steadfast: &Steadfast, options: &str, file: &Path) -> CommandOutput {
     let mut command = steadfast.command(&format!("check {options}"));
-    said(&command.arg(file).output().unwrap())
+    decode(&command.arg(file).output().unwrap())
 }
 
-fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> Said {
+fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> CommandOutput {
     let mut command = steadfast.command(&format!("check {options} -"));
     let mut process = command
         .stdin(Stdio::piped())
@@ -28,57 +28,61 @@ fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> Said {
     let mut stdin = process.stdin.take().unwrap();
     stdin.write_all(text.as_bytes()).unwrap();
     drop(stdin);
-    said(&process.wait_with_output().unwrap())
+    decode(&process.wait_with_output().unwrap())
 }
 
 #[test]
 fn recorded_histories_get_the_expected_verdict() {
     let steadfast = Steadfast::new();
     let verdicts = fs::read_to_string(histories().join("verdicts.txt")).unwrap();
-    let mut judged = 0;
+    let mut count = 0;
     for line in verdicts.lines() {
         let (name, verdict) = line.split_once(' ').unwrap();
-        let (model, end) = if name.starts_with("kv") {
+        let (model, extension) = if name.starts_with("kv") {
             ("kv", "txt")
         } else {
             ("register", "log")
         };
-        let file = histories().join(format!("{name}.{end}"));
-        let said = check(&steadfast, &format!("--model {model}"), &file);
+        let file = histories().join(format!("{name}.{extension}"));
+        let output = check(&steadfast, &format!("--model {model}"), &file);
         let word = verdict.replace("not-", "not ");
         let code = if verdict == "linearizable" { 0 } else { 10 };
-        assert_eq!((said.code, said.stderr.as_str()), (code, ""), "{name}");
-        assert_eq!(said.stdout.lines().next(), Some(&*word), "{name}");
-        assert!(said.stdout.lines().count() <= 42, "{name}: {}", said.stdout);
-        judged += 1;
+        assert_eq!((output.code, output.stderr.as_str()), (code, ""), "{name}");
+        assert_eq!(output.stdout.lines().next(), Some(&*word), "{name}");
+        assert!(
+            output.stdout.lines().count() <= 42,
+            "{name}: {}",
+            output.stdout
+        );
+        count += 1;
     }
-    assert_eq!(judged, 14);
+    assert_eq!(count, 14);
 }
 
 #[test]
 fn json_verdict_includes_the_witness() {
     let steadfast = Steadfast::new();
     let file = histories().join("kv_c01-bad.txt");
-    let said = check(&steadfast, "--model kv --format json", &file);
-    assert_eq!(said.code, 10);
-    let judged: serde_json::Value = serde_json::from_str(&said.stdout).unwrap();
-    assert_eq!(judged["verdict"], "not linearizable");
+    let output = check(&steadfast, "--model kv --format json", &file);
+    assert_eq!(output.code, 10);
+    let report: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+    assert_eq!(report["verdict"], "not linearizable");
     assert_eq!(
-        (&judged["model"], &judged["input"]),
+        (&report["model"], &report["input"]),
         (&"kv".into(), &"edn".into())
     );
-    assert_eq!(judged["witness"]["key"], "7");
-    assert_eq!(judged["witness"]["culprit"]["call"], "get");
-    assert_eq!(judged["witness"]["minimal"], true);
+    assert_eq!(report["witness"]["key"], "7");
+    assert_eq!(report["witness"]["culprit"]["call"], "get");
+    assert_eq!(report["witness"]["minimal"], true);
     let good = check(
         &steadfast,
         "--model kv --format json",
         &histories().join("kv_c01-ok.txt"),
     );
-    let judged: serde_json::Value = serde_json::from_str(&good.stdout).unwrap();
-    assert_eq!((good.code, &judged["verdict"]), (0, &"linearizable".into()));
-    assert_eq!(judged["operations"], 58);
-    assert!(judged.get("witness").is_none());
+    let report: serde_json::Value = serde_json::from_str(&good.stdout).unwrap();
+    assert_eq!((good.code, &report["verdict"]), (0, &"linearizable".into()));
+    assert_eq!(report["operations"], 58);
+    assert!(report.get("witness").is_none());
 }
 
 #[test]
@@ -129,10 +133,10 @@ fn reached_limit_is_reported_and_does_not_pass() {
     lines += &format!("99 :invoke :get [k nil]\n99 :ok :get [k {seen}x]\n");
     let small = check_text(&steadfast, "--model kv --memory 1 --format json", &lines);
     assert_eq!(small.code, 14, "{small:?}");
-    let judged: serde_json::Value = serde_json::from_str(&small.stdout).unwrap();
-    assert_eq!(judged["verdict"], "unknown");
+    let report: serde_json::Value = serde_json::from_str(&small.stdout).unwrap();
+    assert_eq!(report["verdict"], "unknown");
     let reason = "the bound of 1024 KiB of memory was hit with key \"k\"";
-    assert_eq!(judged["reason"], reason);
+    assert_eq!(report["reason"], reason);
 }
 
 #[test]
@@ -176,17 +180,17 @@ fn invalid_history_error_has_file_line_and_reason() {
             ["--memory", "1.."],
         ),
     ] {
-        let said = steadfast.say(line);
+        let output = steadfast.run(line);
         assert_eq!(
-            (said.code, said.stdout.as_str()),
+            (output.code, output.stdout.as_str()),
             (2, ""),
-            "{line}: {said:?}"
+            "{line}: {output:?}"
         );
         for name in names {
             assert!(
-                said.stderr.contains(name),
+                output.stderr.contains(name),
                 "{line}: {name}: {}",
-                said.stderr
+                output.stderr
             );
         }
     }
@@ -228,11 +232,11 @@ fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
         "--model counter --initial x",
         "--model register --initial {",
     ] {
-        let refused = check(options, text);
-        assert_eq!(refused.code, 2, "{options}: {refused:?}");
+        let rejected = check(options, text);
+        assert_eq!(rejected.code, 2, "{options}: {rejected:?}");
         assert!(
-            refused.stderr.contains("--initial"),
-            "{options}: {refused:?}"
+            rejected.stderr.contains("--initial"),
+            "{options}: {rejected:?}"
         );
     }
 }
@@ -246,8 +250,8 @@ fn empty_string_after_delete_fails_unless_empty_is_missing() {
         text += &event(&format!(
             "\"type\":\"invoke\",\"op\":\"{op}\",\"key\":\"k\"{value}"
         ));
-        let answer = if op == "get" { ",\"value\":\"\"" } else { "" };
-        text += &event(&format!("\"type\":\"ok\"{answer}"));
+        let result = if op == "get" { ",\"value\":\"\"" } else { "" };
+        text += &event(&format!("\"type\":\"ok\"{result}"));
     }
     let wrong = check_text(&steadfast, "--model kv", &text);
     assert_eq!(wrong.code, 10, "{wrong:?}");
@@ -298,11 +302,11 @@ fn add_that_returns_its_operand_gets_a_hint() {
     for _ in 0..2 {
         text += "{\"process\":0,\"type\":\"invoke\",\"op\":\"add\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"value\":1}\n";
     }
-    let said = check_text(&steadfast, "--model counter", &text);
-    assert_eq!(said.code, 10, "{said:?}");
+    let output = check_text(&steadfast, "--model counter", &text);
+    assert_eq!(output.code, 10, "{output:?}");
     assert!(
-        said.stdout.contains("hint: every successful add"),
-        "{said:?}"
+        output.stdout.contains("hint: every successful add"),
+        "{output:?}"
     );
     // The same, in the form in which Jepsen writes it.
     assert_eq!(
@@ -322,15 +326,15 @@ fn add_that_returns_its_operand_gets_a_hint() {
 fn positions_count_events_if_a_line_has_several() {
     let steadfast = Steadfast::new();
     let text = "[{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"},{\"process\":0,\"type\":\"ok\",\"value\":[1,2]}]";
-    let said = check_text(&steadfast, "--model register --initial 5", text);
-    assert_eq!(said.code, 10, "{said:?}");
-    assert!(said.stdout.contains("up to event 2,"), "{said:?}");
+    let output = check_text(&steadfast, "--model register --initial 5", text);
+    assert_eq!(output.code, 10, "{output:?}");
+    assert!(output.stdout.contains("up to event 2,"), "{output:?}");
 }
 
 #[test]
 fn help_describes_the_history_formats() {
-    let said = Steadfast::new().say("check --help");
-    assert_eq!(said.code, 0);
+    let output = Steadfast::new().run("check --help");
+    assert_eq!(output.code, 0);
     for word in [
         "jepsen",
         "edn",
@@ -341,6 +345,6 @@ fn help_describes_the_history_formats() {
         "  14  ",
         "info",
     ] {
-        assert!(said.stdout.contains(word), "{word}");
+        assert!(output.stdout.contains(word), "{word}");
     }
 }

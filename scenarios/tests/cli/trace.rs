@@ -4,22 +4,22 @@ use std::fs;
 use std::io::{BufRead, BufReader};
 use std::process::Stdio;
 
-use crate::steadfast::{Steadfast, said};
+use crate::harness::{Steadfast, decode};
 
 #[test]
-fn a_trace_is_the_same_text_each_time_and_a_story_is_shorter() {
+fn trace_is_deterministic_and_story_filter_shortens_it() {
     let steadfast = Steadfast::new();
-    let full = steadfast.say("trace node_crash --seed 5");
+    let full = steadfast.run("trace node_crash --seed 5");
     assert_eq!(full.code, 0, "{full:?}");
     assert_eq!(
-        steadfast.say("trace node_crash --seed 5").stdout,
+        steadfast.run("trace node_crash --seed 5").stdout,
         full.stdout
     );
     assert!(full.stdout.ends_with("run finished\n"));
-    let story = steadfast.say("trace node_crash --seed 5 --story");
+    let story = steadfast.run("trace node_crash --seed 5 --story");
     assert!(story.stdout.lines().count() < full.stdout.lines().count());
     assert_ne!(
-        steadfast.say("trace node_crash --seed 6").stdout,
+        steadfast.run("trace node_crash --seed 6").stdout,
         full.stdout
     );
 }
@@ -27,10 +27,10 @@ fn a_trace_is_the_same_text_each_time_and_a_story_is_shorter() {
 #[test]
 fn failed_trace_ends_with_the_violation_and_its_record() {
     let steadfast = Steadfast::new();
-    let failed = steadfast.say("replay unsupervised_spawn --seed 0");
+    let failed = steadfast.run("replay unsupervised_spawn --seed 0");
     let (_, record) = failed.stdout.split_once(", record ").unwrap();
     let (record, _) = record.split_once(' ').unwrap();
-    let trace = steadfast.say("trace unsupervised_spawn --seed 0 --numbers");
+    let trace = steadfast.run("trace unsupervised_spawn --seed 0 --numbers");
     let numbered = format!("{record:>7} +");
     assert!(trace.stdout.lines().any(|line| line.starts_with(&numbered)));
     let end = trace.stdout.lines().last().unwrap();
@@ -41,18 +41,18 @@ fn failed_trace_ends_with_the_violation_and_its_record() {
 #[test]
 fn trace_file_renders_like_its_run() {
     let steadfast = Steadfast::new();
-    let written = steadfast.say("trace node_crash --seed 5 --format json --output trace.json");
+    let written = steadfast.run("trace node_crash --seed 5 --format json --output trace.json");
     assert_eq!((written.code, written.stdout.as_str()), (0, ""));
-    let shown = steadfast.say("trace trace.json");
+    let shown = steadfast.run("trace trace.json");
     assert_eq!(
         shown.stdout,
-        steadfast.say("trace node_crash --seed 5").stdout
+        steadfast.run("trace node_crash --seed 5").stdout
     );
     let text = fs::read_to_string(steadfast.path().join("trace.json")).unwrap();
-    assert_eq!(steadfast.say("trace trace.json --format json").stdout, text);
+    assert_eq!(steadfast.run("trace trace.json --format json").stdout, text);
     // A truncated file is rejected.
     fs::write(steadfast.path().join("cut.json"), &text[..text.len() / 2]).unwrap();
-    let cut = steadfast.say("trace cut.json");
+    let cut = steadfast.run("trace cut.json");
     assert_eq!(cut.code, 2, "{cut:?}");
     assert!(cut.stderr.contains("trace file cut.json: line "), "{cut:?}");
 }
@@ -62,11 +62,11 @@ fn no_file_is_overwritten() {
     let steadfast = Steadfast::new();
     let path = steadfast.path().join("mine.txt");
     fs::write(&path, "mine").unwrap();
-    let said = steadfast.say("trace node_crash --seed 5 --output mine.txt");
-    assert_eq!(said.code, 2, "{said:?}");
+    let output = steadfast.run("trace node_crash --seed 5 --output mine.txt");
+    assert_eq!(output.code, 2, "{output:?}");
     assert!(
-        said.stderr.contains("mine.txt cannot be written"),
-        "{said:?}"
+        output.stderr.contains("mine.txt cannot be written"),
+        "{output:?}"
     );
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
 }
@@ -74,8 +74,8 @@ fn no_file_is_overwritten() {
 #[test]
 fn failed_export_leaves_no_file() {
     let steadfast = Steadfast::new();
-    let said = steadfast.say("trace nothing_like_it --seed 5 --output new.txt");
-    assert_eq!(said.code, 2, "{said:?}");
+    let output = steadfast.run("trace nothing_like_it --seed 5 --output new.txt");
+    assert_eq!(output.code, 2, "{output:?}");
     assert!(steadfast.files().is_empty());
 }
 
@@ -97,20 +97,20 @@ fn closed_pipe_exits_quietly() {
         let mut stdout = BufReader::with_capacity(1, process.stdout.take().unwrap());
         stdout.read_line(&mut first).unwrap();
         drop(stdout);
-        let said = said(&process.wait_with_output().unwrap());
+        let output = decode(&process.wait_with_output().unwrap());
         assert!(!first.is_empty());
-        assert_eq!((said.code, said.stderr.as_str()), (0, ""), "{line}");
+        assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{line}");
     }
 }
 
 #[test]
 fn filters_select_events_and_errors_list_valid_values() {
     let steadfast = Steadfast::new();
-    steadfast.say("trace node_crash --seed 5 --format json --output run.json");
+    steadfast.run("trace node_crash --seed 5 --format json --output run.json");
     let shown = |filter: &str| {
-        let said = steadfast.say(&format!("trace run.json --numbers {filter}"));
-        assert_eq!(said.code, 0, "{filter}: {said:?}");
-        said.stdout
+        let output = steadfast.run(&format!("trace run.json --numbers {filter}"));
+        assert_eq!(output.code, 0, "{filter}: {output:?}");
+        output.stdout
     };
     let all = shown("");
     let of_node = shown("--node n2 --domain node,process --time ..3s");
@@ -146,20 +146,20 @@ fn filters_select_events_and_errors_list_valid_values() {
         ("--format stable --node world", "does not support"),
         ("--format json --node n1", "a trace file must be complete"),
     ] {
-        let said = steadfast.say(&format!("trace run.json {filter}"));
-        assert_eq!(said.code, 2, "{filter}: {said:?}");
-        assert!(said.stderr.contains(what), "{filter}: {said:?}");
+        let output = steadfast.run(&format!("trace run.json {filter}"));
+        assert_eq!(output.code, 2, "{filter}: {output:?}");
+        assert!(output.stderr.contains(what), "{filter}: {output:?}");
     }
 }
 
 #[test]
 fn stable_format_omits_times_and_applies_each_filter() {
     let steadfast = Steadfast::new();
-    steadfast.say("trace registry_split --seed 0 --format json --output run.json");
+    steadfast.run("trace registry_split --seed 0 --format json --output run.json");
     let stable = |filter: &str| {
-        let said = steadfast.say(&format!("trace run.json --format stable {filter}"));
-        assert_eq!(said.code, 0, "{filter}: {said:?}");
-        said.stdout
+        let output = steadfast.run(&format!("trace run.json --format stable {filter}"));
+        assert_eq!(output.code, 0, "{filter}: {output:?}");
+        output.stdout
     };
     let all = stable("");
     assert!(all.contains("\n  on ") && !all.contains("+0."), "{all}");
@@ -170,18 +170,18 @@ fn stable_format_omits_times_and_applies_each_filter() {
 }
 
 #[test]
-fn a_trace_can_be_drawn() {
+fn trace_exports_in_every_diagram_format() {
     let steadfast = Steadfast::new();
-    steadfast.say("trace unsupervised_spawn --seed 0 --format json --output run.json");
+    steadfast.run("trace unsupervised_spawn --seed 0 --format json --output run.json");
     for (format, start, what) in [
         ("html", "<!doctype html>", "unsupervised_spawn"),
         ("mermaid", "sequenceDiagram\n", "violated: "),
         ("perfetto", "{\"displayTimeUnit\"", "\"process_name\""),
         ("shiviz", "world {\"world\":1}\n", "n1 {\"n1\":1}\n"),
     ] {
-        let said = steadfast.say(&format!("trace run.json --format {format}"));
-        assert_eq!(said.code, 0, "{format}: {said:?}");
-        assert!(said.stdout.starts_with(start), "{format}");
-        assert!(said.stdout.contains(what), "{format}");
+        let output = steadfast.run(&format!("trace run.json --format {format}"));
+        assert_eq!(output.code, 0, "{format}: {output:?}");
+        assert!(output.stdout.starts_with(start), "{format}");
+        assert!(output.stdout.contains(what), "{format}");
     }
 }

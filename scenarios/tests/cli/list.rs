@@ -1,18 +1,18 @@
 //! `steadfast list` and the help.
 
-use crate::steadfast::Steadfast;
+use crate::harness::Steadfast;
 
 #[test]
-fn the_list_names_scenarios_specimens_and_faults() {
+fn list_shows_scenarios_specimens_and_faults() {
     let steadfast = Steadfast::new();
     let list = steadfast.json("list --format json");
-    let text = steadfast.say("list");
+    let text = steadfast.run("list");
     assert_eq!(text.code, 0);
     for kind in ["scenarios", "specimens", "faults"] {
         let entries = list[kind].as_array().unwrap();
         assert!(entries.len() >= 6, "{kind}");
         for entry in entries {
-            let (name, story) = (
+            let (name, description) = (
                 entry["name"].as_str().unwrap(),
                 entry["story"].as_str().unwrap(),
             );
@@ -20,7 +20,10 @@ fn the_list_names_scenarios_specimens_and_faults() {
                 .stdout
                 .lines()
                 .find(|line| line.starts_with(&format!("{name} ")));
-            assert!(line.is_some_and(|line| line.ends_with(story)), "{name}");
+            assert!(
+                line.is_some_and(|line| line.ends_with(description)),
+                "{name}"
+            );
             assert_eq!(
                 entry["caught_by"].is_string(),
                 kind == "specimens",
@@ -49,7 +52,7 @@ fn names_are_unique() {
 fn help_lists_commands_and_exit_codes() {
     let steadfast = Steadfast::new();
     for line in ["--help", "run --help", "replay --help"] {
-        let help = steadfast.say(line);
+        let help = steadfast.run(line);
         assert_eq!(help.code, 0);
         for code in [
             "  0  ", "  1  ", "  2  ", "  10 ", "  11 ", "  12 ", "  13 ", "  14 ",
@@ -57,7 +60,7 @@ fn help_lists_commands_and_exit_codes() {
             assert!(help.stdout.contains(code), "{line}: {code}");
         }
     }
-    let help = steadfast.say("--help");
+    let help = steadfast.run("--help");
     for command in ["list", "run", "replay", "trace", "check"] {
         assert!(help.stdout.contains(command));
     }
@@ -73,9 +76,9 @@ fn redirected_output_has_no_colour() {
         "run --seeds 5..1",
         "bogus",
     ] {
-        let said = steadfast.say(line);
+        let output = steadfast.run(line);
         assert!(
-            !said.stdout.contains('\u{1b}') && !said.stderr.contains('\u{1b}'),
+            !output.stdout.contains('\u{1b}') && !output.stderr.contains('\u{1b}'),
             "{line}"
         );
     }

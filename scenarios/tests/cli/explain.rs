@@ -1,6 +1,6 @@
-//! Reports that explain, `steadfast diff` and `replay --reseed-after`.
+//! Explanations in failure reports, `steadfast diff` and `replay --reseed-after`.
 
-use crate::steadfast::{Said, Steadfast};
+use crate::harness::{CommandOutput, Steadfast};
 
 /// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
@@ -12,7 +12,7 @@ macro_rules! plans {
     };
 }
 
-/// The command in a folder with the plans.
+/// Creates a working directory that contains the plans.
 fn with_plans() -> Steadfast {
     let steadfast = Steadfast::new();
     let plans = plans!(
@@ -26,13 +26,13 @@ fn with_plans() -> Steadfast {
     steadfast
 }
 
-fn replay(specimen: &str) -> Said {
-    with_plans().say(&format!("replay {specimen}.json"))
+fn replay(specimen: &str) -> CommandOutput {
+    with_plans().run(&format!("replay {specimen}.json"))
 }
 
 /// Returns the report without the parts that differ between builds and machines.
-fn report(said: &Said) -> String {
-    let lines = said.stdout.lines().skip(1);
+fn report(output: &CommandOutput) -> String {
+    let lines = output.stdout.lines().skip(1);
     let lines = lines.take_while(|line| !line.starts_with("  full trace"));
     let lines = lines.map(|line| match line.split_once(", digest ") {
         Some((known, _)) => known,
@@ -71,15 +71,19 @@ fn reports_name_the_cause() {
         ("wait_without_limit", "the last message to that node"),
     ];
     for (specimen, line) in causes {
-        let said = replay(specimen);
-        assert!(said.stdout.contains(line), "{specimen}: {}", said.stdout);
-        // The first line is not the report's.
-        assert!(said.stdout.lines().count() <= LINES_MAX + 1, "{specimen}");
+        let output = replay(specimen);
+        assert!(
+            output.stdout.contains(line),
+            "{specimen}: {}",
+            output.stdout
+        );
+        // The first line precedes the report.
+        assert!(output.stdout.lines().count() <= LINES_MAX + 1, "{specimen}");
     }
 }
 
 #[test]
-fn a_lost_entry_is_explained() {
+fn report_explains_a_lost_entry() {
     insta::assert_snapshot!(report(&replay("early_acknowledgement")), @r#"
     early_acknowledgement seed 4: violated
       claims: acknowledged entries stay
@@ -99,7 +103,7 @@ fn a_lost_entry_is_explained() {
 }
 
 #[test]
-fn a_lost_restart_is_explained() {
+fn report_explains_a_lost_restart() {
     insta::assert_snapshot!(report(&replay("lost_restart")), @r#"
     lost_restart seed 2: violated
       restart_budget: no_restart_is_lost
@@ -117,42 +121,45 @@ fn a_lost_restart_is_explained() {
 }
 
 #[test]
-fn a_failing_run_is_compared_with_one_that_passes() {
+fn diff_of_a_failing_run_finds_a_passing_one() {
     let steadfast = with_plans();
-    let said = steadfast.say("diff early_acknowledgement.json");
-    assert_eq!(said.code, 10, "{said:?}");
+    let output = steadfast.run("diff early_acknowledgement.json");
+    assert_eq!(output.code, 10, "{output:?}");
     assert!(
-        said.stdout
+        output
+            .stdout
             .contains("it passes without fault 0: crash on n1"),
-        "{said:?}"
+        "{output:?}"
     );
     assert!(
-        said.stdout.contains("the first difference is record 110\n"),
-        "{said:?}"
+        output
+            .stdout
+            .contains("the first difference is record 110\n"),
+        "{output:?}"
     );
 }
 
 #[test]
 fn diff_reports_identical_and_diverging_traces() {
     let steadfast = Steadfast::new();
-    steadfast.say("trace journal --seed 1 --format json --output a.jsonl");
-    let same = steadfast.say("diff journal a.jsonl --seed 1");
+    steadfast.run("trace journal --seed 1 --format json --output a.jsonl");
+    let same = steadfast.run("diff journal a.jsonl --seed 1");
     assert_eq!(same.code, 0, "{same:?}");
-    let other = steadfast.say("diff journal --seed 1 --seed 2");
+    let other = steadfast.run("diff journal --seed 1 --seed 2");
     assert_eq!(other.code, 10, "{other:?}");
     assert!(other.stdout.contains("journal seed 2:"), "{other:?}");
-    let passes = steadfast.say("diff journal --seed 1");
+    let passes = steadfast.run("diff journal --seed 1");
     assert_eq!(passes.code, 2, "{passes:?}");
 }
 
 #[test]
 fn inevitable_failure_survives_reseeding() {
     let steadfast = with_plans();
-    let said = steadfast.say("replay early_acknowledgement.json --reseed-after +2.8s --runs 3");
-    assert_eq!(said.code, 0, "{said:?}");
-    assert!(said.stdout.contains("3 of 3"), "{said:?}");
-    let curve = steadfast.say("replay early_acknowledgement.json --runs 2 --reseed-after");
+    let output = steadfast.run("replay early_acknowledgement.json --reseed-after +2.8s --runs 3");
+    assert_eq!(output.code, 0, "{output:?}");
+    assert!(output.stdout.contains("3 of 3"), "{output:?}");
+    let curve = steadfast.run("replay early_acknowledgement.json --runs 2 --reseed-after");
     assert!(curve.stdout.lines().count() > 6, "{curve:?}");
-    let passes = steadfast.say("replay journal --seed 1 --reseed-after 1s");
+    let passes = steadfast.run("replay journal --seed 1 --reseed-after 1s");
     assert_eq!(passes.code, 2, "{passes:?}");
 }

@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read as _};
 use std::process::{Command, Stdio};
 
-use crate::steadfast::{Steadfast, said};
+use crate::harness::{Steadfast, decode};
 
 /// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
@@ -12,10 +12,10 @@ const LINES_MAX: usize = 40;
 #[test]
 fn passing_sweep_writes_no_files() {
     let steadfast = Steadfast::new();
-    let said = steadfast.say("run storm_one_for_all journal locks --seeds 0..4");
-    assert_eq!(said.code, 0, "{said:?}");
-    assert!(said.stdout.contains("\npassed\n"), "{said:?}");
-    assert!(said.stderr.is_empty(), "{said:?}");
+    let output = steadfast.run("run storm_one_for_all journal locks --seeds 0..4");
+    assert_eq!(output.code, 0, "{output:?}");
+    assert!(output.stdout.contains("\npassed\n"), "{output:?}");
+    assert!(output.stderr.is_empty(), "{output:?}");
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
 }
 
@@ -35,7 +35,7 @@ fn many_scenarios_are_summarized_by_domain_unless_verbose() {
     let line = "run journal adapter_model crdt_model status_model state_machine_model \
         membership_model registry_race failure_model mailbox_model boot_model storm_one_for_all \
         --seeds 0..1";
-    let summary = steadfast.say(line).stdout;
+    let summary = steadfast.run(line).stdout;
     let domains = "DOMAIN supervision membership registry store coordination runtime all";
     assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
     let supervision = summary.lines().nth(1).unwrap().split_whitespace();
@@ -43,11 +43,11 @@ fn many_scenarios_are_summarized_by_domain_unless_verbose() {
         supervision.take(3).collect::<Vec<_>>(),
         ["supervision", "4", "4"]
     );
-    let verbose = steadfast.say(&format!("{line} --verbose")).stdout;
+    let verbose = steadfast.run(&format!("{line} --verbose")).stdout;
     for row in ["\nmailbox_model ", "\nFAULT ", "\ncrash "] {
         assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
     }
-    let few = steadfast.say("run journal crdt_model --seeds 0..1").stdout;
+    let few = steadfast.run("run journal crdt_model --seeds 0..1").stdout;
     assert_eq!(
         rows_on_one_screen(&few),
         ["SCENARIO", "journal", "crdt_model", "all"]
@@ -61,19 +61,19 @@ fn suggested_command_prints_a_failure_report() {
         "run journal --seeds 0..1",
         "run --specimens unsupervised_spawn",
     ] {
-        let stdout = steadfast.say(line).stdout;
+        let stdout = steadfast.run(line).stdout;
         rows_on_one_screen(&stdout);
         let (_, suggested) = stdout.split_once(env!("CARGO_BIN_EXE_steadfast")).unwrap();
-        let failed = steadfast.say(suggested.lines().next().unwrap());
+        let failed = steadfast.run(suggested.lines().next().unwrap());
         assert_eq!(failed.code, 10, "{failed:?}");
         assert!(failed.stdout.contains("reproduce with:"), "{failed:?}");
     }
 }
 
 #[test]
-fn the_digest_of_a_sweep_is_the_same_with_any_number_of_jobs() {
+fn sweep_digest_is_independent_of_the_number_of_jobs() {
     let steadfast = Steadfast::new();
-    // A few that are fast; `.ci/run` compares all, in the release build.
+    // A few fast scenarios; `.ci/run` compares all, in the release build.
     let run = |how: &str| {
         let scenarios = "storm_one_for_all journal registry_race registry_split";
         steadfast.json(&format!("run {scenarios} --format json {how}"))
@@ -91,9 +91,9 @@ fn the_digest_of_a_sweep_is_the_same_with_any_number_of_jobs() {
 }
 
 #[test]
-fn every_outcome_has_its_exit_code_and_the_worst_one_counts() {
+fn most_severe_outcome_determines_the_exit_code() {
     let steadfast = Steadfast::new();
-    let code = |line: &str| steadfast.say(&format!("run {line} --seeds 0..12")).code;
+    let code = |line: &str| steadfast.run(&format!("run {line} --seeds 0..12")).code;
     assert_eq!(code("unsupervised_spawn"), 10);
     assert_eq!(code("wait_without_limit"), 11);
     assert_eq!(code("panic_at_boot"), 13);
@@ -105,10 +105,10 @@ fn every_outcome_has_its_exit_code_and_the_worst_one_counts() {
 }
 
 #[test]
-fn a_failure_fits_a_screen_and_ends_with_the_command_that_repeats_it() {
+fn failure_report_is_short_and_ends_with_the_replay_command() {
     let steadfast = Steadfast::new();
-    let said = steadfast.say("run unsupervised_spawn --seeds 0..3");
-    let parts: Vec<_> = said.stdout.split("\n\n").collect();
+    let output = steadfast.run("run unsupervised_spawn --seeds 0..3");
+    let parts: Vec<_> = output.stdout.split("\n\n").collect();
     // The immediate notice comes first, then the report of the shrunk run.
     for report in &parts[..2] {
         assert!(report.starts_with("unsupervised_spawn seed "), "{report}");
@@ -118,7 +118,7 @@ fn a_failure_fits_a_screen_and_ends_with_the_command_that_repeats_it() {
         let line = command
             .strip_prefix(env!("CARGO_BIN_EXE_steadfast"))
             .unwrap();
-        let again = steadfast.say(line);
+        let again = steadfast.run(line);
         assert_eq!(again.code, 10, "{again:?}");
         assert!(
             again.stdout.starts_with("same digest in two processes: "),
@@ -134,7 +134,7 @@ fn a_failure_fits_a_screen_and_ends_with_the_command_that_repeats_it() {
 #[test]
 fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
     let steadfast = Steadfast::new();
-    let first = steadfast.say("run unsupervised_spawn --seeds 0..3 --out here/deep");
+    let first = steadfast.run("run unsupervised_spawn --seeds 0..3 --out here/deep");
     assert_eq!(first.code, 10);
     let capsules = steadfast.files();
     let failed: Vec<_> = capsules
@@ -151,7 +151,7 @@ fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
             .all(|name| name.starts_with("here/deep/unsupervised_spawn-"))
     );
     // The same sweep writes the same files, and no others.
-    steadfast.say("run unsupervised_spawn --seeds 0..3 --out here/deep");
+    steadfast.run("run unsupervised_spawn --seeds 0..3 --out here/deep");
     assert_eq!(steadfast.files(), capsules);
     let summary =
         steadfast.json("run unsupervised_spawn --seeds 0..3 --out here/deep --format json");
@@ -161,7 +161,7 @@ fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
 }
 
 #[test]
-fn a_specimen_is_caught_or_the_command_fails() {
+fn specimen_search_passes_only_if_every_search_catches() {
     let steadfast = Steadfast::new();
     let caught =
         steadfast.json("run --specimens unsupervised_spawn swallowed_send_error --format json");
@@ -171,12 +171,12 @@ fn a_specimen_is_caught_or_the_command_fails() {
     }
     let once = steadfast.json("run --specimens unsupervised_spawn --searches 1 --format json");
     assert_eq!(once[0]["hunts"], 1, "{once}");
-    let said = steadfast.say("run --specimens unsupervised_spawn");
-    assert_eq!(said.code, 0, "{said:?}");
-    // One seed is not enough for this one, from every first seed.
-    let said = steadfast.say("run --specimens swallowed_send_error --seeds 0..1");
-    assert_eq!(said.code, 10, "{said:?}");
-    assert!(said.stdout.contains("not caught"), "{said:?}");
+    let output = steadfast.run("run --specimens unsupervised_spawn");
+    assert_eq!(output.code, 0, "{output:?}");
+    // Some searches need more than one seed to catch this specimen.
+    let output = steadfast.run("run --specimens swallowed_send_error --seeds 0..1");
+    assert_eq!(output.code, 10, "{output:?}");
+    assert!(output.stdout.contains("not caught"), "{output:?}");
     assert!(steadfast.files().is_empty());
 }
 
@@ -187,13 +187,13 @@ fn interrupted_sweep_prints_partial_results() {
     let mut command = steadfast.command(line);
     let mut sweep = command.stdout(Stdio::piped()).spawn().unwrap();
     // The first seed fails, and is reported immediately.
-    let mut told = BufReader::new(sweep.stdout.take().unwrap());
+    let mut stdout = BufReader::new(sweep.stdout.take().unwrap());
     let mut text = String::new();
-    told.read_line(&mut text).unwrap();
+    stdout.read_line(&mut text).unwrap();
     let id = sweep.id().to_string();
-    let asked = Command::new("kill").args(["-INT", &id]).status().unwrap();
-    assert!(asked.success());
-    told.read_to_string(&mut text).unwrap();
+    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
+    assert!(sent.success());
+    stdout.read_to_string(&mut text).unwrap();
     assert_eq!(sweep.wait().unwrap().code(), Some(10), "{text}");
     assert!(text.contains("INTERRUPTED after "), "{text}");
     assert!(text.contains(" of 1,000,000 runs"), "{text}");
@@ -206,7 +206,7 @@ fn two_signals_in_quick_succession_still_print_the_summary() {
     let mut command = steadfast.command("run journal --seeds 0..1000000 --jobs 1");
     let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped());
     let sweep = sweep.spawn().unwrap();
-    await_listener(sweep.id(), 15);
+    wait_for_handler(sweep.id(), 15);
     // A stopped process receives both signals together when it resumes. They must differ,
     // because pending signals of the same kind are merged.
     let id = sweep.id().to_string();
@@ -214,13 +214,13 @@ fn two_signals_in_quick_succession_still_print_the_summary() {
         let sent = Command::new("kill").args([signal, &id]).status().unwrap();
         assert!(sent.success());
     }
-    let said = said(&sweep.wait_with_output().unwrap());
-    assert_eq!(said.code, 130, "{said:?}");
-    assert!(said.stdout.contains("INTERRUPTED after "), "{said:?}");
+    let output = decode(&sweep.wait_with_output().unwrap());
+    assert_eq!(output.code, 130, "{output:?}");
+    assert!(output.stdout.contains("INTERRUPTED after "), "{output:?}");
 }
 
 /// Waits until the process has a handler for the signal.
-fn await_listener(process: u32, signal: u32) {
+fn wait_for_handler(process: u32, signal: u32) {
     let status = format!("/proc/{process}/status");
     loop {
         let status = fs::read_to_string(&status).unwrap();
@@ -237,21 +237,21 @@ fn await_listener(process: u32, signal: u32) {
 fn interrupted_specimen_search_prints_partial_results() {
     let steadfast = Steadfast::new();
     let mut command = steadfast.command("run --specimens --jobs 1");
-    let hunt = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let hunt = hunt.spawn().unwrap();
+    let search = command.stdout(Stdio::piped()).stderr(Stdio::piped());
+    let search = search.spawn().unwrap();
     // SIGTERM is the last handler to be installed.
-    await_listener(hunt.id(), 15);
-    let id = hunt.id().to_string();
-    let asked = Command::new("kill").args(["-INT", &id]).status().unwrap();
-    assert!(asked.success());
-    let said = said(&hunt.wait_with_output().unwrap());
-    assert_eq!(said.code, 130, "{said:?}");
-    assert!(said.stdout.contains("INTERRUPTED after "), "{said:?}");
-    assert!(said.stdout.ends_with(" searches\n"), "{said:?}");
+    wait_for_handler(search.id(), 15);
+    let id = search.id().to_string();
+    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
+    assert!(sent.success());
+    let output = decode(&search.wait_with_output().unwrap());
+    assert_eq!(output.code, 130, "{output:?}");
+    assert!(output.stdout.contains("INTERRUPTED after "), "{output:?}");
+    assert!(output.stdout.ends_with(" searches\n"), "{output:?}");
 }
 
 #[test]
-fn a_capsule_that_cannot_be_written_hides_no_failure() {
+fn unwritable_capsule_does_not_hide_a_failure() {
     let steadfast = Steadfast::new();
     // No file can grow, as on a full disk. Pipes can.
     let limited = "trap '' XFSZ; ulimit -f 0; exec \"$0\" \"$@\"";
@@ -261,7 +261,7 @@ fn a_capsule_that_cannot_be_written_hides_no_failure() {
         .args(line.split(' '))
         .current_dir(steadfast.path())
         .output();
-    let full = said(&full.unwrap());
+    let full = decode(&full.unwrap());
     assert_eq!(full.code, 10, "{full:?}");
     for part in [
         "capsules/unsupervised_spawn-",
@@ -270,24 +270,24 @@ fn a_capsule_that_cannot_be_written_hides_no_failure() {
     ] {
         assert!(full.stderr.contains(part), "{part}: {full:?}");
     }
-    let free = steadfast.say(line);
+    let free = steadfast.run(line);
     let failed = |stdout: &str| stdout.lines().last().map(str::to_owned);
     assert_eq!(failed(&full.stdout), failed(&free.stdout));
     assert!(full.stdout.contains("orphans: "), "{full:?}");
 }
 
 #[test]
-fn output_that_cannot_be_written_hides_no_failure() {
+fn unwritable_output_does_not_hide_a_failure() {
     let steadfast = Steadfast::new();
     let into_full = |line: &str| {
         let full = File::options().write(true).open("/dev/full").unwrap();
-        said(&steadfast.command(line).stdout(full).output().unwrap())
+        decode(&steadfast.command(line).stdout(full).output().unwrap())
     };
     let found = into_full("run unsupervised_spawn --seeds 0..5");
     let passed = into_full("run node_crash --seeds 0..2");
     assert_eq!((found.code, passed.code), (10, 1), "{found:?} {passed:?}");
-    for said in [found, passed, into_full("list")] {
-        let complaints = said.stderr.matches("standard output cannot be written");
-        assert_eq!(complaints.count(), 1, "{said:?}");
+    for output in [found, passed, into_full("list")] {
+        let errors = output.stderr.matches("standard output cannot be written");
+        assert_eq!(errors.count(), 1, "{output:?}");
     }
 }
