@@ -65,7 +65,7 @@ fn json_verdict_includes_the_witness() {
     let file = histories().join("kv_c01-bad.txt");
     let output = check(&steadfast, "--model kv --format json", &file);
     assert_eq!(output.code, 10);
-    let report: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+    let report = output.json();
     assert_eq!(report["verdict"], "not linearizable");
     assert_eq!(
         (&report["model"], &report["input"]),
@@ -79,7 +79,7 @@ fn json_verdict_includes_the_witness() {
         "--model kv --format json",
         &histories().join("kv_c01-ok.txt"),
     );
-    let report: serde_json::Value = serde_json::from_str(&good.stdout).unwrap();
+    let report = good.json();
     assert_eq!((good.code, &report["verdict"]), (0, &"linearizable".into()));
     assert_eq!(report["operations"], 58);
     assert!(report.get("witness").is_none());
@@ -102,11 +102,7 @@ fn reads_standard_input_and_the_native_format() {
         "{\"process\":\"b\",\"type\":\"ok\",\"value\":2}"
     ));
     assert_eq!(both.code, 10, "{both:?}");
-    assert!(
-        both.stdout.contains("held by a (token 1)"),
-        "{}",
-        both.stdout
-    );
+    both.assert_stdout_contains("held by a (token 1)");
 }
 
 #[test]
@@ -120,7 +116,7 @@ fn reached_limit_is_reported_and_does_not_pass() {
             .starts_with("unknown: the bound of 20 steps was hit"),
         "{few:?}"
     );
-    assert!(few.stdout.contains("--steps"), "{few:?}");
+    few.assert_stdout_contains("--steps");
     // Rejecting the last read requires trying every order of the strings.
     let (mut lines, mut seen) = (String::new(), String::new());
     for writer in 0..20 {
@@ -133,7 +129,7 @@ fn reached_limit_is_reported_and_does_not_pass() {
     lines += &format!("99 :invoke :get [k nil]\n99 :ok :get [k {seen}x]\n");
     let small = check_text(&steadfast, "--model kv --memory 1 --format json", &lines);
     assert_eq!(small.code, 14, "{small:?}");
-    let report: serde_json::Value = serde_json::from_str(&small.stdout).unwrap();
+    let report = small.json();
     assert_eq!(report["verdict"], "unknown");
     let reason = "the bound of 1024 KiB of memory was hit with key \"k\"";
     assert_eq!(report["reason"], reason);
@@ -142,17 +138,16 @@ fn reached_limit_is_reported_and_does_not_pass() {
 #[test]
 fn invalid_history_error_has_file_line_and_reason() {
     let steadfast = Steadfast::new();
-    let write = |name: &str, text: &str| fs::write(steadfast.path().join(name), text).unwrap();
-    write(
+    steadfast.write(
         "cut.log",
         "INFO  jepsen.util - 0\t:invoke\t:read\tnil\nINFO  jepsen.util - 0\t:ok\t:re",
     );
-    write("empty.log", "");
-    write(
+    steadfast.write("empty.log", "");
+    steadfast.write(
         "kv.json",
         "{\"process\":1,\"type\":\"invoke\",\"op\":\"get\"}",
     );
-    write("binary", "\u{0}\u{1}");
+    steadfast.write("binary", "\u{0}\u{1}");
     for (line, names) in [
         ("check --model register none.log", ["none.log", "hint: "]),
         ("check --model register .", ["history .", "hint: "]),
@@ -180,19 +175,7 @@ fn invalid_history_error_has_file_line_and_reason() {
             ["--memory", "1.."],
         ),
     ] {
-        let output = steadfast.run(line);
-        assert_eq!(
-            (output.code, output.stdout.as_str()),
-            (2, ""),
-            "{line}: {output:?}"
-        );
-        for name in names {
-            assert!(
-                output.stderr.contains(name),
-                "{line}: {name}: {}",
-                output.stderr
-            );
-        }
+        steadfast.assert_rejected(line, &names);
     }
 }
 
@@ -203,12 +186,7 @@ fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
     let check = |options: &str, text: &str| check_text(&steadfast, options, text);
     let wrong = check("--model register", text);
     assert_eq!(wrong.code, 10, "{wrong:?}");
-    assert!(
-        wrong
-            .stdout
-            .contains("if the registers start as 0: pass --initial 0\n"),
-        "{wrong:?}"
-    );
+    wrong.assert_stdout_contains("if the registers start as 0: pass --initial 0\n");
     assert_eq!(check("--model register --initial 0", text).code, 0);
     // With a second violation, the initial value does not change the verdict.
     let stale = format!("{text}1 :invoke :read nil\n1 :ok :read 0\n");
@@ -255,10 +233,7 @@ fn empty_string_after_delete_fails_unless_empty_is_missing() {
     }
     let wrong = check_text(&steadfast, "--model kv", &text);
     assert_eq!(wrong.code, 10, "{wrong:?}");
-    assert!(
-        wrong.stdout.contains("pass --empty-is-missing\n"),
-        "{wrong:?}"
-    );
+    wrong.assert_stdout_contains("pass --empty-is-missing\n");
     assert_eq!(
         check_text(&steadfast, "--model kv --empty-is-missing", &text).code,
         0
@@ -280,16 +255,12 @@ fn every_non_linearizable_key_is_reported() {
     let two = check_text(&steadfast, "--model register", &lines(1..3));
     assert_eq!(two.code, 10, "{two:?}");
     for key in ["key \"1\": no order", "key \"2\": no order"] {
-        assert!(two.stdout.contains(key), "{two:?}");
+        two.assert_stdout_contains(key);
     }
     let many = check_text(&steadfast, "--model register", &lines(1..9));
-    assert!(
-        many.stdout
-            .contains("and 3 more non-linearizable keys, starting with \"6\""),
-        "{many:?}"
-    );
+    many.assert_stdout_contains("and 3 more non-linearizable keys, starting with \"6\"");
     let json = check_text(&steadfast, "--model register --format json", &lines(1..9));
-    let json: serde_json::Value = serde_json::from_str(&json.stdout).unwrap();
+    let json = json.json();
     assert_eq!(json["witness"]["key"], "1");
     assert_eq!(json["more_witnesses"].as_array().unwrap().len(), 4);
     assert_eq!(json["unexplained_keys"].as_array().unwrap().len(), 3);
@@ -304,10 +275,7 @@ fn add_that_returns_its_operand_gets_a_hint() {
     }
     let output = check_text(&steadfast, "--model counter", &text);
     assert_eq!(output.code, 10, "{output:?}");
-    assert!(
-        output.stdout.contains("hint: every successful add"),
-        "{output:?}"
-    );
+    output.assert_stdout_contains("hint: every successful add");
     // The same, in the form in which Jepsen writes it.
     assert_eq!(
         check_text(
@@ -328,7 +296,7 @@ fn positions_count_events_if_a_line_has_several() {
     let text = "[{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"},{\"process\":0,\"type\":\"ok\",\"value\":[1,2]}]";
     let output = check_text(&steadfast, "--model register --initial 5", text);
     assert_eq!(output.code, 10, "{output:?}");
-    assert!(output.stdout.contains("up to event 2,"), "{output:?}");
+    output.assert_stdout_contains("up to event 2,");
 }
 
 #[test]

@@ -20,7 +20,7 @@ fn coverage_lists_faults_phases_and_missing_events() {
         "store.led",
         "8 runs of seeds 0..4",
     ] {
-        assert!(output.stdout.contains(part), "{part}: {output:?}");
+        output.assert_stdout_contains(part);
     }
     let summary = steadfast.json(&format!("{line} --format json"));
     let cells = summary["cells"].as_array().unwrap();
@@ -44,7 +44,7 @@ fn guided_sweep_stops_when_coverage_is_stable() {
     let output = steadfast.run("run flapping_agent --guided --until-stable=3 --seeds 0..200");
     assert_eq!(output.code, 0, "{output:?}");
     let stable = "stable: the last 3 runs of each scenario found no new coverage";
-    assert!(output.stdout.contains(stable), "{output:?}");
+    output.assert_stdout_contains(stable);
     let summary = steadfast.json("run flapping_agent --guided --seeds 0..5 --format json");
     let explored = &summary["explored"]["flapping_agent"];
     assert_eq!(explored["runs"], 5, "{summary}");
@@ -68,10 +68,7 @@ fn specimens_are_compared_across_three_strategies_and_shrunk() {
     let line = "run --specimens unsupervised_spawn --compare --shrink 1s";
     let output = steadfast.run(line);
     assert_eq!(output.code, 0, "{output:?}");
-    assert!(
-        output.stdout.contains("UNIFORM  SWARM  GUIDED"),
-        "{output:?}"
-    );
+    output.assert_stdout_contains("UNIFORM  SWARM  GUIDED");
     let summary = steadfast.json(&format!("{line} --format json"));
     for strategy in ["uniform", "guided"] {
         assert_eq!(summary[0][strategy]["hunts"], 9, "{summary}");

@@ -21,7 +21,7 @@ fn with_plans() -> Steadfast {
         "retry_applied_twice"
     );
     for (name, plan) in plans {
-        std::fs::write(steadfast.path().join(format!("{name}.json")), plan).unwrap();
+        steadfast.write(&format!("{name}.json"), plan);
     }
     steadfast
 }
@@ -125,18 +125,8 @@ fn diff_of_a_failing_run_finds_a_passing_one() {
     let steadfast = with_plans();
     let output = steadfast.run("diff early_acknowledgement.json");
     assert_eq!(output.code, 10, "{output:?}");
-    assert!(
-        output
-            .stdout
-            .contains("it passes without fault 0: crash on n1"),
-        "{output:?}"
-    );
-    assert!(
-        output
-            .stdout
-            .contains("the first difference is record 110\n"),
-        "{output:?}"
-    );
+    output.assert_stdout_contains("it passes without fault 0: crash on n1");
+    output.assert_stdout_contains("the first difference is record 110\n");
 }
 
 #[test]
@@ -147,7 +137,7 @@ fn diff_reports_identical_and_diverging_traces() {
     assert_eq!(same.code, 0, "{same:?}");
     let other = steadfast.run("diff journal --seed 1 --seed 2");
     assert_eq!(other.code, 10, "{other:?}");
-    assert!(other.stdout.contains("journal seed 2:"), "{other:?}");
+    other.assert_stdout_contains("journal seed 2:");
     let passes = steadfast.run("diff journal --seed 1");
     assert_eq!(passes.code, 2, "{passes:?}");
 }
@@ -157,7 +147,7 @@ fn inevitable_failure_survives_reseeding() {
     let steadfast = with_plans();
     let output = steadfast.run("replay early_acknowledgement.json --reseed-after +2.8s --runs 3");
     assert_eq!(output.code, 0, "{output:?}");
-    assert!(output.stdout.contains("3 of 3"), "{output:?}");
+    output.assert_stdout_contains("3 of 3");
     let curve = steadfast.run("replay early_acknowledgement.json --runs 2 --reseed-after");
     assert!(curve.stdout.lines().count() > 6, "{curve:?}");
     let passes = steadfast.run("replay journal --seed 1 --reseed-after 1s");

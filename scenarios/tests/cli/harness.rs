@@ -1,14 +1,15 @@
 //! Runs the built command and captures its output.
 
+use std::fs;
 use std::path::Path;
-use std::process::{Command, Output, Stdio};
+use std::process::{Child, Command, Output, Stdio};
 
 use serde_json::Value;
 use tempfile::TempDir;
 
 /// The built command, with an empty temporary working directory.
 pub(crate) struct Steadfast {
-    pub(crate) folder: TempDir,
+    folder: TempDir,
 }
 
 /// The exit code and output of the command.
@@ -44,10 +45,41 @@ impl Steadfast {
         decode(&self.command(line).output().unwrap())
     }
 
+    /// Runs an invalid command line. It must exit with 2, change no file, and print only an
+    /// error message that contains all of `parts`.
+    #[track_caller]
+    pub(crate) fn assert_rejected(&self, line: &str, parts: &[&str]) {
+        let before = self.files();
+        let output = self.run(line);
+        assert_eq!(output.code, 2, "{line}: {output:?}");
+        assert!(output.stdout.is_empty(), "{line}: {output:?}");
+        assert!(output.stderr.starts_with("error: "), "{line}: {output:?}");
+        for part in parts {
+            assert!(output.stderr.contains(part), "{line}: {part}: {output:?}");
+        }
+        assert_eq!(self.files(), before, "{line}");
+    }
+
+    /// Starts the command with its output piped.
+    pub(crate) fn spawn(&self, line: &str) -> Child {
+        let mut command = self.command(line);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.spawn().unwrap()
+    }
+
+    /// Reads a file in the working directory.
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path().join(name)).unwrap()
+    }
+
+    /// Writes a file in the working directory.
+    pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
+        fs::write(self.path().join(name), contents).unwrap();
+    }
+
     /// Runs the command and parses its output as JSON.
     pub(crate) fn json(&self, line: &str) -> Value {
-        let output = self.run(line);
-        serde_json::from_str(&output.stdout).unwrap_or_else(|error| panic!("{error}: {output:?}"))
+        self.run(line).json()
     }
 
     /// Returns the sorted paths of all files and subdirectories.
@@ -57,6 +89,30 @@ impl Steadfast {
         names.sort();
         names
     }
+}
+
+impl CommandOutput {
+    #[track_caller]
+    pub(crate) fn assert_stdout_contains(&self, part: &str) {
+        assert!(self.stdout.contains(part), "{part}: {self:?}");
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_stderr_contains(&self, part: &str) {
+        assert!(self.stderr.contains(part), "{part}: {self:?}");
+    }
+
+    /// Parses standard output as JSON.
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
+/// Sends a signal, such as `-INT`, to a process that the test started.
+pub(crate) fn send_signal(process: &Child, signal: &str) {
+    let id = process.id().to_string();
+    let status = Command::new("kill").args([signal, &id]).status().unwrap();
+    assert!(status.success());
 }
 
 pub(crate) fn decode(output: &Output) -> CommandOutput {

@@ -8,7 +8,7 @@ use crate::harness::{Steadfast, decode};
 #[test]
 fn junit_and_annotations_report_each_distinct_failure() {
     let steadfast = Steadfast::new();
-    fs::write(steadfast.path().join("result.xml"), "an old one").unwrap();
+    steadfast.write("result.xml", "an old one");
     let mut command =
         steadfast.command("run journal unsupervised_spawn --seeds 0..3 --junit result.xml");
     let output = decode(&command.env("GITHUB_ACTIONS", "true").output().unwrap());
@@ -22,7 +22,7 @@ fn junit_and_annotations_report_each_distinct_failure() {
         annotations[0].contains("%0Areproduce with:%0A"),
         "{output:?}"
     );
-    let xml = fs::read_to_string(steadfast.path().join("result.xml")).unwrap();
+    let xml = steadfast.read("result.xml");
     for part in [
         "tests=\"2\" failures=\"1\" errors=\"0\"",
         "<testcase classname=\"journal\" name=\"seeds\">\n      <system-out>3 of 3 runs \
@@ -41,7 +41,7 @@ fn incomplete_sweep_is_a_junit_error() {
     let steadfast = Steadfast::new();
     let line = "run unsupervised_spawn --seeds 0..9 --fail-fast --shrink 0 --junit result.xml";
     assert_eq!(steadfast.run(line).code, 10);
-    let xml = fs::read_to_string(steadfast.path().join("result.xml")).unwrap();
+    let xml = steadfast.read("result.xml");
     assert!(
         xml.contains("<error message=\"stopped after 1 of 9 runs\">"),
         "{xml}"
@@ -53,13 +53,13 @@ fn arguments_override_the_config_file_which_overrides_defaults() {
     let steadfast = Steadfast::new();
     let config = "scenarios = ['journal', 'unsupervised_spawn']\nseeds = '0..3'\nshrink = \
         '0'\nout = 'found'\n";
-    fs::write(steadfast.path().join("steadfast.toml"), config).unwrap();
+    steadfast.write("steadfast.toml", config);
     let below = steadfast.path().join("below/deep");
     fs::create_dir_all(&below).unwrap();
     let run = |line: &str| {
         let output = steadfast.command(line).current_dir(&below).output();
         let output = decode(&output.unwrap());
-        let summary: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+        let summary = output.json();
         (summary["total"]["runs"].clone(), summary["seeds"].clone())
     };
     assert_eq!(run("run --format json"), (6.into(), "0..3".into()));
@@ -77,7 +77,7 @@ fn arguments_override_the_config_file_which_overrides_defaults() {
         run("run journal --no-config --format json"),
         (100.into(), "0..100".into())
     );
-    fs::write(steadfast.path().join("steadfast.toml"), "\nsedes = '0..3'").unwrap();
+    steadfast.write("steadfast.toml", "\nsedes = '0..3'");
     let output = steadfast.run("run");
     assert_eq!((output.code, &*output.stdout), (2, ""), "{output:?}");
     for part in [
@@ -85,7 +85,7 @@ fn arguments_override_the_config_file_which_overrides_defaults() {
         "line 2, column 1",
         "unknown field `sedes`",
     ] {
-        assert!(output.stderr.contains(part), "{part}: {output:?}");
+        output.assert_stderr_contains(part);
     }
 }
 
@@ -93,7 +93,7 @@ fn arguments_override_the_config_file_which_overrides_defaults() {
 fn generates_completions_and_man_pages() {
     let steadfast = Steadfast::new();
     let script = steadfast.run("completions bash");
-    fs::write(steadfast.path().join("script"), &script.stdout).unwrap();
+    steadfast.write("script", &script.stdout);
     let complete = "source ./script; COMP_WORDS=(steadfast run storm_one_for_a); COMP_CWORD=2; \
                     _steadfast steadfast storm_one_for_a run; echo ${COMPREPLY[@]}";
     let mut bash = Command::new("bash");
@@ -113,11 +113,11 @@ fn generates_completions_and_man_pages() {
             .contains("complete -c steadfast")
     );
     let page = steadfast.run("man run");
-    assert!(page.stdout.contains(".TH steadfast-run 1"), "{page:?}");
+    page.assert_stdout_contains(".TH steadfast-run 1");
     assert!(steadfast.run("man").stdout.contains(".TH steadfast 1"));
     let unknown = steadfast.run("man rnu");
     assert_eq!(unknown.code, 2, "{unknown:?}");
-    assert!(unknown.stderr.contains("completions"), "{unknown:?}");
+    unknown.assert_stderr_contains("completions");
 }
 
 #[test]
@@ -144,21 +144,15 @@ fn certificates_reuse_the_authority_and_are_never_overwritten() {
     let steadfast = Steadfast::new();
     let output = steadfast.run("certificates --cluster shop --nodes 1,2 --out tls");
     assert_eq!(output.code, 0, "{output:?}");
-    assert!(output.stdout.contains("tls/n2.pem: n2.shop"), "{output:?}");
-    assert!(
-        output.stdout.contains("authority = \"tls/authority.pem\""),
-        "{output:?}"
-    );
+    output.assert_stdout_contains("tls/n2.pem: n2.shop");
+    output.assert_stdout_contains("authority = \"tls/authority.pem\"");
     let authority = fs::read(steadfast.path().join("tls/authority.pem")).unwrap();
     let rejected = steadfast.run("certificates --cluster shop --nodes 3,2 --out tls");
     assert_eq!(rejected.code, 2, "{rejected:?}");
-    assert!(
-        rejected.stderr.contains("tls/n2.pem already exists"),
-        "{rejected:?}"
-    );
+    rejected.assert_stderr_contains("tls/n2.pem already exists");
     assert_eq!(steadfast.run("certificates --nodes 3 --out tls").code, 0);
     let rejected = steadfast.run("certificates --cluster a_b --nodes 4");
-    assert!(rejected.stderr.contains("letters, digits"), "{rejected:?}");
+    rejected.assert_stderr_contains("letters, digits");
     let same = fs::read(steadfast.path().join("tls/authority.pem")).unwrap();
     assert_eq!(same, authority);
     let names = ["authority", "n1", "n2", "n3"];

@@ -33,13 +33,10 @@ fn partitions_drop_packets_in_a_network_namespace() {
     let output = steadfast.run(line);
     if output.code == 2 {
         // A system without `ip` or `nft`, or one that allows no namespaces.
-        assert!(
-            output.stderr.contains("cannot create a network namespace"),
-            "{output:?}"
-        );
+        output.assert_stderr_contains("cannot create a network namespace");
         return;
     }
-    let summary: serde_json::Value = serde_json::from_str(&output.stdout).unwrap();
+    let summary = output.json();
     let run = &summary["runs"][0];
     assert_eq!(run["outcome"], "passed", "{summary:#}");
     assert_eq!(run["faults"]["kinds"]["cut"], 1, "{summary:#}");
@@ -51,12 +48,12 @@ fn failing_real_run_writes_a_readable_trace() {
     let steadfast = Steadfast::new();
     let output = steadfast.run("run --world real commit_without_quorum --for 5s --out here");
     assert_eq!(output.code, 10, "{output:?}");
-    assert!(output.stdout.contains("raft_logs"), "{output:?}");
+    output.assert_stdout_contains("raft_logs");
     let files = steadfast.files();
     let trace = files.iter().find(|name| name.ends_with(".trace")).unwrap();
     let shown = steadfast.run(&format!("trace {trace}"));
     assert_eq!(shown.code, 0, "{shown:?}");
-    assert!(shown.stdout.contains("n1.1"), "{shown:?}");
+    shown.assert_stdout_contains("n1.1");
 }
 
 #[test]
@@ -78,10 +75,7 @@ fn unsupported_real_run_is_rejected_before_it_starts() {
         ("run --world elsewhere locks", "simulated, real"),
     ];
     for (line, reason) in cases {
-        let output = steadfast.run(line);
-        assert_eq!(output.code, 2, "{line}: {output:?}");
-        assert!(output.stderr.contains(reason), "{line}: {output:?}");
-        assert!(output.stdout.is_empty(), "{line}: {output:?}");
+        steadfast.assert_rejected(line, &[reason]);
     }
     assert!(steadfast.files().is_empty());
 }

@@ -14,11 +14,7 @@ fn capsule(steadfast: &Steadfast) -> Value {
         .iter()
         .find(|name| name.ends_with(".json"))
         .unwrap();
-    serde_json::from_str(&fs::read_to_string(steadfast.path().join(first)).unwrap()).unwrap()
-}
-
-fn write(steadfast: &Steadfast, name: &str, capsule: &Value) {
-    fs::write(steadfast.path().join(name), capsule.to_string()).unwrap();
+    serde_json::from_str(&steadfast.read(first)).unwrap()
 }
 
 #[test]
@@ -44,7 +40,7 @@ fn passing_seed_replays_with_the_same_digest() {
 fn capsule_replays_with_its_recorded_digest() {
     let steadfast = Steadfast::new();
     let capsule = capsule(&steadfast);
-    write(&steadfast, "same.json", &capsule);
+    steadfast.write("same.json", capsule.to_string());
     let output = steadfast.run("replay same.json");
     assert_eq!(output.code, 10, "{output:?}");
     let digest = capsule["digest"].as_str().unwrap();
@@ -61,14 +57,11 @@ fn diverging_replay_reports_the_first_different_event() {
     let steadfast = Steadfast::new();
     let mut capsule = capsule(&steadfast);
     capsule["digest"] = json!("0".repeat(32));
-    write(&steadfast, "other.json", &capsule);
+    steadfast.write("other.json", capsule.to_string());
     let output = steadfast.run("replay other.json");
     assert_eq!(output.code, 12, "{output:?}");
-    assert!(output.stdout.contains("diverged"), "{output:?}");
-    assert!(
-        output.stdout.contains("two runs diverged at record "),
-        "{output:?}"
-    );
+    output.assert_stdout_contains("diverged");
+    output.assert_stdout_contains("two runs diverged at record ");
     assert!(!output.stdout.contains("same digest"), "{output:?}");
 }
 
@@ -77,7 +70,7 @@ fn edited_plan_diverges_from_its_capsule() {
     let steadfast = Steadfast::new();
     let mut capsule = capsule(&steadfast);
     capsule["plan"]["scheduler_seed"] = json!(987_654);
-    write(&steadfast, "other.json", &capsule);
+    steadfast.write("other.json", capsule.to_string());
     assert_eq!(steadfast.run("replay other.json").code, 12);
 }
 
@@ -87,7 +80,7 @@ fn capsule_of_another_build_runs_without_a_digest_check() {
     let mut capsule = capsule(&steadfast);
     capsule["build"]["executable"] = json!("0".repeat(32));
     capsule["digest"] = json!("1".repeat(32));
-    write(&steadfast, "foreign.json", &capsule);
+    steadfast.write("foreign.json", capsule.to_string());
     let output = steadfast.run("replay foreign.json");
     assert_eq!(output.code, 10, "{output:?}");
     let outcome = capsule["outcome"].as_str().unwrap();
@@ -96,7 +89,7 @@ fn capsule_of_another_build_runs_without_a_digest_check() {
         "digest may differ",
         outcome,
     ] {
-        assert!(output.stderr.contains(word), "{word}: {output:?}");
+        output.assert_stderr_contains(word);
     }
     let quiet = steadfast.run("replay --any-build --watchdog 70 foreign.json");
     assert_eq!((quiet.code, quiet.stderr.as_str()), (10, ""), "{quiet:?}");
@@ -105,11 +98,11 @@ fn capsule_of_another_build_runs_without_a_digest_check() {
     assert!(quiet.stdout.ends_with(again), "{quiet:?}");
     // A plan that this build cannot read is reported with the build that wrote it.
     capsule["plan"]["weather"] = json!("fine");
-    write(&steadfast, "later.json", &capsule);
+    steadfast.write("later.json", capsule.to_string());
     let output = steadfast.run("replay later.json");
     assert_eq!(output.code, 2, "{output:?}");
     for word in ["build.executable is 0000", "weather", "hint: "] {
-        assert!(output.stderr.contains(word), "{word}: {output:?}");
+        output.assert_stderr_contains(word);
     }
 }
 
@@ -124,16 +117,13 @@ fn bare_plan_is_replayed() {
         "{output:?}"
     );
     let mut plan = capsule(&steadfast)["plan"].clone();
-    write(&steadfast, "plan.json", &plan);
+    steadfast.write("plan.json", plan.to_string());
     assert_eq!(steadfast.run("replay plan.json").code, 10);
     plan["topology"]["nodes"] = json!(0);
-    write(&steadfast, "empty.json", &plan);
+    steadfast.write("empty.json", plan.to_string());
     let output = steadfast.run("trace empty.json");
     assert_eq!(output.code, 2, "{output:?}");
-    assert!(
-        output.stderr.contains("empty.json: plan: a plan needs"),
-        "{output:?}"
-    );
+    output.assert_stderr_contains("empty.json: plan: a plan needs");
 }
 
 /// Files of commit 23b4237, which every later build reads.
@@ -142,10 +132,7 @@ fn released_files_are_still_readable() {
     let steadfast = Steadfast::new();
     let replayed = steadfast.run(&format!("replay {}", repository("released/capsule.json")));
     assert_eq!(replayed.code, 10, "{replayed:?}");
-    assert!(
-        replayed.stdout.contains("double_grant seed 0: violated"),
-        "{replayed:?}"
-    );
+    replayed.assert_stdout_contains("double_grant seed 0: violated");
     let trace = repository("released/trace.jsonl");
     let shown = steadfast.run(&format!("trace {trace}"));
     assert_eq!((shown.code, shown.stderr.as_str()), (0, ""), "{shown:?}");
@@ -160,7 +147,7 @@ fn files_are_read_in_any_supported_encoding() {
     let saved = |name: &str, text: &str| {
         let units = format!("\u{feff}{}", text.replace('\n', "\r\n"));
         let bytes: Vec<u8> = units.encode_utf16().flat_map(u16::to_le_bytes).collect();
-        fs::write(steadfast.path().join(name), bytes).unwrap();
+        steadfast.write(name, bytes);
     };
     let text = |file: &str| fs::read_to_string(repository(file)).unwrap();
     saved("capsule.json", &text("released/capsule.json"));

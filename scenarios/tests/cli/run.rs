@@ -4,7 +4,7 @@ use std::fs::{self, File};
 use std::io::{BufRead, BufReader, Read as _};
 use std::process::{Command, Stdio};
 
-use crate::harness::{Steadfast, decode};
+use crate::harness::{Steadfast, decode, send_signal};
 
 /// Maximum number of lines in a report.
 const LINES_MAX: usize = 40;
@@ -14,7 +14,7 @@ fn passing_sweep_writes_no_files() {
     let steadfast = Steadfast::new();
     let output = steadfast.run("run storm_one_for_all journal locks --seeds 0..4");
     assert_eq!(output.code, 0, "{output:?}");
-    assert!(output.stdout.contains("\npassed\n"), "{output:?}");
+    output.assert_stdout_contains("\npassed\n");
     assert!(output.stderr.is_empty(), "{output:?}");
     assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
 }
@@ -66,7 +66,7 @@ fn suggested_command_prints_a_failure_report() {
         let (_, suggested) = stdout.split_once(env!("CARGO_BIN_EXE_steadfast")).unwrap();
         let failed = steadfast.run(suggested.lines().next().unwrap());
         assert_eq!(failed.code, 10, "{failed:?}");
-        assert!(failed.stdout.contains("reproduce with:"), "{failed:?}");
+        failed.assert_stdout_contains("reproduce with:");
     }
 }
 
@@ -176,7 +176,7 @@ fn specimen_search_passes_only_if_every_search_catches() {
     // Some searches need more than one seed to catch this specimen.
     let output = steadfast.run("run --specimens swallowed_send_error --seeds 0..1");
     assert_eq!(output.code, 10, "{output:?}");
-    assert!(output.stdout.contains("not caught"), "{output:?}");
+    output.assert_stdout_contains("not caught");
     assert!(steadfast.files().is_empty());
 }
 
@@ -190,9 +190,7 @@ fn interrupted_sweep_prints_partial_results() {
     let mut stdout = BufReader::new(sweep.stdout.take().unwrap());
     let mut text = String::new();
     stdout.read_line(&mut text).unwrap();
-    let id = sweep.id().to_string();
-    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
-    assert!(sent.success());
+    send_signal(&sweep, "-INT");
     stdout.read_to_string(&mut text).unwrap();
     assert_eq!(sweep.wait().unwrap().code(), Some(10), "{text}");
     assert!(text.contains("INTERRUPTED after "), "{text}");
@@ -203,20 +201,16 @@ fn interrupted_sweep_prints_partial_results() {
 #[test]
 fn two_signals_in_quick_succession_still_print_the_summary() {
     let steadfast = Steadfast::new();
-    let mut command = steadfast.command("run journal --seeds 0..1000000 --jobs 1");
-    let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let sweep = sweep.spawn().unwrap();
+    let sweep = steadfast.spawn("run journal --seeds 0..1000000 --jobs 1");
     wait_for_handler(sweep.id(), 15);
     // A stopped process receives both signals together when it resumes. They must differ,
     // because pending signals of the same kind are merged.
-    let id = sweep.id().to_string();
     for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
-        let sent = Command::new("kill").args([signal, &id]).status().unwrap();
-        assert!(sent.success());
+        send_signal(&sweep, signal);
     }
     let output = decode(&sweep.wait_with_output().unwrap());
     assert_eq!(output.code, 130, "{output:?}");
-    assert!(output.stdout.contains("INTERRUPTED after "), "{output:?}");
+    output.assert_stdout_contains("INTERRUPTED after ");
 }
 
 /// Waits until the process has a handler for the signal.
@@ -236,17 +230,13 @@ fn wait_for_handler(process: u32, signal: u32) {
 #[test]
 fn interrupted_specimen_search_prints_partial_results() {
     let steadfast = Steadfast::new();
-    let mut command = steadfast.command("run --specimens --jobs 1");
-    let search = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-    let search = search.spawn().unwrap();
+    let search = steadfast.spawn("run --specimens --jobs 1");
     // SIGTERM is the last handler to be installed.
     wait_for_handler(search.id(), 15);
-    let id = search.id().to_string();
-    let sent = Command::new("kill").args(["-INT", &id]).status().unwrap();
-    assert!(sent.success());
+    send_signal(&search, "-INT");
     let output = decode(&search.wait_with_output().unwrap());
     assert_eq!(output.code, 130, "{output:?}");
-    assert!(output.stdout.contains("INTERRUPTED after "), "{output:?}");
+    output.assert_stdout_contains("INTERRUPTED after ");
     assert!(output.stdout.ends_with(" searches\n"), "{output:?}");
 }
 
@@ -268,12 +258,12 @@ fn unwritable_capsule_does_not_hide_a_failure() {
         "cannot be written",
         "hint: ",
     ] {
-        assert!(full.stderr.contains(part), "{part}: {full:?}");
+        full.assert_stderr_contains(part);
     }
     let free = steadfast.run(line);
     let failed = |stdout: &str| stdout.lines().last().map(str::to_owned);
     assert_eq!(failed(&full.stdout), failed(&free.stdout));
-    assert!(full.stdout.contains("orphans: "), "{full:?}");
+    full.assert_stdout_contains("orphans: ");
 }
 
 #[test]

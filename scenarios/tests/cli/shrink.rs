@@ -1,14 +1,8 @@
 //! `steadfast shrink`: smaller runs with the same failure.
 
-use std::fs;
-
 use serde_json::Value;
 
 use crate::harness::Steadfast;
-
-fn read(steadfast: &Steadfast, name: &str) -> String {
-    fs::read_to_string(steadfast.path().join(name)).unwrap()
-}
 
 #[test]
 fn failing_seed_shrinks_to_a_capsule_and_a_test() {
@@ -21,10 +15,10 @@ fn failing_seed_shrinks_to_a_capsule_and_a_test() {
         " faults became 1 after ",
         "\nregression test: capsules/swallowed_send_error-0-small.rs\n",
     ] {
-        assert!(output.stdout.contains(part), "{part}: {output:?}");
+        output.assert_stdout_contains(part);
     }
     let capsule = "capsules/swallowed_send_error-0-small.json";
-    let plan: Value = serde_json::from_str(&read(&steadfast, capsule)).unwrap();
+    let plan: Value = serde_json::from_str(&steadfast.read(capsule)).unwrap();
     assert_eq!(plan["plan"]["episodes"].as_array().unwrap().len(), 1);
     let replayed = steadfast.run(&format!("replay {capsule}"));
     assert_eq!(replayed.code, 10, "{replayed:?}");
@@ -33,10 +27,7 @@ fn failing_seed_shrinks_to_a_capsule_and_a_test() {
     let files = steadfast.files();
     let again = steadfast.run(&format!("shrink {capsule} --time 5s"));
     assert_eq!(again.code, 10, "{again:?}");
-    assert!(
-        again.stdout.contains("\n1 fault stayed after "),
-        "{again:?}"
-    );
+    again.assert_stdout_contains("\n1 fault stayed after ");
     assert_eq!(steadfast.files(), files);
 }
 
@@ -46,6 +37,6 @@ fn passing_seed_cannot_be_shrunk() {
     let output = steadfast.run("shrink node_crash --seed 5");
     assert_eq!(output.code, 2, "{output:?}");
     let text = "node_crash seed 5 passes, so there is nothing to shrink";
-    assert!(output.stderr.contains(text), "{output:?}");
+    output.assert_stderr_contains(text);
     assert!(steadfast.files().is_empty());
 }

@@ -2,11 +2,11 @@
 
 use std::fs;
 use std::path::Path;
-use std::process::{Command, Stdio};
+use std::process::Command;
 
 use serde_json::Value;
 
-use crate::harness::{Steadfast, decode};
+use crate::harness::{Steadfast, decode, send_signal};
 
 /// Two fast scenarios: one passes and one always fails.
 const SWEEP: &str = "run storm_one_for_all unsupervised_spawn --shrink 0 --format json";
@@ -40,17 +40,9 @@ fn merged_shards_equal_the_whole_sweep() {
     assert_eq!(whole["total"]["runs"], runs);
     let merged = steadfast.run("merge 3.journal 1.journal 2.journal --format json");
     assert_eq!(merged.code, 10, "{merged:?}");
-    let merged = serde_json::from_str(&merged.stdout).unwrap();
+    let merged = merged.json();
     assert_eq!(result(&merged), result(&whole));
-    let rejected = |line: &str, reason: &str| {
-        let output = steadfast.run(line);
-        assert_eq!(
-            (output.code, &*output.stdout),
-            (2, ""),
-            "{line}: {output:?}"
-        );
-        assert!(output.stderr.contains(reason), "{line}: {output:?}");
-    };
+    let rejected = |line: &str, reason: &str| steadfast.assert_rejected(line, &[reason]);
     rejected(
         "merge 1.journal 3.journal",
         "shard 2/3 of seeds 3..10 is missing",
@@ -60,21 +52,20 @@ fn merged_shards_equal_the_whole_sweep() {
         "they overlap",
     );
     rejected("merge 1.journal none.journal", "none.journal: ");
-    let text = fs::read_to_string(steadfast.path().join("2.journal")).unwrap();
-    let write = |name: &str, text: &str| fs::write(steadfast.path().join(name), text).unwrap();
+    let text = steadfast.read("2.journal");
     let executable = text.split("\"executable\":\"").nth(1).unwrap();
-    write(
+    steadfast.write(
         "foreign.journal",
-        &text.replace(&executable[..32], &"0".repeat(32)),
+        text.replace(&executable[..32], &"0".repeat(32)),
     );
     rejected(
         "merge 1.journal foreign.journal 3.journal",
         "the build in 1.journal: ",
     );
     let (header, _) = text.split_once('\n').unwrap();
-    write("begun.journal", &format!("{header}\n"));
+    steadfast.write("unfinished.journal", format!("{header}\n"));
     rejected(
-        "merge 1.journal begun.journal 3.journal",
+        "merge 1.journal unfinished.journal 3.journal",
         "is not finished: 0 of ",
     );
 }
@@ -125,25 +116,18 @@ fn sweep_resumes_after_a_signal() {
     let line = format!("{line} --journal the.journal");
     let path = steadfast.path().join("the.journal");
     for (signal, lines) in [("-KILL", 4), ("-INT", 12)] {
-        let mut command = steadfast.command(&format!("{line} --jobs 1"));
-        let sweep = command.stdout(Stdio::piped()).stderr(Stdio::piped());
-        let sweep = sweep.spawn().unwrap();
+        let sweep = steadfast.spawn(&format!("{line} --jobs 1"));
         wait_for_lines(&path, lines);
         // The journal is locked against a second sweep.
         if signal == "-INT" {
             let other = steadfast.run(&line);
             assert_eq!(other.code, 2, "{other:?}");
-            assert!(
-                other.stderr.contains("locked by another sweep"),
-                "{other:?}"
-            );
+            other.assert_stderr_contains("locked by another sweep");
         }
-        let id = sweep.id().to_string();
-        let sent = Command::new("kill").args([signal, &id]).status().unwrap();
-        assert!(sent.success());
+        send_signal(&sweep, signal);
         let output = sweep.wait_with_output().unwrap();
         if signal == "-INT" {
-            let summary: Value = serde_json::from_str(&decode(&output).stdout).unwrap();
+            let summary = decode(&output).json();
             assert_eq!(summary["interrupted_of"], 80);
         }
     }
@@ -158,10 +142,7 @@ fn foreign_journal_is_rejected_and_unchanged() {
     fs::write(&path, "my notes").unwrap();
     let output = run("node_crash --seeds 0..2");
     assert_eq!(output.code, 2, "{output:?}");
-    assert!(
-        output.stderr.contains("the.journal is not a journal"),
-        "{output:?}"
-    );
+    output.assert_stderr_contains("the.journal is not a journal");
     assert_eq!(fs::read_to_string(&path).unwrap(), "my notes");
     fs::remove_file(&path).unwrap();
     assert_eq!(run("node_crash --seeds 0..2").code, 0);
@@ -178,7 +159,7 @@ fn foreign_journal_is_rejected_and_unchanged() {
     ] {
         let output = run(line);
         assert_eq!(output.code, 2, "{output:?}");
-        assert!(output.stderr.contains(what), "{what}: {output:?}");
+        output.assert_stderr_contains(what);
     }
 }
 
@@ -216,11 +197,7 @@ fn slurm_script_runs_one_shard_per_task() {
     let steadfast = Steadfast::new();
     let program = Path::new(env!("CARGO_BIN_EXE_steadfast"));
     let script = Path::new(env!("CARGO_MANIFEST_DIR")).join("deploy/slurm.sh");
-    fs::write(
-        steadfast.path().join("steadfast.toml"),
-        "scenarios = ['journal']",
-    )
-    .unwrap();
+    steadfast.write("steadfast.toml", "scenarios = ['journal']");
     for task in ["1", "2"] {
         let mut command = Command::new("bash");
         command

@@ -2,7 +2,6 @@
 
 use std::fs;
 use std::io::{BufRead, BufReader};
-use std::process::Stdio;
 
 use crate::harness::{Steadfast, decode};
 
@@ -48,13 +47,13 @@ fn trace_file_renders_like_its_run() {
         shown.stdout,
         steadfast.run("trace node_crash --seed 5").stdout
     );
-    let text = fs::read_to_string(steadfast.path().join("trace.json")).unwrap();
+    let text = steadfast.read("trace.json");
     assert_eq!(steadfast.run("trace trace.json --format json").stdout, text);
     // A truncated file is rejected.
-    fs::write(steadfast.path().join("cut.json"), &text[..text.len() / 2]).unwrap();
+    steadfast.write("cut.json", &text[..text.len() / 2]);
     let cut = steadfast.run("trace cut.json");
     assert_eq!(cut.code, 2, "{cut:?}");
-    assert!(cut.stderr.contains("trace file cut.json: line "), "{cut:?}");
+    cut.assert_stderr_contains("trace file cut.json: line ");
 }
 
 #[test]
@@ -64,10 +63,7 @@ fn no_file_is_overwritten() {
     fs::write(&path, "mine").unwrap();
     let output = steadfast.run("trace node_crash --seed 5 --output mine.txt");
     assert_eq!(output.code, 2, "{output:?}");
-    assert!(
-        output.stderr.contains("mine.txt cannot be written"),
-        "{output:?}"
-    );
+    output.assert_stderr_contains("mine.txt cannot be written");
     assert_eq!(fs::read_to_string(&path).unwrap(), "mine");
 }
 
@@ -87,12 +83,7 @@ fn closed_pipe_exits_quietly() {
         "trace node_crash --seed 5 --format json",
         "list",
     ] {
-        let mut command = steadfast.command(line);
-        let mut process = command
-            .stdout(Stdio::piped())
-            .stderr(Stdio::piped())
-            .spawn()
-            .unwrap();
+        let mut process = steadfast.spawn(line);
         let mut first = String::new();
         let mut stdout = BufReader::with_capacity(1, process.stdout.take().unwrap());
         stdout.read_line(&mut first).unwrap();
@@ -146,9 +137,7 @@ fn filters_select_events_and_errors_list_valid_values() {
         ("--format stable --node world", "does not support"),
         ("--format json --node n1", "a trace file must be complete"),
     ] {
-        let output = steadfast.run(&format!("trace run.json {filter}"));
-        assert_eq!(output.code, 2, "{filter}: {output:?}");
-        assert!(output.stderr.contains(what), "{filter}: {output:?}");
+        steadfast.assert_rejected(&format!("trace run.json {filter}"), &[what]);
     }
 }
 
