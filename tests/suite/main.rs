@@ -3,6 +3,7 @@
 mod conformance;
 mod coordination_traces;
 mod damaged_files;
+mod determinism;
 mod public_items;
 mod registry_traces;
 mod seeds;

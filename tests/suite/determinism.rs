@@ -20,69 +20,69 @@ use steadfast_sim::trace::Digest;
 const SEEDS: u64 = 1;
 
 /// A scenario's name, a seed, the digest and the key of the outcome.
-type Line = (String, u64, Digest, String);
+type RunSummary = (String, u64, Digest, String);
 
 fn watchdog() -> Watchdog {
     Watchdog::new(Duration::from_secs(120))
 }
 
 /// Runs each seed in its own inner process.
-fn alone(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<Line> {
+fn run_separately(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);
-        let mut lines = Vec::new();
+        let mut runs = Vec::new();
         for scenario in scenarios() {
             for seed in 0..SEEDS {
                 let source = Source::Seed(seed);
                 let planned = run_isolated(&*scenario, source, Keep::Report, watchdog()).unwrap();
                 let report = planned.run.report;
                 let name = scenario.name().to_owned();
-                lines.push((name, seed, report.digest, report.outcome.key()));
+                runs.push((name, seed, report.digest, report.outcome.key()));
             }
         }
-        lines
+        runs
     })
     .unwrap()
 }
 
 /// Runs all seeds in one sweep, in one inner process.
-fn together(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec<Line> {
+fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec<RunSummary> {
     relay(|_| {
-        let mut lines = Vec::new();
+        let mut runs = Vec::new();
         let scenarios = scenarios();
         let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
         let sweep = Sweep::new(scenarios, jobs, watchdog());
-        let take = |result: steadfast_sim::sweep::SeedResult| {
+        let record = |result: steadfast_sim::sweep::SeedResult| {
             let report = result.planned.run.report;
             let name = names[result.scenario].to_owned();
-            lines.push((name, result.seed, report.digest, report.outcome.key()));
+            runs.push((name, result.seed, report.digest, report.outcome.key()));
             ControlFlow::Continue(())
         };
         let seeds = Seeds::new(0..SEEDS).unwrap();
-        sweep.run(seeds, |_| (), take).unwrap();
-        lines
+        sweep.run(seeds, |_| (), record).unwrap();
+        runs
     })
     .unwrap()
 }
 
 /// Compares the runs of `scenarios`.
 fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) {
-    let expected = alone(scenarios);
+    let expected = run_separately(scenarios);
     assert_eq!(expected.len() as u64, scenarios().len() as u64 * SEEDS);
     assert_eq!(
-        together(scenarios, 2),
+        run_in_a_sweep(scenarios, 2),
         expected,
         "in another process, in a batch, with two jobs"
     );
 }
 
 #[test]
-fn a_seed_of_a_scenario_is_the_same_run_everywhere() {
+fn scenario_digests_match_alone_and_in_a_sweep() {
     compare(catalogue);
 }
 
 #[test]
-fn a_seed_of_a_specimen_is_the_same_run_everywhere() {
+fn specimen_digests_match_alone_and_in_a_sweep() {
     compare(|| {
         let specimens = specimens().into_iter();
         specimens.map(|specimen| specimen.scenario).collect()
