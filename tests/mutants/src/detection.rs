@@ -1,4 +1,4 @@
-//! Finds out which mutants make a run fail, by group testing.
+//! Detects the mutants that make a run fail, by group testing.
 //!
 //! Mutants that are not caught yet are switched on together, so that all survivors cost one
 //! sweep. A mutant counts as caught only if a run fails with it alone and passes without it.
@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::thread;
 
-use super::copy::Trouble;
+use super::error::ToolError;
 
 /// Maximum number of runs per step.
 const BATCH: usize = 200;
@@ -93,7 +93,7 @@ pub(crate) struct Detector<'a, F> {
     pub(crate) findings: Findings,
 }
 
-impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
+impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, ToolError> + Sync> Detector<'a, F> {
     pub(crate) fn new(
         scenarios: &'a [(String, u64)],
         mutants: &[u32],
@@ -121,8 +121,8 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         self.pending.iter().map(|run| run.seed).min()
     }
 
-    /// Does the next runs with seeds below `seeds`, up to the first that fails.
-    pub(crate) fn step(&mut self, seeds: u64) -> Result<(), Trouble> {
+    /// Executes the next runs with seeds below `seeds`, up to the first that fails.
+    pub(crate) fn step(&mut self, seeds: u64) -> Result<(), ToolError> {
         let (mut ahead, mut runs) = (self.pending.clone(), Vec::new());
         while runs.len() < BATCH
             && let Some(run) = ahead.pop_first()
@@ -145,16 +145,19 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         Ok(())
     }
 
-    /// Finds out which mutants of a failed run make it fail, and decides what is run next.
-    fn attribute(&mut self, run: Run<'a>, reached: &BTreeSet<u32>) -> Result<(), Trouble> {
-        let healthy = (self.run)(&run.with(&[]))?;
-        if let Some(key) = healthy.failure {
+    /// Identifies the mutants that caused a failure, and schedules the next runs.
+    fn attribute(&mut self, run: Run<'a>, reached: &BTreeSet<u32>) -> Result<(), ToolError> {
+        let baseline = (self.run)(&run.with(&[]))?;
+        if let Some(key) = baseline.failure {
             self.findings.false_alarms.push(Failure::new(&run, key));
             self.pending.insert(run.next());
             return Ok(());
         }
         // A single mutant affects only runs that reach its code.
-        let suspects = run.mutants.iter().filter(|it| healthy.reached.contains(it));
+        let suspects = run
+            .mutants
+            .iter()
+            .filter(|it| baseline.reached.contains(it));
         let culprits = self.culprits(&run, &Vec::from_iter(suspects.copied()))?;
         if culprits.is_empty() {
             self.split(&run, reached);
@@ -178,8 +181,12 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
 
     /// Returns the runs that fail with a single suspect. Small groups are tried first;
     /// members of passing groups are tried only if that finds no culprit.
-    fn culprits(&self, run: &Run<'a>, suspects: &[u32]) -> Result<Vec<(Run<'a>, String)>, Trouble> {
-        let failing = |mutants: &[u32], size: usize| -> Result<Vec<_>, Trouble> {
+    fn culprits(
+        &self,
+        run: &Run<'a>,
+        suspects: &[u32],
+    ) -> Result<Vec<(Run<'a>, String)>, ToolError> {
+        let failing = |mutants: &[u32], size: usize| -> Result<Vec<_>, ToolError> {
             let runs: Vec<_> = mutants.chunks(size).map(|group| run.with(group)).collect();
             let results = self.run_all(&runs, false)?;
             let all = runs.into_iter().zip(results);
@@ -213,8 +220,8 @@ impl<'a, F: Fn(&Run<'_>) -> Result<RunResult, Trouble> + Sync> Detector<'a, F> {
         self.pending.extend([run.with(&half), rest]);
     }
 
-    /// The results in the order of the runs; with `fail_fast`, up to the first failure.
-    fn run_all(&self, runs: &[Run<'_>], fail_fast: bool) -> Result<Vec<RunResult>, Trouble> {
+    /// Returns the results in run order; with `fail_fast`, up to the first failure.
+    fn run_all(&self, runs: &[Run<'_>], fail_fast: bool) -> Result<Vec<RunResult>, ToolError> {
         let (next, end) = (AtomicUsize::new(0), AtomicUsize::new(runs.len()));
         let work = || {
             let mut results = Vec::new();
@@ -281,7 +288,7 @@ mod tests {
     }
 
     #[test]
-    fn each_mutant_is_caught_by_its_first_seed_whatever_the_number_of_jobs() {
+    fn mutants_are_caught_by_their_first_seed_with_any_number_of_jobs() {
         for jobs in [1, 4] {
             let (findings, _) = detect(jobs, |run| {
                 let on = |mutant| run.mutants.contains(&mutant);
@@ -301,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_fails_without_mutants_catches_none() {
+    fn failure_without_mutants_is_a_false_alarm() {
         let (findings, _) = detect(2, |run| run.scenario == "b" && run.seed == 3);
         assert_eq!(caught(&findings), []);
         let alarms = findings.false_alarms.iter();

@@ -4,27 +4,29 @@
 #![allow(
     clippy::print_stdout,
     clippy::print_stderr,
-    reason = "a command for people: its result goes to standard output, its progress beside it"
+    reason = "the tool prints its report to standard output and its progress to standard error"
 )]
 
-mod copy;
 mod detection;
 mod driver;
+mod error;
 mod mutant;
 mod mutation;
 mod reasons;
 mod report;
 mod sample;
+mod workspace;
 
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 
 use clap::Parser;
 
-use copy::{Copy, Trouble};
 use detection::{Detector, Findings};
 use driver::Driver;
+use error::{ToolError, file_error};
 use reasons::Reasons;
+use workspace::Workspace;
 
 /// Interval between progress reports, in seconds.
 const PROGRESS_SECONDS: u64 = 30;
@@ -82,39 +84,39 @@ fn main() -> ExitCode {
     }
 }
 
-fn run(arguments: &Arguments) -> Result<(), Trouble> {
+fn run(arguments: &Arguments) -> Result<(), ToolError> {
     let repository = Path::new(env!("CARGO_MANIFEST_DIR")).join("../..");
-    std::fs::create_dir_all(&arguments.folder).map_err(copy::at(&arguments.folder))?;
+    std::fs::create_dir_all(&arguments.folder).map_err(file_error(&arguments.folder))?;
     let folder = arguments
         .folder
         .canonicalize()
-        .map_err(copy::at(&arguments.folder))?;
+        .map_err(file_error(&arguments.folder))?;
     let equivalent = Reasons::read(&repository.join("tests/mutants/equivalent.toml"))?;
     let survivors = Reasons::read(&repository.join("tests/mutants/survivors.toml"))?;
-    let mut copy = Copy::new(&repository, &folder)?;
-    let all = copy.mutants.clone();
-    let mut drawn = sample::drawn(&all, arguments);
-    if drawn.is_empty() {
-        return Err(Trouble::NoMutants);
+    let mut workspace = Workspace::new(&repository, &folder)?;
+    let all = workspace.mutants.clone();
+    let mut selected = sample::select(&all, arguments);
+    if selected.is_empty() {
+        return Err(ToolError::NoMutants);
     }
-    let compiled = sample::always_compiled(&all).chain(drawn.iter().copied());
-    copy.retain(&compiled.map(|mutant| mutant.number).collect());
+    let compiled = sample::always_compiled(&all).chain(selected.iter().copied());
+    workspace.retain(&compiled.map(|mutant| mutant.number).collect());
     let driver = Driver(match arguments.built {
-        true => copy.built()?,
-        false => copy.build()?,
+        true => workspace.built()?,
+        false => workspace.build()?,
     });
-    let count = drawn.len();
-    drawn.retain(|mutant| copy.has(mutant));
+    let count = selected.len();
+    selected.retain(|mutant| workspace.has(mutant));
     println!(
         "{} mutants, {count} with those that do not compile",
-        drawn.len()
+        selected.len()
     );
     if arguments.unreached {
-        report::print_unreached(&drawn, &detect(&driver, &[], arguments)?);
+        report::print_unreached(&selected, &detect(&driver, &[], arguments)?);
     } else {
-        let numbers: Vec<u32> = drawn.iter().map(|mutant| mutant.number).collect();
+        let numbers: Vec<u32> = selected.iter().map(|mutant| mutant.number).collect();
         let findings = detect(&driver, &numbers, arguments)?;
-        report::print(&drawn, &findings, &equivalent, &survivors);
+        report::print(&selected, &findings, &equivalent, &survivors);
     }
     Ok(())
 }
@@ -124,19 +126,19 @@ fn run(arguments: &Arguments) -> Result<(), Trouble> {
     clippy::disallowed_types,
     reason = "--seconds counts real time"
 )]
-fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Findings, Trouble> {
+fn detect(driver: &Driver, mutants: &[u32], arguments: &Arguments) -> Result<Findings, ToolError> {
     let mut scenarios = driver.scenarios()?;
     let named = &arguments.scenario;
     scenarios.retain(|(it, _)| named.is_empty() || named.iter().any(|named| it.starts_with(named)));
     if scenarios.is_empty() {
-        return Err(Trouble::NoScenarios);
+        return Err(ToolError::NoScenarios);
     }
     let mut detector = Detector::new(&scenarios, mutants, arguments.jobs, |run| driver.run(run));
     let limit = arguments.seconds.saturating_mul(mutants.len() as u64);
-    let begun = std::time::Instant::now();
+    let start = std::time::Instant::now();
     let mut printed = 0;
     while let Some(seeds) = detector.seeds().filter(|seeds| *seeds < arguments.seeds) {
-        let (caught, seconds) = (detector.findings.caught.len(), begun.elapsed().as_secs());
+        let (caught, seconds) = (detector.findings.caught.len(), start.elapsed().as_secs());
         if limit > 0 && seconds >= limit {
             println!("the time of --seconds is up; the slowest scenario has had {seeds} seeds");
             break;

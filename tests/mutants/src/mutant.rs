@@ -1,4 +1,4 @@
-//! A copy of the source that holds many mutants, which are switched on when it runs.
+//! Plants mutants in a source file. Each can be enabled at run time.
 
 use std::fmt::{self, Write as _};
 use std::ops::Range;
@@ -28,11 +28,11 @@ impl fmt::Display for Mutant {
     }
 }
 
-/// A source file with mutants, and where each is in it.
+/// A source file with planted mutants.
 pub(crate) struct MutatedFile {
     pub(crate) text: String,
     /// The number of each mutant, with its bytes in the text.
-    pub(crate) places: Vec<(u32, Range<usize>)>,
+    pub(crate) ranges: Vec<(u32, Range<usize>)>,
 }
 
 /// Applies numbered mutations to their source.
@@ -57,7 +57,7 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
     edits.sort_by_key(|(at, order, ..)| (*at, *order));
     let mut text = String::with_capacity(source.len() * 2);
     let mut starts: Vec<(u32, usize)> = Vec::new();
-    let mut places = Vec::new();
+    let mut ranges = Vec::new();
     let mut done = 0;
     for (at, _, number, edit) in edits {
         text.push_str(&source[done..at]);
@@ -69,22 +69,22 @@ pub(crate) fn plant(source: &str, mutations: &[(u32, Mutation)]) -> MutatedFile 
         text.push_str(&edit.text.replace(NUMBER, &number.to_string()));
         if let Some(known) = known.filter(|_| edit.closes) {
             let (number, start) = starts.swap_remove(known);
-            places.push((number, start..text.len()));
+            ranges.push((number, start..text.len()));
         }
     }
     text.push_str(&source[done..]);
     // A plain replacement has no closing edit.
-    places.extend(
+    ranges.extend(
         starts
             .into_iter()
             .map(|(number, start)| (number, start..start + 80)),
     );
-    MutatedFile { text, places }
+    MutatedFile { text, ranges }
 }
 
 /// Returns the source of the module that mutants query to see whether they are enabled.
 pub(crate) fn module(count: u32) -> String {
-    let mut text = include_str!("chosen.rs.txt").to_owned();
-    writeln!(text, "const COUNT: usize = {};", count + 1).expect("a string takes any text");
+    let mut text = include_str!("switches.rs.txt").to_owned();
+    writeln!(text, "const COUNT: usize = {};", count + 1).expect("writing to a String cannot fail");
     text
 }

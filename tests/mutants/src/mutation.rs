@@ -2,7 +2,7 @@
 
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "syn knows many expressions in which nothing is planted"
+    reason = "most kinds of expression are not mutated"
 )]
 
 use std::ops::Range;
@@ -20,13 +20,13 @@ use syn::{
 pub(crate) enum Kind {
     /// A condition is negated.
     Negated,
-    /// `<` is `<=`, or the like.
+    /// A comparison gains or loses its equality: `<` becomes `<=`.
     Boundary,
-    /// `&&` is `||`, or the other way round.
+    /// `&&` becomes `||`, or the reverse.
     Connective,
     /// A statement is left out.
     Omitted,
-    /// `Some(…)` is `None`.
+    /// `Some(…)` becomes `None`.
     Nothing,
     /// One is not added or subtracted.
     OffByOne,
@@ -91,7 +91,7 @@ impl Finder {
         });
     }
 
-    /// Puts an expression between two texts.
+    /// Adds a mutation that inserts text before and after `span`.
     fn wrap(&mut self, kind: Kind, span: Span, before: &str, after: &str) {
         let range = span.byte_range();
         let edits = vec![
@@ -125,7 +125,7 @@ fn closing(at: usize, text: &str) -> Edit {
     }
 }
 
-const fn instead(range: Range<usize>, text: String) -> Edit {
+const fn replacement(range: Range<usize>, text: String) -> Edit {
     Edit {
         range,
         closes: false,
@@ -133,7 +133,7 @@ const fn instead(range: Range<usize>, text: String) -> Edit {
     }
 }
 
-/// Whether an expression binds names by `let`, which stands only in a condition itself.
+/// Returns whether a condition contains `let`, which cannot be wrapped in parentheses.
 fn has_let(expression: &Expr) -> bool {
     match expression {
         Expr::Let(_) => true,
@@ -195,14 +195,14 @@ impl<'a> Visit<'a> for Finder {
 
     /// Skips formatting impls.
     fn visit_item_impl(&mut self, item: &'a ItemImpl) {
-        let of_text = item.trait_.as_ref().is_some_and(|(_, path, _)| {
+        let is_formatting = item.trait_.as_ref().is_some_and(|(_, path, _)| {
             let name = path
                 .segments
                 .last()
                 .map(|segment| segment.ident.to_string());
             matches!(name.as_deref(), Some("Debug" | "Display" | "Error"))
         });
-        if !of_text && !is_for_tests(&item.attrs) {
+        if !is_formatting && !is_for_tests(&item.attrs) {
             visit::visit_item_impl(self, item);
         }
     }
@@ -249,7 +249,7 @@ impl<'a> Visit<'a> for Finder {
         if let Some(comparison) = comparison {
             let edits = vec![
                 opening(from, format!("crate::mutant::{comparison}({NUMBER}, &(")),
-                instead(operator.clone(), "), &(".to_owned()),
+                replacement(operator.clone(), "), &(".to_owned()),
                 closing(to, "))"),
             ];
             self.add(Kind::Boundary, item.span(), edits);
@@ -260,7 +260,7 @@ impl<'a> Visit<'a> for Finder {
             let chosen = format!("; if left == (crate::mutant::on({NUMBER}) != {normal}) {{");
             let edits = vec![
                 opening(from, "({ let left: bool = ".to_owned()),
-                instead(operator, chosen),
+                replacement(operator, chosen),
                 closing(to, "} else { left } })"),
             ];
             self.add(Kind::Connective, item.span(), edits);
@@ -273,7 +273,7 @@ impl<'a> Visit<'a> for Finder {
             && number.base10_digits() == "1"
         {
             let text = format!("(if crate::mutant::on({NUMBER}) {{ 0 }} else {{ {number} }})");
-            let edits = vec![instead(number.span().byte_range(), text)];
+            let edits = vec![replacement(number.span().byte_range(), text)];
             self.add(Kind::OffByOne, item.span(), edits);
         }
         visit::visit_expr_binary(self, item);

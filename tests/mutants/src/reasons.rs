@@ -5,19 +5,19 @@ use std::path::{Path, PathBuf};
 
 use serde::Deserialize;
 
-use super::copy::{Trouble, at};
+use super::error::{ToolError, file_error};
 use super::mutant::Mutant;
 
 /// The list of known survivors.
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Reasons {
-    mutant: Vec<Known>,
+    mutant: Vec<Entry>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Known {
+struct Entry {
     file: PathBuf,
     /// The kind, as printed in the report.
     kind: String,
@@ -30,31 +30,31 @@ struct Known {
 }
 
 impl Reasons {
-    pub(crate) fn read(path: &Path) -> Result<Self, Trouble> {
-        let text = fs::read_to_string(path).map_err(at(path))?;
-        let list: Self = toml::from_str(&text).map_err(|error| Trouble::List {
+    pub(crate) fn read(path: &Path) -> Result<Self, ToolError> {
+        let text = fs::read_to_string(path).map_err(file_error(path))?;
+        let list: Self = toml::from_str(&text).map_err(|error| ToolError::List {
             path: path.to_owned(),
             text: error.to_string(),
         })?;
-        match list.mutant.iter().find(|known| known.reason.is_empty()) {
+        match list.mutant.iter().find(|entry| entry.reason.is_empty()) {
             None => Ok(list),
-            Some(known) => Err(Trouble::List {
+            Some(entry) => Err(ToolError::List {
                 path: path.to_owned(),
-                text: format!("{:?} has no reason", known.original),
+                text: format!("{:?} has no reason", entry.original),
             }),
         }
     }
 
     pub(crate) fn of(&self, mutant: &Mutant) -> Option<&str> {
-        let known = self.mutant.iter().find(|known| {
-            known.file == mutant.file
-                && known.kind == format!("{:?}", mutant.kind)
-                && mutant.original.starts_with(&known.original)
-                && known
+        let entry = self.mutant.iter().find(|entry| {
+            entry.file == mutant.file
+                && entry.kind == format!("{:?}", mutant.kind)
+                && mutant.original.starts_with(&entry.original)
+                && entry
                     .function
                     .as_ref()
                     .is_none_or(|it| *it == mutant.function)
         });
-        known.map(|known| &*known.reason)
+        entry.map(|entry| &*entry.reason)
     }
 }

@@ -33,7 +33,7 @@ pub(crate) fn print(
     for mutant in mutants {
         let counts = domains.entry(&mutant.domain).or_default();
         let reason = survivors.of(mutant).unwrap_or("no reason is known");
-        let (word, how) = if let Some(failure) = findings.caught.get(&mutant.number) {
+        let (word, detail) = if let Some(failure) = findings.caught.get(&mutant.number) {
             counts.caught.push(failure.seed + 1);
             if equivalent.of(mutant).or(survivors.of(mutant)).is_some() {
                 eprintln!("warning: caught, but listed with a reason to survive: {mutant}");
@@ -49,7 +49,10 @@ pub(crate) fn print(
             counts.unreached += 1;
             ("SURVIVED", format!("not reached: {reason}"))
         };
-        println!("{word} {mutant}\n         {how} (mutant {})", mutant.number);
+        println!(
+            "{word} {mutant}\n         {detail} (mutant {})",
+            mutant.number
+        );
     }
     println!("\nDOMAIN          MUTANTS   CAUGHT  MEDIAN SEEDS  EQUIVALENT  MISSED  UNREACHED");
     let mut all = Counts::default();

@@ -10,18 +10,18 @@ use super::mutant::Mutant;
 /// Mutants per domain in every build, so that the first samples share one build.
 const COMPILED: usize = 120;
 
-/// The mutants of each domain, in an order that looks random and changes little with the source.
+/// Returns the mutants of each domain in a pseudorandom order that is stable under most edits.
 fn shuffled(mutants: &[Mutant]) -> impl Iterator<Item = Vec<&Mutant>> {
     let mut domains: BTreeMap<&str, BTreeMap<u64, &Mutant>> = BTreeMap::new();
     for mutant in mutants {
         let domain = domains.entry(&mutant.domain).or_default();
         let text = format!("{:?}{:?}{}", mutant.file, mutant.kind, mutant.original);
-        let mut place = xxh3_64(text.as_bytes());
+        let mut hash = xxh3_64(text.as_bytes());
         // Scatter identical statements of a file so that they are not sampled together.
-        while domain.contains_key(&place) {
-            place = xxh3_64(&place.to_le_bytes());
+        while domain.contains_key(&hash) {
+            hash = xxh3_64(&hash.to_le_bytes());
         }
-        domain.insert(place, mutant);
+        domain.insert(hash, mutant);
     }
     domains
         .into_values()
@@ -35,27 +35,26 @@ fn is_selected(mutant: &Mutant, arguments: &Arguments) -> bool {
 }
 
 /// Returns the mutants to run, if they compile. Different samples are disjoint.
-pub(crate) fn drawn<'a>(all: &'a [Mutant], arguments: &Arguments) -> Vec<&'a Mutant> {
-    let mut drawn: Vec<_> = if arguments.unreached || !arguments.only.is_empty() {
+pub(crate) fn select<'a>(all: &'a [Mutant], arguments: &Arguments) -> Vec<&'a Mutant> {
+    let mut selected: Vec<_> = if arguments.unreached || !arguments.only.is_empty() {
         all.iter().collect()
     } else {
-        let is_drawn = |place: usize| {
-            place
-                .checked_div(arguments.each)
+        let is_sampled = |rank: usize| {
+            rank.checked_div(arguments.each)
                 .is_some_and(|draw| arguments.draw.contains(&draw))
         };
-        let places = shuffled(all).flat_map(|domain| domain.into_iter().enumerate());
-        places
-            .filter(|(place, _)| is_drawn(*place))
+        let ranked = shuffled(all).flat_map(|domain| domain.into_iter().enumerate());
+        ranked
+            .filter(|(rank, _)| is_sampled(*rank))
             .map(|(_, mutant)| mutant)
             .collect()
     };
-    drawn.retain(|mutant| is_selected(mutant, arguments));
-    drawn.sort_by_key(|mutant| mutant.number);
-    drawn
+    selected.retain(|mutant| is_selected(mutant, arguments));
+    selected.sort_by_key(|mutant| mutant.number);
+    selected
 }
 
-/// The mutants that every build has.
+/// Returns the mutants that are in every build.
 pub(crate) fn always_compiled(all: &[Mutant]) -> impl Iterator<Item = &Mutant> {
     shuffled(all).flat_map(|domain| domain.into_iter().take(COMPILED))
 }
@@ -70,7 +69,7 @@ mod tests {
     use crate::mutation::Kind;
 
     #[test]
-    fn draws_take_equally_many_of_each_domain_and_have_none_in_common() {
+    fn samples_are_disjoint_and_balanced_across_domains() {
         let all = Vec::from_iter((1..=40).map(|number| Mutant {
             number,
             domain: if number <= 10 { "small" } else { "large" }.to_owned(),
@@ -82,7 +81,7 @@ mod tests {
         }));
         let [first, second] = ["0", "1"].map(|draw| {
             let arguments = Arguments::parse_from(["mutants", "--each", "5", "--draw", draw]);
-            BTreeSet::from_iter(drawn(&all, &arguments).iter().map(|it| it.number))
+            BTreeSet::from_iter(select(&all, &arguments).iter().map(|it| it.number))
         });
         for draw in [&first, &second] {
             assert_eq!((draw.range(..=10).count(), draw.len()), (5, 10));

@@ -1,14 +1,15 @@
 //! Creates and builds the copy of the repository that contains the mutants.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
 use std::ops::Range;
 use std::path::{Path, PathBuf};
 use std::process::Command;
-use std::{fs, io};
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::error::{ToolError, file_error, output};
 use super::mutant::{Mutant, module, plant};
 use super::mutation::{Mutation, mutations};
 
@@ -33,7 +34,7 @@ const SKIPPED: [(&str, &str); 13] = [
     ("core/src/store/etcd/client", "no simulation runs it"),
     ("core/src/status", "no scenario uses it"),
     ("core/src/system", "no scenario uses it"),
-    ("core/src/telemetry", "texts for logs"),
+    ("core/src/telemetry", "log messages"),
     ("core/src/testing", "tests"),
     ("core/src/store/between.rs", "tests"),
     ("core/src/store/machine/model.rs", "tests"),
@@ -41,66 +42,40 @@ const SKIPPED: [(&str, &str); 13] = [
     ("core/src/lib.rs", "no code"),
 ];
 
-/// An error of the tool itself.
-#[derive(Debug, thiserror::Error)]
-pub(crate) enum Trouble {
-    #[error("{path}: {source}")]
-    File { path: PathBuf, source: io::Error },
-    #[error("{path} is not Rust: {source}")]
-    Syntax { path: PathBuf, source: syn::Error },
-    #[error("{path}: {text}")]
-    List { path: PathBuf, text: String },
-    #[error("the last build has other code or other mutants in {path}; run without --built")]
-    Outdated { path: PathBuf },
-    #[error("no mutant is selected; check the domains, --only, --each and --draw")]
-    NoMutants,
-    #[error("no scenario begins as --scenario says; `steadfast list` has their names")]
-    NoScenarios,
-    #[error("{what} failed: {text}")]
-    Command { what: String, text: String },
-}
-
-pub(crate) fn at(path: &Path) -> impl FnOnce(io::Error) -> Trouble + '_ {
-    move |source| Trouble::File {
-        path: path.to_owned(),
-        source,
-    }
-}
-
-/// The copy, with its mutants.
-pub(crate) struct Copy {
+/// A copy of the repository that contains the mutants.
+pub(crate) struct Workspace {
     root: PathBuf,
     target: PathBuf,
     /// All mutants, including those that are not compiled in.
     pub(crate) mutants: Vec<Mutant>,
     /// Each file's source and the mutations applied to it.
     sources: BTreeMap<PathBuf, (String, Vec<(u32, Mutation)>)>,
-    refused: BTreeMap<PathBuf, Refused>,
+    rejected: BTreeMap<PathBuf, Rejected>,
 }
 
 /// The mutants of a file that did not compile.
 #[derive(Default, Serialize, Deserialize)]
-struct Refused {
+struct Rejected {
     /// A hash of the source file.
     source: u64,
     /// The kind and start offset of each mutant.
     starts: Vec<(u8, usize)>,
 }
 
-impl Copy {
-    /// Copies the repository into a folder and finds every mutant there is.
-    pub(crate) fn new(repository: &Path, folder: &Path) -> Result<Self, Trouble> {
+impl Workspace {
+    /// Copies the repository into a folder and finds all mutants.
+    pub(crate) fn new(repository: &Path, folder: &Path) -> Result<Self, ToolError> {
         let listed = output(
             Command::new("git")
                 .args(["ls-files", "--cached", "--others", "--exclude-standard"])
                 .current_dir(repository),
         )?;
-        let mut copy = Self {
+        let mut workspace = Self {
             root: folder.join("source"),
             target: folder.join("build"),
             mutants: Vec::new(),
             sources: BTreeMap::new(),
-            refused: fs::read(folder.join("refused.json"))
+            rejected: fs::read(folder.join("refused.json"))
                 .ok()
                 .and_then(|bytes| serde_json::from_slice(&bytes).ok())
                 .unwrap_or_default(),
@@ -111,36 +86,36 @@ impl Copy {
             if !from.is_file() || file == Path::new(LIBRARY) {
                 continue;
             }
-            let bytes = fs::read(&from).map_err(at(&from))?;
+            let bytes = fs::read(&from).map_err(file_error(&from))?;
             if let Some(domain) = domain(&file) {
-                copy.read(&domain, &file, String::from_utf8_lossy(&bytes).into_owned())?;
+                workspace.read(&domain, &file, String::from_utf8_lossy(&bytes).into_owned())?;
             } else {
-                copy.write(&file, &bytes)?;
+                workspace.write(&file, &bytes)?;
             }
         }
         let library = Path::new(LIBRARY);
         let from = repository.join(library);
-        let text = fs::read_to_string(&from).map_err(at(&from))?;
+        let text = fs::read_to_string(&from).map_err(file_error(&from))?;
         let text = text.replacen("pub mod boot;", "mod mutant;\npub mod boot;", 1);
         let text = format!("#![allow(warnings)]\n{text}");
-        copy.write(library, text.as_bytes())?;
+        workspace.write(library, text.as_bytes())?;
         let driver = Path::new("scenarios/src/bin/run_seed.rs");
-        copy.write(driver, include_bytes!("run_seed.rs.txt"))?;
-        let count = copy.mutants.len() as u32;
-        copy.write(Path::new("core/src/mutant.rs"), module(count).as_bytes())?;
-        Ok(copy)
+        workspace.write(driver, include_bytes!("run_seed.rs.txt"))?;
+        let count = workspace.mutants.len() as u32;
+        workspace.write(Path::new("core/src/mutant.rs"), module(count).as_bytes())?;
+        Ok(workspace)
     }
 
-    fn read(&mut self, domain: &str, file: &Path, source: String) -> Result<(), Trouble> {
-        let found = mutations(&source).map_err(|source| Trouble::Syntax {
+    fn read(&mut self, domain: &str, file: &Path, source: String) -> Result<(), ToolError> {
+        let found = mutations(&source).map_err(|source| ToolError::Syntax {
             path: file.to_owned(),
             source,
         })?;
         let known = self
-            .refused
+            .rejected
             .get(file)
             .filter(|it| it.source == xxh3_64(source.as_bytes()));
-        let refused = known.map_or(&[][..], |known| &known.starts);
+        let rejected = known.map_or(&[][..], |known| &known.starts);
         let mut numbered = Vec::with_capacity(found.len());
         for mutation in found {
             let number = self.mutants.len() as u32 + 1;
@@ -154,7 +129,7 @@ impl Copy {
                 kind: mutation.kind,
                 original: original.join(" "),
             });
-            if !refused.contains(&(mutation.kind as u8, mutation.range.start)) {
+            if !rejected.contains(&(mutation.kind as u8, mutation.range.start)) {
                 numbered.push((number, mutation));
             }
         }
@@ -163,15 +138,15 @@ impl Copy {
     }
 
     /// Writes a file only if its content changed, to minimize rebuilds.
-    fn write(&self, file: &Path, bytes: &[u8]) -> Result<(), Trouble> {
+    fn write(&self, file: &Path, bytes: &[u8]) -> Result<(), ToolError> {
         let path = self.root.join(file);
         if fs::read(&path).is_ok_and(|known| known == bytes) {
             return Ok(());
         }
         if let Some(folder) = path.parent() {
-            fs::create_dir_all(folder).map_err(at(folder))?;
+            fs::create_dir_all(folder).map_err(file_error(folder))?;
         }
-        fs::write(&path, bytes).map_err(at(&path))
+        fs::write(&path, bytes).map_err(file_error(&path))
     }
 
     /// Keeps only these mutants. Compiling all of them takes several times as long.
@@ -187,12 +162,12 @@ impl Copy {
         mutations.iter().any(|(number, _)| *number == mutant.number)
     }
 
-    /// The driver of the last build, if that had the same library and the same mutants.
-    pub(crate) fn built(&self) -> Result<PathBuf, Trouble> {
+    /// Returns the driver of the last build, if it had the same library and the same mutants.
+    pub(crate) fn built(&self) -> Result<PathBuf, ToolError> {
         for (file, (source, mutations)) in &self.sources {
             let built = fs::read_to_string(self.root.join(file));
             if !built.is_ok_and(|built| built == plant(source, mutations).text) {
-                return Err(Trouble::Outdated { path: file.clone() });
+                return Err(ToolError::Outdated { path: file.clone() });
             }
         }
         Ok(self.driver())
@@ -204,59 +179,59 @@ impl Copy {
     }
 
     /// Removes mutants that do not compile, builds the driver and returns its path.
-    pub(crate) fn build(&mut self) -> Result<PathBuf, Trouble> {
+    pub(crate) fn build(&mut self) -> Result<PathBuf, ToolError> {
         for round in 1..=ROUNDS_MAX {
-            let mut places = BTreeMap::new();
+            let mut ranges = BTreeMap::new();
             for (file, (source, mutations)) in &self.sources {
                 let planted = plant(source, mutations);
                 self.write(file, planted.text.as_bytes())?;
-                places.insert(file.clone(), planted.places);
+                ranges.insert(file.clone(), planted.ranges);
             }
             let errors = self.compile()?;
             if errors.is_empty() {
                 return Ok(self.driver());
             }
-            let blamed = errors.iter().flat_map(|error| error.blamed(&places));
-            let wrong: BTreeSet<u32> = blamed.collect();
-            eprintln!("round {round}: {} mutants do not compile", wrong.len());
-            if wrong.is_empty() {
-                return Err(Trouble::Command {
-                    what: "the build of the mutants".to_owned(),
+            let suspects = errors.iter().flat_map(|error| error.suspects(&ranges));
+            let invalid: BTreeSet<u32> = suspects.collect();
+            eprintln!("round {round}: {} mutants do not compile", invalid.len());
+            if invalid.is_empty() {
+                return Err(ToolError::Command {
+                    operation: "the build of the mutants".to_owned(),
                     text: errors.iter().map(|error| &*error.rendered).collect(),
                 });
             }
-            self.refuse(&wrong)?;
+            self.reject(&invalid)?;
         }
-        Err(Trouble::Command {
-            what: "the build of the mutants".to_owned(),
+        Err(ToolError::Command {
+            operation: "the build of the mutants".to_owned(),
             text: format!("errors are left after {ROUNDS_MAX} rounds"),
         })
     }
 
     /// Removes mutants and records them so that later builds skip them.
-    fn refuse(&mut self, wrong: &BTreeSet<u32>) -> Result<(), Trouble> {
+    fn reject(&mut self, invalid: &BTreeSet<u32>) -> Result<(), ToolError> {
         for (file, (source, mutations)) in &mut self.sources {
             let source = xxh3_64(source.as_bytes());
-            let refused = self.refused.entry(file.clone()).or_default();
-            if refused.source != source {
-                *refused = Refused {
+            let rejected = self.rejected.entry(file.clone()).or_default();
+            if rejected.source != source {
+                *rejected = Rejected {
                     source,
                     starts: Vec::new(),
                 };
             }
-            for (_, mutation) in mutations.extract_if(.., |(number, _)| wrong.contains(number)) {
-                refused
+            for (_, mutation) in mutations.extract_if(.., |(number, _)| invalid.contains(number)) {
+                rejected
                     .starts
                     .push((mutation.kind as u8, mutation.range.start));
             }
         }
         let path = self.target.with_file_name("refused.json");
-        let text = serde_json::to_vec(&self.refused).expect("lists of numbers have a JSON form");
-        fs::write(&path, text).map_err(at(&path))
+        let text = serde_json::to_vec(&self.rejected).expect("the list is serializable");
+        fs::write(&path, text).map_err(file_error(&path))
     }
 
     /// Builds the driver and the `steadfast` command. Returns the compiler errors.
-    fn compile(&self) -> Result<Vec<Message>, Trouble> {
+    fn compile(&self) -> Result<Vec<Message>, ToolError> {
         let mut cargo = Command::new("cargo");
         cargo.args(["build", "--quiet", "--release", "--message-format=json"]);
         cargo.args(["-p", "steadfast-scenarios", "--bins"]);
@@ -267,21 +242,21 @@ impl Copy {
             let profile = format!("profile.release.package.{package}.incremental=true");
             cargo.args(["--config", &profile]);
         }
-        let done = cargo.output().map_err(|error| Trouble::Command {
-            what: "cargo".to_owned(),
+        let result = cargo.output().map_err(|error| ToolError::Command {
+            operation: "cargo".to_owned(),
             text: error.to_string(),
         })?;
-        let text = String::from_utf8_lossy(&done.stdout);
+        let text = String::from_utf8_lossy(&result.stdout);
         let lines = text.lines();
         let lines = lines.filter_map(|line| serde_json::from_str::<Line>(line).ok());
         let messages = lines.filter_map(|line| line.message);
         let errors: Vec<_> = messages
             .filter(|message| message.level == "error" && !message.spans.is_empty())
             .collect();
-        if errors.is_empty() && !done.status.success() {
-            return Err(Trouble::Command {
-                what: "cargo build".to_owned(),
-                text: String::from_utf8_lossy(&done.stderr).into_owned(),
+        if errors.is_empty() && !result.status.success() {
+            return Err(ToolError::Command {
+                operation: "cargo build".to_owned(),
+                text: String::from_utf8_lossy(&result.stderr).into_owned(),
             });
         }
         Ok(errors)
@@ -308,18 +283,18 @@ struct SourceSpan {
 }
 
 /// The byte ranges of the mutants in each file.
-type Places = BTreeMap<PathBuf, Vec<(u32, Range<usize>)>>;
+type MutantRanges = BTreeMap<PathBuf, Vec<(u32, Range<usize>)>>;
 
 impl Message {
     /// Returns the mutants that may have caused this error: the innermost ones around a
     /// reported span, or else all between the spans, such as an omitted `return`.
-    fn blamed(&self, places: &Places) -> Vec<u32> {
+    fn suspects(&self, ranges: &MutantRanges) -> Vec<u32> {
         let around = self.spans.iter().filter_map(|span| {
-            let around = places
+            let around = ranges
                 .get(&span.file_name)?
                 .iter()
-                .filter(|(_, place)| place.start <= span.byte_start && span.byte_end <= place.end);
-            around.min_by_key(|(_, place)| place.len())
+                .filter(|(_, range)| range.start <= span.byte_start && span.byte_end <= range.end);
+            around.min_by_key(|(_, range)| range.len())
         });
         let around: Vec<u32> = around.map(|(number, _)| *number).collect();
         if !around.is_empty() {
@@ -333,9 +308,9 @@ impl Message {
             .min()
             .unwrap_or_default();
         let last = named.map(|span| span.byte_end).max().unwrap_or_default();
-        let within = |range: Range<usize>| -> Vec<u32> {
-            let places = places.get(file).into_iter().flatten();
-            let within = places.filter(|(_, place)| range.contains(&place.start));
+        let within = |bounds: Range<usize>| -> Vec<u32> {
+            let ranges = ranges.get(file).into_iter().flatten();
+            let within = ranges.filter(|(_, range)| bounds.contains(&range.start));
             within.map(|(number, _)| *number).collect()
         };
         // The statement that exits a loop follows the code that must not run twice.
@@ -348,7 +323,7 @@ impl Message {
     }
 }
 
-/// The domain that a file belongs to, if mutants are planted in it.
+/// Returns the domain of a file, or `None` if the file is not mutated.
 fn domain(file: &Path) -> Option<String> {
     let name = file.file_name()?.to_str()?;
     let text = file.to_str()?;
@@ -367,20 +342,4 @@ fn domain(file: &Path) -> Option<String> {
         _ => domain.to_owned(),
     };
     (!skipped).then_some(domain)
-}
-
-/// Runs a command to completion and returns its output.
-pub(crate) fn output(command: &mut Command) -> Result<String, Trouble> {
-    let what = format!("{command:?}");
-    let failed = |text| Trouble::Command {
-        what: what.clone(),
-        text,
-    };
-    let done = command
-        .output()
-        .map_err(|error| failed(error.to_string()))?;
-    if !done.status.success() {
-        return Err(failed(String::from_utf8_lossy(&done.stderr).into_owned()));
-    }
-    Ok(String::from_utf8_lossy(&done.stdout).into_owned())
 }
