@@ -13,7 +13,7 @@ use steadfast_sim::TestError;
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::Notify;
 
-use crate::in_both_worlds;
+use crate::on_tokio_and_simulated;
 
 async fn double(Path(number): Path<u64>) -> Json<u64> {
     Json(number * 2)
@@ -37,7 +37,7 @@ async fn serve(listener: TcpListener) -> Result<(), TestError> {
     Ok(())
 }
 
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let (mut client, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
@@ -46,13 +46,13 @@ async fn ask(address: String) -> Result<(), TestError> {
         let request = Request::builder().method(method).uri(path);
         request.header("host", "server").body(Empty::<Bytes>::new())
     };
-    let answer = client.send_request(request("GET", "/double/21")?).await?;
-    assert_eq!(answer.into_body().collect().await?.to_bytes(), "42");
-    let answer = client.send_request(request("GET", "/double/x")?).await?;
-    assert_eq!(answer.status(), StatusCode::BAD_REQUEST);
-    answer.into_body().collect().await?;
-    let answer = client.send_request(request("POST", "/stop")?).await?;
-    assert_eq!(answer.status(), StatusCode::OK);
+    let response = client.send_request(request("GET", "/double/21")?).await?;
+    assert_eq!(response.into_body().collect().await?.to_bytes(), "42");
+    let response = client.send_request(request("GET", "/double/x")?).await?;
+    assert_eq!(response.status(), StatusCode::BAD_REQUEST);
+    response.into_body().collect().await?;
+    let response = client.send_request(request("POST", "/stop")?).await?;
+    assert_eq!(response.status(), StatusCode::OK);
     // The server closes the connection and accepts no new ones.
     connection.await??;
     assert!(TcpStream::connect(&address).await.is_err());
@@ -61,5 +61,5 @@ async fn ask(address: String) -> Result<(), TestError> {
 
 #[test]
 fn axum_serves_and_shuts_down() {
-    in_both_worlds("axum_serves_and_shuts_down", serve, ask);
+    on_tokio_and_simulated("axum_serves_and_shuts_down", serve, call_server);
 }

@@ -1,17 +1,17 @@
-//! h2 without a library around it.
+//! h2, used directly.
 
 use bytes::Bytes;
 use http::{Request, Response};
 use steadfast_sim::TestError;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::in_both_worlds;
+use crate::on_tokio_and_simulated;
 
 async fn connection(stream: TcpStream) -> Result<(), h2::Error> {
     let mut connection = h2::server::handshake(stream).await?;
     while let Some(accepted) = connection.accept().await {
-        let (request, mut answer) = accepted?;
-        let mut body = answer.send_response(Response::new(()), false)?;
+        let (request, mut responder) = accepted?;
+        let mut body = responder.send_response(Response::new(()), false)?;
         body.send_data(Bytes::from(request.uri().path().to_owned()), true)?;
     }
     Ok(())
@@ -24,15 +24,15 @@ async fn serve(listener: TcpListener) -> Result<(), TestError> {
     }
 }
 
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let (mut client, connection) = h2::client::handshake(stream).await?;
     tokio::spawn(connection);
     for path in ["/a", "/b"] {
         client = client.ready().await?;
         let request = Request::get(format!("http://{address}{path}")).body(())?;
-        let (answer, _) = client.send_request(request, true)?;
-        let mut body = answer.await?.into_body();
+        let (response, _) = client.send_request(request, true)?;
+        let mut body = response.await?.into_body();
         let data = body.data().await.ok_or("no body")??;
         assert_eq!(data, path);
     }
@@ -41,5 +41,5 @@ async fn ask(address: String) -> Result<(), TestError> {
 
 #[test]
 fn h2_carries_streams() {
-    in_both_worlds("h2_carries_streams", serve, ask);
+    on_tokio_and_simulated("h2_carries_streams", serve, call_server);
 }

@@ -10,7 +10,7 @@ use hyper_util::server::conn::auto;
 use steadfast_sim::TestError;
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::{in_both_worlds, long_text};
+use crate::{long_text, on_tokio_and_simulated};
 
 async fn echo(request: Request<Incoming>) -> Result<Response<Full<Bytes>>, hyper::Error> {
     let body = request.into_body().collect().await?.to_bytes();
@@ -37,13 +37,13 @@ fn request(address: &str) -> Result<Request<Full<Bytes>>, TestError> {
         .body(body)?)
 }
 
-async fn check(answer: Response<Incoming>) -> Result<(), TestError> {
-    let body = answer.into_body().collect().await?.to_bytes();
+async fn check(response: Response<Incoming>) -> Result<(), TestError> {
+    let body = response.into_body().collect().await?.to_bytes();
     assert_eq!(body, long_text());
     Ok(())
 }
 
-async fn ask_http1(address: String) -> Result<(), TestError> {
+async fn call_http1(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let (mut client, connection) =
         hyper::client::conn::http1::handshake(TokioIo::new(stream)).await?;
@@ -54,7 +54,7 @@ async fn ask_http1(address: String) -> Result<(), TestError> {
     Ok(())
 }
 
-async fn ask_http2(address: String) -> Result<(), TestError> {
+async fn call_http2(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let mut settings = hyper::client::conn::http2::Builder::new(TokioExecutor::new());
     settings.timer(TokioTimer::new());
@@ -70,10 +70,10 @@ async fn ask_http2(address: String) -> Result<(), TestError> {
 
 #[test]
 fn hyper_speaks_http1() {
-    in_both_worlds("hyper_speaks_http1", serve, ask_http1);
+    on_tokio_and_simulated("hyper_speaks_http1", serve, call_http1);
 }
 
 #[test]
 fn hyper_speaks_http2() {
-    in_both_worlds("hyper_speaks_http2", serve, ask_http2);
+    on_tokio_and_simulated("hyper_speaks_http2", serve, call_http2);
 }

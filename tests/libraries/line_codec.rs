@@ -5,9 +5,9 @@ use steadfast_sim::TestError;
 use tokio::net::{TcpListener, TcpStream};
 use tokio_util::codec::{Framed, LinesCodec, LinesCodecError};
 
-use crate::in_both_worlds;
+use crate::on_tokio_and_simulated;
 
-async fn shout(stream: TcpStream) -> Result<(), LinesCodecError> {
+async fn uppercase(stream: TcpStream) -> Result<(), LinesCodecError> {
     let mut lines = Framed::new(stream, LinesCodec::new());
     while let Some(line) = lines.next().await {
         lines.send(line?.to_uppercase()).await?;
@@ -18,11 +18,11 @@ async fn shout(stream: TcpStream) -> Result<(), LinesCodecError> {
 async fn serve(listener: TcpListener) -> Result<(), TestError> {
     loop {
         let (stream, _) = listener.accept().await?;
-        tokio::spawn(shout(stream));
+        tokio::spawn(uppercase(stream));
     }
 }
 
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let mut lines = Framed::new(stream, LinesCodec::new());
     for number in 0..20 {
@@ -37,5 +37,5 @@ async fn ask(address: String) -> Result<(), TestError> {
 
 #[test]
 fn codecs_frame_lines() {
-    in_both_worlds("codecs_frame_lines", serve, ask);
+    on_tokio_and_simulated("codecs_frame_lines", serve, call_server);
 }

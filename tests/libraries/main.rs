@@ -19,8 +19,11 @@ use tokio::net::TcpListener;
 const PORT: u16 = 4000;
 
 /// Runs a server and a client on tokio over loopback, and then on simulated nodes.
-fn in_both_worlds<S, C>(name: &'static str, serve: fn(TcpListener) -> S, ask: fn(String) -> C)
-where
+fn on_tokio_and_simulated<S, C>(
+    name: &'static str,
+    serve: fn(TcpListener) -> S,
+    client: fn(String) -> C,
+) where
     S: Future<Output = Result<(), TestError>> + Send + 'static,
     C: Future<Output = Result<(), TestError>> + Send + 'static,
 {
@@ -28,7 +31,7 @@ where
         let listener = TcpListener::bind("127.0.0.1:0").await?;
         let address = listener.local_addr()?.to_string();
         let server = tokio::spawn(serve(listener));
-        ask(address).await?;
+        client(address).await?;
         server.abort();
         Ok::<_, TestError>(())
     };
@@ -36,19 +39,19 @@ where
         .enable_all()
         .build()
         .expect("a runtime starts");
-    runtime.block_on(real).expect("it works on tokio itself");
+    runtime.block_on(real).expect("the test passes on tokio");
 
     steadfast_sim::test(name)
         .seeds(0..5)
         .host("server", move || async move {
             serve(TcpListener::bind(("0.0.0.0", PORT)).await?).await
         })
-        .faults(|_seed| bad_links())
-        .client("client", move || ask(format!("server:{PORT}")))
+        .faults(|_seed| lossy_links())
+        .client("client", move || client(format!("server:{PORT}")))
         .run_programs();
 }
 
-fn bad_links() -> Vec<Episode> {
+fn lossy_links() -> Vec<Episode> {
     let always = Duration::ZERO..Duration::from_secs(10);
     let mean = Duration::from_millis(5);
     let faults = [

@@ -6,16 +6,16 @@ use tokio::io::{AsyncReadExt, AsyncWriteExt};
 use tokio::net::{TcpListener, TcpStream};
 use tokio_postgres::NoTls;
 
-use crate::in_both_worlds;
+use crate::on_tokio_and_simulated;
 
 /// The OID of the type `text`.
 const TEXT: i32 = 25;
 
 /// Adds one message: its kind, its length, its content.
-fn put(answers: &mut BytesMut, kind: u8, content: &[u8]) {
-    answers.put_u8(kind);
-    answers.put_i32(content.len() as i32 + 4);
-    answers.put_slice(content);
+fn put(responses: &mut BytesMut, kind: u8, content: &[u8]) {
+    responses.put_u8(kind);
+    responses.put_i32(content.len() as i32 + 4);
+    responses.put_slice(content);
 }
 
 /// One column of type `text`.
@@ -48,40 +48,40 @@ fn parameter(mut message: Bytes) -> Result<String, TestError> {
 async fn session(mut stream: TcpStream) -> Result<(), TestError> {
     let len = stream.read_i32().await? as usize;
     stream.read_exact(&mut vec![0; len - 4]).await?;
-    let mut answers = BytesMut::new();
-    put(&mut answers, b'R', &0_i32.to_be_bytes());
-    put(&mut answers, b'Z', b"I");
-    stream.write_all_buf(&mut answers).await?;
+    let mut responses = BytesMut::new();
+    put(&mut responses, b'R', &0_i32.to_be_bytes());
+    put(&mut responses, b'Z', b"I");
+    stream.write_all_buf(&mut responses).await?;
     let mut text = String::new();
     loop {
         let kind = stream.read_u8().await?;
         let mut message = vec![0; stream.read_i32().await? as usize - 4];
         stream.read_exact(&mut message).await?;
         match kind {
-            b'P' => put(&mut answers, b'1', b""),
+            b'P' => put(&mut responses, b'1', b""),
             b'D' => {
                 let mut types = BytesMut::new();
                 types.put_i16(1);
                 types.put_i32(TEXT);
-                put(&mut answers, b't', &types);
-                put(&mut answers, b'T', &columns());
+                put(&mut responses, b't', &types);
+                put(&mut responses, b'T', &columns());
             }
             b'B' => {
                 text = parameter(message.into())?.to_uppercase();
-                put(&mut answers, b'2', b"");
+                put(&mut responses, b'2', b"");
             }
             b'E' => {
                 let mut row = BytesMut::new();
                 row.put_i16(1);
                 row.put_i32(text.len() as i32);
                 row.put_slice(text.as_bytes());
-                put(&mut answers, b'D', &row);
-                put(&mut answers, b'C', b"SELECT 1\0");
+                put(&mut responses, b'D', &row);
+                put(&mut responses, b'C', b"SELECT 1\0");
             }
-            b'C' => put(&mut answers, b'3', b""),
+            b'C' => put(&mut responses, b'3', b""),
             b'S' => {
-                put(&mut answers, b'Z', b"I");
-                stream.write_all_buf(&mut answers).await?;
+                put(&mut responses, b'Z', b"I");
+                stream.write_all_buf(&mut responses).await?;
             }
             b'X' => return Ok(()),
             other => return Err(format!("message {:?}", char::from(other)).into()),
@@ -96,7 +96,7 @@ async fn serve(listener: TcpListener) -> Result<(), TestError> {
     }
 }
 
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let mut settings = tokio_postgres::Config::new();
     settings.user("app");
@@ -111,6 +111,6 @@ async fn ask(address: String) -> Result<(), TestError> {
 }
 
 #[test]
-fn postgres_answers_queries() {
-    in_both_worlds("postgres_answers_queries", serve, ask);
+fn postgres_client_runs_queries() {
+    on_tokio_and_simulated("postgres_client_runs_queries", serve, call_server);
 }

@@ -11,7 +11,7 @@ use tonic_health::ServingStatus;
 use tonic_health::pb::HealthCheckRequest;
 use tonic_health::pb::health_client::HealthClient;
 
-use crate::in_both_worlds;
+use crate::on_tokio_and_simulated;
 
 async fn serve(listener: TcpListener) -> Result<(), TestError> {
     let (reporter, service) = tonic_health::server::health_reporter();
@@ -27,30 +27,30 @@ async fn serve(listener: TcpListener) -> Result<(), TestError> {
     Ok(())
 }
 
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let endpoint = Endpoint::from_shared(format!("http://{address}"))?
         .connect_timeout(Duration::from_secs(5))
         .timeout(Duration::from_secs(5));
     let mut client = HealthClient::new(connect(&endpoint).await?);
-    let question = |service: &str| HealthCheckRequest {
+    let request = |service: &str| HealthCheckRequest {
         service: service.to_owned(),
     };
-    let answer = client.check(question("shop")).await?.into_inner();
+    let response = client.check(request("shop")).await?.into_inner();
     assert_eq!(
-        answer.status(),
+        response.status(),
         tonic_health::pb::health_check_response::ServingStatus::Serving
     );
     let error = client
-        .check(question("pub"))
+        .check(request("pub"))
         .await
         .expect_err("no such service");
     assert_eq!(error.code(), Code::NotFound);
-    let mut changes = client.watch(question("shop")).await?.into_inner();
+    let mut changes = client.watch(request("shop")).await?.into_inner();
     assert!(changes.message().await?.is_some());
     Ok(())
 }
 
 #[test]
 fn tonic_serves_generated_clients() {
-    in_both_worlds("tonic_serves_generated_clients", serve, ask);
+    on_tokio_and_simulated("tonic_serves_generated_clients", serve, call_server);
 }

@@ -6,7 +6,7 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{accept_async, client_async};
 
-use crate::{in_both_worlds, long_text};
+use crate::{long_text, on_tokio_and_simulated};
 
 async fn echo(stream: TcpStream) -> Result<(), tungstenite::Error> {
     let mut socket = accept_async(stream).await?;
@@ -26,13 +26,13 @@ async fn serve(listener: TcpListener) -> Result<(), TestError> {
     }
 }
 
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let (mut socket, _) = client_async(format!("ws://{address}/"), stream).await?;
     for text in ["short".to_owned(), long_text()] {
         socket.send(Message::text(text.clone())).await?;
-        let answer = socket.next().await.ok_or("closed")??;
-        assert_eq!(answer.into_text()?.as_str(), text);
+        let response = socket.next().await.ok_or("closed")??;
+        assert_eq!(response.into_text()?.as_str(), text);
     }
     socket.close(None).await?;
     Ok(())
@@ -40,5 +40,5 @@ async fn ask(address: String) -> Result<(), TestError> {
 
 #[test]
 fn tungstenite_carries_messages() {
-    in_both_worlds("tungstenite_carries_messages", serve, ask);
+    on_tokio_and_simulated("tungstenite_carries_messages", serve, call_server);
 }
