@@ -3,9 +3,9 @@
 use bytes::Bytes;
 use http::{Request, Response};
 use steadfast_sim::TestError;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 
-use crate::on_tokio_and_simulated;
+use crate::{accept_loop, on_tokio_and_simulated};
 
 async fn connection(stream: TcpStream) -> Result<(), h2::Error> {
     let mut connection = h2::server::handshake(stream).await?;
@@ -15,13 +15,6 @@ async fn connection(stream: TcpStream) -> Result<(), h2::Error> {
         body.send_data(Bytes::from(request.uri().path().to_owned()), true)?;
     }
     Ok(())
-}
-
-async fn serve(listener: TcpListener) -> Result<(), TestError> {
-    loop {
-        let (stream, _) = listener.accept().await?;
-        tokio::spawn(connection(stream));
-    }
 }
 
 async fn call_server(address: String) -> Result<(), TestError> {
@@ -41,5 +34,6 @@ async fn call_server(address: String) -> Result<(), TestError> {
 
 #[test]
 fn h2_carries_streams() {
+    let serve = |listener| accept_loop(listener, connection);
     on_tokio_and_simulated("h2_carries_streams", serve, call_server);
 }

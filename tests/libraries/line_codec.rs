@@ -2,10 +2,10 @@
 
 use futures_util::{SinkExt, StreamExt};
 use steadfast_sim::TestError;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_util::codec::{Framed, LinesCodec, LinesCodecError};
 
-use crate::on_tokio_and_simulated;
+use crate::{accept_loop, on_tokio_and_simulated};
 
 async fn uppercase(stream: TcpStream) -> Result<(), LinesCodecError> {
     let mut lines = Framed::new(stream, LinesCodec::new());
@@ -13,13 +13,6 @@ async fn uppercase(stream: TcpStream) -> Result<(), LinesCodecError> {
         lines.send(line?.to_uppercase()).await?;
     }
     Ok(())
-}
-
-async fn serve(listener: TcpListener) -> Result<(), TestError> {
-    loop {
-        let (stream, _) = listener.accept().await?;
-        tokio::spawn(uppercase(stream));
-    }
 }
 
 async fn call_server(address: String) -> Result<(), TestError> {
@@ -37,5 +30,6 @@ async fn call_server(address: String) -> Result<(), TestError> {
 
 #[test]
 fn codecs_frame_lines() {
+    let serve = |listener| accept_loop(listener, uppercase);
     on_tokio_and_simulated("codecs_frame_lines", serve, call_server);
 }

@@ -14,7 +14,7 @@ use std::time::Duration;
 
 use steadfast_sim::TestError;
 use steadfast_sim::fault::{Delay, Episode, Fault, Target};
-use tokio::net::TcpListener;
+use tokio::net::{TcpListener, TcpStream};
 
 const PORT: u16 = 4000;
 
@@ -66,4 +66,15 @@ fn lossy_links() -> Vec<Episode> {
 /// Returns a string larger than any buffer on the path.
 fn long_text() -> String {
     "0123456789".repeat(20_000)
+}
+
+/// Serves each connection in its own task.
+async fn accept_loop<F>(listener: TcpListener, handle: fn(TcpStream) -> F) -> Result<(), TestError>
+where
+    F: Future<Output: Send> + Send + 'static,
+{
+    loop {
+        let (stream, _) = listener.accept().await?;
+        tokio::spawn(handle(stream));
+    }
 }

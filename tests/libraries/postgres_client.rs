@@ -3,10 +3,10 @@
 use bytes::{Buf, BufMut, Bytes, BytesMut};
 use steadfast_sim::TestError;
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_postgres::NoTls;
 
-use crate::on_tokio_and_simulated;
+use crate::{accept_loop, on_tokio_and_simulated};
 
 /// The OID of the type `text`.
 const TEXT: i32 = 25;
@@ -89,13 +89,6 @@ async fn session(mut stream: TcpStream) -> Result<(), TestError> {
     }
 }
 
-async fn serve(listener: TcpListener) -> Result<(), TestError> {
-    loop {
-        let (stream, _) = listener.accept().await?;
-        tokio::spawn(session(stream));
-    }
-}
-
 async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let mut settings = tokio_postgres::Config::new();
@@ -112,5 +105,6 @@ async fn call_server(address: String) -> Result<(), TestError> {
 
 #[test]
 fn postgres_client_runs_queries() {
+    let serve = |listener| accept_loop(listener, session);
     on_tokio_and_simulated("postgres_client_runs_queries", serve, call_server);
 }

@@ -2,11 +2,11 @@
 
 use futures_util::{SinkExt, StreamExt};
 use steadfast_sim::TestError;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{accept_async, client_async};
 
-use crate::{long_text, on_tokio_and_simulated};
+use crate::{accept_loop, long_text, on_tokio_and_simulated};
 
 async fn echo(stream: TcpStream) -> Result<(), tungstenite::Error> {
     let mut socket = accept_async(stream).await?;
@@ -17,13 +17,6 @@ async fn echo(stream: TcpStream) -> Result<(), tungstenite::Error> {
         }
     }
     Ok(())
-}
-
-async fn serve(listener: TcpListener) -> Result<(), TestError> {
-    loop {
-        let (stream, _) = listener.accept().await?;
-        tokio::spawn(echo(stream));
-    }
 }
 
 async fn call_server(address: String) -> Result<(), TestError> {
@@ -40,5 +33,6 @@ async fn call_server(address: String) -> Result<(), TestError> {
 
 #[test]
 fn tungstenite_carries_messages() {
+    let serve = |listener| accept_loop(listener, echo);
     on_tokio_and_simulated("tungstenite_carries_messages", serve, call_server);
 }
