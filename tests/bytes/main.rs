@@ -15,12 +15,11 @@ const ROWS: u32 = 20_000;
 
 /// Counts the bytes that are allocated.
 #[global_allocator]
-static HELD: Cap<System> = Cap::new(System, usize::MAX);
+static ALLOCATOR: Cap<System> = Cap::new(System, usize::MAX);
 
 /// Fills a registry using `fill` and compares its estimate with its allocations.
-fn filled(what: &str, fill: impl Fn(u32) -> Registration) {
-    let executor = tokio::runtime::Builder::new_current_thread();
-    let executor = { executor }
+fn assert_estimate_is_close(label: &str, fill: impl Fn(u32) -> Registration) {
+    let executor = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
         .expect("a runtime can be built");
@@ -28,7 +27,7 @@ fn filled(what: &str, fill: impl Fn(u32) -> Registration) {
         let node = Node::new(
             TokioRuntime::builder(NodeId(1))
                 .build()
-                .expect("it is built inside of an executor"),
+                .expect("an executor is running"),
         );
         let entropy = node.runtime().clone();
         let options = MemoryOptions::new().indexed("tier").indexed("id");
@@ -42,48 +41,54 @@ fn filled(what: &str, fill: impl Fn(u32) -> Registration) {
         let holder: ProcessId = node
             .start(ProcessSpec::new("holder"), idle)
             .expect("the node is open");
-        let before = HELD.allocated();
+        let before = ALLOCATOR.allocated();
         for row in 0..ROWS {
-            let mut wanted = fill(row);
-            wanted.process = holder;
-            wanted.by = Some(holder);
-            registry.register(wanted).await.expect("the name is free");
+            let mut registration = fill(row);
+            registration.process = holder;
+            registration.by = Some(holder);
+            registry
+                .register(registration)
+                .await
+                .expect("the name is free");
         }
-        let allocated = (HELD.allocated() - before) as f64;
-        let says = registry.stats().bytes as f64;
-        let (each, said) = (allocated / f64::from(ROWS), says / f64::from(ROWS));
+        let allocated = (ALLOCATOR.allocated() - before) as f64;
+        let estimated = registry.stats().bytes as f64;
+        let (allocated_each, estimated_each) =
+            (allocated / f64::from(ROWS), estimated / f64::from(ROWS));
         assert!(
-            (says / allocated - 1.0).abs() <= TOLERANCE,
-            "{what}: {each:.0} bytes a registration are allocated, and it says {said:.0}"
+            (estimated / allocated - 1.0).abs() <= TOLERANCE,
+            "{label}: {allocated_each:.0} bytes per registration, estimated {estimated_each:.0}"
         );
     });
 }
 
 #[test]
-fn the_bytes_in_the_stats_are_within_a_quarter_of_what_is_allocated() {
-    let nobody = ProcessId {
+fn memory_estimate_is_within_25_percent_of_allocations() {
+    let placeholder = ProcessId {
         node: NodeId(1),
         incarnation: steadfast::runtime::Incarnation(1),
         local: 1,
     };
     // Unordered, like real names.
     let name = |row: u32| format!("agent/{:08x}", row.wrapping_mul(0x9e37_79b1));
-    filled("names", |row| Registration::new("s", name(row), nobody));
-    filled("metadata", |row| {
+    assert_estimate_is_close("names", |row| {
+        Registration::new("s", name(row), placeholder)
+    });
+    assert_estimate_is_close("metadata", |row| {
         let metadata = Metadata::new()
             .with("room", i64::from(row))
             .with("kind", "worker");
-        Registration::new("s", name(row), nobody).metadata(metadata)
+        Registration::new("s", name(row), placeholder).metadata(metadata)
     });
-    filled("an index of few values", |row| {
+    assert_estimate_is_close("an index of few values", |row| {
         let metadata = Metadata::new().with("tier", i64::from(row % 10));
-        Registration::new("s", name(row), nobody).metadata(metadata)
+        Registration::new("s", name(row), placeholder).metadata(metadata)
     });
-    filled("an index of unique values", |row| {
+    assert_estimate_is_close("an index of unique values", |row| {
         let metadata = Metadata::new().with("id", i64::from(row));
-        Registration::new("s", name(row), nobody).metadata(metadata)
+        Registration::new("s", name(row), placeholder).metadata(metadata)
     });
-    filled("groups", |row| {
-        Registration::new("g", format!("group/{}", row % 100), nobody)
+    assert_estimate_is_close("groups", |row| {
+        Registration::new("g", format!("group/{}", row % 100), placeholder)
     });
 }
