@@ -47,9 +47,9 @@ impl Traffic {
 }
 
 /// A checker that counts traffic and never reports a violation.
-struct Counter(Arc<Traffic>);
+struct TrafficCounter(Arc<Traffic>);
 
-impl Checker for Counter {
+impl Checker for TrafficCounter {
     fn name(&self) -> &'static str {
         "traffic"
     }
@@ -73,16 +73,16 @@ struct Figures {
 }
 
 #[derive(Clone)]
-struct Office {
+struct Replica {
     registry: Registry<SimRuntime>,
     backend: Replicated,
     feed: ManualFeed,
 }
 
 #[derive(Default)]
-struct Offices(Mutex<BTreeMap<NodeId, Office>>);
+struct Replicas(Mutex<BTreeMap<NodeId, Replica>>);
 
-struct Healing {
+struct Convergence {
     nodes: u32,
     traffic: Arc<Traffic>,
     figures: Arc<Mutex<Figures>>,
@@ -96,43 +96,44 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), String> {
     let mut made = None;
     let registry = Registry::with_backend(&node, "names", |host| {
         let backend = Replicated::new(host, runtime, config);
-        let backend = backend.expect("the default makes sense");
+        let backend = backend.expect("the default is valid");
         made = Some(backend.clone());
         backend
     });
     let backend = made.expect("the registry made its backend");
     let opened = registry.open_scope(SCOPE, Keys::Unique).await;
     opened.map_err(|error| error.to_string())?;
-    let told = feed.clone();
-    let driver = backend.child_spec("replication", move || told.reader());
+    let member_feed = feed.clone();
+    let driver = backend.child_spec("replication", move || member_feed.reader());
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(driver);
     let top = Supervisor::start(&node, "top", spec).await;
     top.map_err(|error| error.to_string())?;
-    let office = Office {
+    let replica = Replica {
         registry,
         backend,
         feed,
     };
-    let offices = runtime.shared_state::<Offices>();
-    let mut offices = offices.0.lock().unwrap_or_else(PoisonError::into_inner);
-    offices.insert(runtime.node(), office);
+    let replicas = runtime.shared_state::<Replicas>();
+    let mut replicas = replicas.0.lock().unwrap_or_else(PoisonError::into_inner);
+    replicas.insert(runtime.node(), replica);
     Ok(())
 }
 
-fn tell(offices: &[Office], members: impl Iterator<Item = u32>) {
+fn set_members(replicas: &[Replica], members: impl Iterator<Item = u32>) {
     let incarnation = Incarnation(1);
     let member = |node| Member {
         node: NodeId(node),
         incarnation,
     };
     let members: Vec<_> = members.map(member).collect();
-    for office in offices {
-        office.feed.tell(MemberUpdate::All(members.clone()));
+    for replica in replicas {
+        replica.feed.tell(MemberUpdate::All(members.clone()));
     }
 }
 
-/// Registers the share of a node, and the contested names on the first of each side.
-async fn fill(world: &World, office: &Office, index: usize, nodes: usize) -> Result<(), String> {
+/// Registers a node's share of the names. The first node of each side also registers the
+/// contested names.
+async fn fill(world: &World, replica: &Replica, index: usize, nodes: usize) -> Result<(), String> {
     let id = NodeId(u32::try_from(index + 1).expect("few nodes"));
     let node = world.node(id).ok_or("the node is not up")?;
     let process = node.start(ProcessSpec::new("holder"), |_| std::future::pending::<()>());
@@ -142,21 +143,23 @@ async fn fill(world: &World, office: &Office, index: usize, nodes: usize) -> Res
     let first = index == 0 || index == nodes / 2;
     let both = (0..CONTESTED).filter(|_| first);
     let names = own.chain(both.map(|number| format!("both/{number}")));
-    let wanted = names.map(|name| Registration::new(SCOPE, name, process));
-    let registered = office.registry.register_all(wanted.collect()).await;
+    let registrations = names.map(|name| Registration::new(SCOPE, name, process));
+    let registered = replica.registry.register_all(registrations.collect()).await;
     registered.map_err(|error| error.to_string())?;
     Ok(())
 }
 
-fn sees(office: &Office, entries: usize) -> bool {
-    office.backend.health().entries == entries
+fn has_entries(replica: &Replica, entries: usize) -> bool {
+    replica.backend.health().entries == entries
 }
 
-fn agree(offices: &[Office]) -> bool {
-    offices.iter().all(|office| sees(office, NAMES + CONTESTED))
+fn agree(replicas: &[Replica]) -> bool {
+    replicas
+        .iter()
+        .all(|replica| has_entries(replica, NAMES + CONTESTED))
         && (0..CONTESTED).all(|number| {
             let name = format!("both/{number}");
-            let holders = offices
+            let holders = replicas
                 .iter()
                 .map(|it| it.backend.whereis(SCOPE, &name).ok());
             let mut holders: Vec<_> = holders.collect();
@@ -166,34 +169,37 @@ fn agree(offices: &[Office]) -> bool {
 }
 
 async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figures, String> {
-    let offices: Vec<Office> = {
-        let board = world.shared_state::<Offices>();
-        let offices = board.0.lock().unwrap_or_else(PoisonError::into_inner);
-        offices.values().cloned().collect()
+    let replicas: Vec<Replica> = {
+        let shared = world.shared_state::<Replicas>();
+        let replicas = shared.0.lock().unwrap_or_else(PoisonError::into_inner);
+        replicas.values().cloned().collect()
     };
-    let count = offices.len();
+    let count = replicas.len();
     if count != nodes as usize {
         return Err(format!("{count} of {nodes} nodes are up"));
     }
-    let (left, right) = offices.split_at(count / 2);
+    let (left, right) = replicas.split_at(count / 2);
     let half = nodes / 2;
-    tell(left, 1..=half);
-    tell(right, half + 1..=nodes);
-    for (index, office) in offices.iter().enumerate() {
-        fill(&world, office, index, count).await?;
+    set_members(left, 1..=half);
+    set_members(right, half + 1..=nodes);
+    for (index, replica) in replicas.iter().enumerate() {
+        fill(&world, replica, index, count).await?;
     }
     let own =
         |side: usize| (0..NAMES).filter(move |number| (number % count < count / 2) == (side == 0));
     let [lefts, rights] = [0, 1].map(|side| own(side).count() + CONTESTED);
-    let ready = || left.iter().all(|it| sees(it, lefts)) && right.iter().all(|it| sees(it, rights));
+    let ready = || {
+        left.iter().all(|it| has_entries(it, lefts))
+            && right.iter().all(|it| has_entries(it, rights))
+    };
     if !world.until(LIMIT, ready).await {
-        let seen = offices.iter().map(|it| it.backend.health().entries);
+        let seen = replicas.iter().map(|it| it.backend.health().entries);
         let seen: Vec<_> = seen.collect();
         return Err(format!("the sides see {seen:?}, not {lefts} and {rights}"));
     }
-    let (begun, before) = (world.time(), traffic.read());
-    tell(&offices, 1..=nodes);
-    if !world.until(LIMIT, || agree(&offices)).await {
+    let (start, before) = (world.time(), traffic.read());
+    set_members(&replicas, 1..=nodes);
+    if !world.until(LIMIT, || agree(&replicas)).await {
         return Err("no agreement".to_owned());
     }
     let (agreed, between) = (world.time(), traffic.read());
@@ -203,7 +209,7 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
     world.sleep(IDLE).await;
     let after = traffic.read();
     Ok(Figures {
-        time: agreed - begun,
+        time: agreed - start,
         messages: between.0 - before.0,
         bytes: between.1 - before.1,
         idle_messages: after.0 - idle.0,
@@ -211,13 +217,13 @@ async fn measure(world: World, nodes: u32, traffic: Arc<Traffic>) -> Result<Figu
     })
 }
 
-impl Scenario for Healing {
+impl Scenario for Convergence {
     fn name(&self) -> &'static str {
         "convergence"
     }
 
     fn story(&self) -> &'static str {
-        "two halves of a cluster that shared a registry meet again"
+        "a partition of a replicated registry heals"
     }
 
     fn plan(&self, seed: u64) -> Plan {
@@ -250,12 +256,12 @@ impl Scenario for Healing {
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
-        vec![Box::new(Counter(self.traffic.clone()))]
+        vec![Box::new(TrafficCounter(self.traffic.clone()))]
     }
 }
 
 fn row(nodes: u32) -> Result<String, String> {
-    let scenario = Healing {
+    let scenario = Convergence {
         nodes,
         traffic: Arc::default(),
         figures: Arc::default(),
@@ -289,16 +295,20 @@ fn row(nodes: u32) -> Result<String, String> {
     ))
 }
 
-#[expect(clippy::print_stdout, reason = "the table is what this is for")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn main() -> ExitCode {
-    let whole = std::env::args().any(|argument| argument == "--bench");
-    let sizes: &[u32] = if whole { &[3, 5, 25, 100] } else { &[3, 5] };
+    let is_thorough = std::env::args().any(|argument| argument == "--bench");
+    let sizes: &[u32] = if is_thorough {
+        &[3, 5, 25, 100]
+    } else {
+        &[3, 5]
+    };
     println!("nodes   time/ms round trips  messages       bytes idle messages/s idle bytes/s");
     for nodes in sizes {
         match row(*nodes) {
             Ok(row) => println!("{row}"),
-            Err(what) => {
-                println!("{what}");
+            Err(error) => {
+                println!("{error}");
                 return ExitCode::FAILURE;
             }
         }

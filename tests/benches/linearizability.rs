@@ -15,68 +15,68 @@ const OPERATIONS: usize = 10_000;
 const CLIENTS: u64 = 10;
 
 /// A model's representation of reads and writes of a number.
-struct Words<M: Model> {
+struct Encoding<M: Model> {
     read: M::Call,
     write: fn(u64) -> M::Call,
-    seen: fn(Option<u64>) -> M::Answer,
-    written: M::Answer,
+    read_result: fn(Option<u64>) -> M::Answer,
+    write_result: M::Answer,
 }
 
 /// A client's pending operation.
-struct Open<M: Model> {
+struct Pending<M: Model> {
     process: Label,
     /// The written value, or `None` for a read.
     writes: Option<u64>,
-    answer: Option<M::Answer>,
+    result: Option<M::Answer>,
 }
 
 /// Generates a history in which each write has a distinct value. `unknown` writes per
 /// thousand are indeterminate. If `stale` is set, one late read returns a value overwritten
 /// long before.
-fn history<M: Model>(words: &Words<M>, unknown: u64, stale: bool) -> HistoryOf<M>
+fn history<M: Model>(encoding: &Encoding<M>, unknown: u64, stale: bool) -> HistoryOf<M>
 where
     M::Call: Clone,
     M::Answer: Clone,
 {
     let mut history = History::new(OPERATIONS);
-    let mut open: Vec<Option<Open<M>>> = (0..CLIENTS).map(|_| None).collect();
+    let mut pending: Vec<Option<Pending<M>>> = (0..CLIENTS).map(|_| None).collect();
     let (mut values, mut turn, mut stale) = (vec![None], 0, stale);
-    while history.operations().len() < OPERATIONS || open.iter().any(Option::is_some) {
+    while history.operations().len() < OPERATIONS || pending.iter().any(Option::is_some) {
         turn += 1;
         let key = Key::new(3, "history").with(turn);
-        let client = &mut open[key.with(1).below(CLIENTS) as usize];
+        let client = &mut pending[key.with(1).below(CLIENTS) as usize];
         let moment = Moment::at(turn);
         match client.take() {
             None if history.operations().len() < OPERATIONS => {
                 let process = Label::from(turn.to_string());
                 let writes = (key.with(2).below(2) == 0).then_some(turn);
-                let call = writes.map_or_else(|| words.read.clone(), words.write);
+                let call = writes.map_or_else(|| encoding.read.clone(), encoding.write);
                 let invoked = history.invoke(process.clone(), "k".into(), call, moment);
                 invoked.expect("the process is new");
-                *client = Some(Open {
+                *client = Some(Pending {
                     process,
                     writes,
-                    answer: None,
+                    result: None,
                 });
             }
             None => {}
-            Some(mut asked) if asked.answer.is_none() => {
+            Some(mut operation) if operation.result.is_none() => {
                 let late = stale && values.len() > 50 && history.operations().len() > 9_500;
-                asked.answer = Some(if asked.writes.is_some() {
-                    values.push(asked.writes);
-                    words.written.clone()
+                operation.result = Some(if operation.writes.is_some() {
+                    values.push(operation.writes);
+                    encoding.write_result.clone()
                 } else {
                     let age = if late { 50 } else { 1 };
                     stale &= !late;
-                    (words.seen)(values[values.len() - age])
+                    (encoding.read_result)(values[values.len() - age])
                 });
-                *client = Some(asked);
+                *client = Some(operation);
             }
-            Some(asked) => {
-                let lost = asked.writes.is_some() && key.with(4).below(1_000) < unknown;
-                let told = asked.answer.filter(|_| !lost);
-                let completion = told.map_or(Completion::Unknown, Completion::Ok);
-                let completed = history.complete(&asked.process, completion, moment);
+            Some(operation) => {
+                let lost = operation.writes.is_some() && key.with(4).below(1_000) < unknown;
+                let response = operation.result.filter(|_| !lost);
+                let completion = response.map_or(Completion::Unknown, Completion::Ok);
+                let completed = history.complete(&operation.process, completion, moment);
                 completed.expect("the process waits");
             }
         }
@@ -84,7 +84,7 @@ where
     history
 }
 
-fn judge<M: Model>(criterion: &mut Criterion, name: &str, model: &M, words: &Words<M>)
+fn bench_model<M: Model>(criterion: &mut Criterion, name: &str, model: &M, encoding: &Encoding<M>)
 where
     M::Call: Clone,
     M::Answer: Clone,
@@ -98,7 +98,7 @@ where
         ("illegal, many unknown", 300, true, "not linearizable"),
     ];
     for (kind, unknown, stale, word) in kinds {
-        let history = history(words, unknown, stale);
+        let history = history(encoding, unknown, stale);
         group.bench_function(kind, |bencher| {
             bencher.iter(|| {
                 let verdict = check(model, &history, Bounds::default()).verdict;
@@ -110,23 +110,23 @@ where
 }
 
 fn registers(criterion: &mut Criterion) {
-    let words = Words {
+    let encoding = Encoding {
         read: RegisterCall::Read,
         write: |number| RegisterCall::Write(Value::from(number)),
-        seen: |number| RegisterAnswer::Value(number.map_or(Value::Null, Value::from)),
-        written: RegisterAnswer::Done,
+        read_result: |number| RegisterAnswer::Value(number.map_or(Value::Null, Value::from)),
+        write_result: RegisterAnswer::Done,
     };
-    judge(criterion, "register", &Register, &words);
+    bench_model(criterion, "register", &Register, &encoding);
 }
 
 fn stores(criterion: &mut Criterion) {
-    let words = Words {
+    let encoding = Encoding {
         read: KvCall::Get,
         write: |number| KvCall::Put(Label::from(number.to_string())),
-        seen: |number| KvAnswer::Text(number.map(|number| Label::from(number.to_string()))),
-        written: KvAnswer::Done,
+        read_result: |number| KvAnswer::Text(number.map(|number| Label::from(number.to_string()))),
+        write_result: KvAnswer::Done,
     };
-    judge(criterion, "kv", &Kv, &words);
+    bench_model(criterion, "kv", &Kv, &encoding);
 }
 
 criterion_group!(linearizability, registers, stores);

@@ -33,7 +33,7 @@ fn timers(criterion: &mut Criterion) {
     let executor = tokio::runtime::Builder::new_current_thread()
         .enable_all()
         .build()
-        .expect("the machine has room for an executor");
+        .expect("the executor starts");
     let runtime = {
         let _entered = executor.enter();
         TokioRuntime::builder(NodeId(1)).build()
@@ -41,14 +41,14 @@ fn timers(criterion: &mut Criterion) {
     let runtime = runtime.expect("a runtime without files can be built");
     let any = AnyRuntime::new(runtime.clone());
     criterion.bench_function("timeout: tokio", |bencher| {
-        bencher.iter(|| executor.block_on(limited(&runtime)));
+        bencher.iter(|| executor.block_on(yield_with_timeout(&runtime)));
     });
     criterion.bench_function("timeout: any runtime", |bencher| {
-        bencher.iter(|| executor.block_on(limited(&any)));
+        bencher.iter(|| executor.block_on(yield_with_timeout(&any)));
     });
 }
 
-async fn limited(clock: &impl Clock) {
+async fn yield_with_timeout(clock: &impl Clock) {
     let mut waited = false;
     let once = poll_fn(|context| {
         if waited {
@@ -61,7 +61,7 @@ async fn limited(clock: &impl Clock) {
     let limit = Duration::from_secs(1);
     timeout(clock, limit, once)
         .await
-        .expect("it takes no second");
+        .expect("the future finishes in time");
 }
 
 /// Adds one event to a trace digest.

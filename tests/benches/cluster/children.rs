@@ -30,16 +30,16 @@ impl Log {
         Self(Arc::new(file.unwrap()))
     }
 
-    fn write(&self, what: &str, node: NodeId, name: &str) {
-        let line = format!("{what} {} {name}\n", node.0);
+    fn write(&self, event: &str, node: NodeId, name: &str) {
+        let line = format!("{event} {} {name}\n", node.0);
         (&*self.0).write_all(line.as_bytes()).unwrap();
     }
 }
 
 /// Logs the end of an instance, however it ends.
-struct Ends(Log, NodeId, String);
+struct LogExit(Log, NodeId, String);
 
-impl Drop for Ends {
+impl Drop for LogExit {
     fn drop(&mut self) {
         self.0.write("end", self.1, &self.2);
     }
@@ -51,7 +51,7 @@ pub(crate) async fn child(
     log: Log,
 ) -> Result<u64, SystemError> {
     log.write("start", context.id().node, &child.name);
-    let _ends = Ends(log, context.id().node, child.name.to_string());
+    let _guard = LogExit(log, context.id().node, child.name.to_string());
     while let Some(request) = child.mailbox.receive().await {
         if let Request::Get(reply) = request {
             child.state += 1;

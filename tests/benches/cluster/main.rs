@@ -164,7 +164,7 @@ async fn flood(data: &Path, length: Duration) {
     let [stopped, counter] = ["stopped-2", "counter-2"].map(|it| cluster.address("names", it));
     counter.call(LIMIT, Request::Get).await.unwrap();
     let term = async || system.status().await.store.unwrap().term;
-    let (first_term, mut queued, mut refused) = (term().await, 0, 0);
+    let (first_term, mut queued, mut rejected) = (term().await, 0, 0);
     for _ in 0..4 {
         let (start, mut slowest) = (Instant::now(), Duration::ZERO);
         while start.elapsed() < length / 4 {
@@ -172,7 +172,7 @@ async fn flood(data: &Path, length: Duration) {
                 let message = Request::Padding(" ".repeat(1_000));
                 match stopped.cast(Duration::ZERO, message).await {
                     Ok(()) => queued += 1,
-                    Err(_) => refused += 1,
+                    Err(_) => rejected += 1,
                 }
                 // This keeps the link full as well.
                 let message = Request::Padding(" ".repeat(1_000));
@@ -183,7 +183,7 @@ async fn flood(data: &Path, length: Duration) {
             slowest = slowest.max(called.elapsed());
         }
         println!(
-            "flood: {queued} queued, {refused} refused; sender {}, receiver {}; {} elections; \
+            "flood: {queued} queued, {rejected} refused; sender {}, receiver {}; {} elections; \
              slowest call to a neighbour {slowest:.0?}",
             resident(std::process::id()),
             resident(receiver.0.id()),

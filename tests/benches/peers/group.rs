@@ -19,7 +19,7 @@ use steadfast_sim::isolation::{Ending, on_fresh_thread};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_plan};
 
-use crate::meter::{Spread, processor_time};
+use crate::meter::{Spread, cpu_time};
 
 const NODES: u32 = 3;
 const HISTORY: &str = "register";
@@ -39,28 +39,27 @@ struct Group {
 
 /// Issues sequential requests at the given rate and records them.
 async fn client(context: Context<SimRuntime>, store: Store, operations: u32) {
-    let (runtime, itself) = (context.runtime(), context.id().node);
+    let (runtime, node) = (context.runtime(), context.id().node);
     let recorder = HistoryRecorder::of_node(runtime, HISTORY);
-    let mut draw = runtime.stream("client");
-    let between = Duration::from_secs(1) * NODES / operations;
+    let mut rng = runtime.stream("client");
+    let interval = Duration::from_secs(1) * NODES / operations;
     // Values are unique across nodes and across incarnations of this node.
-    let mut value = u64::from(itself.0) << 32 | draw.below(1 << 16) << 16;
+    let mut value = u64::from(node.0) << 32 | rng.below(1 << 16) << 16;
     loop {
         runtime
-            .sleep(between / 2 + between.mul_f64(draw.below(1_000) as f64 / 1_000.0))
+            .sleep(interval / 2 + interval.mul_f64(rng.below(1_000) as f64 / 1_000.0))
             .await;
-        let asks = |op: &str, argument: Value| {
-            recorder.invoke(format!("{itself}"), op, Some(KEY), argument)
-        };
-        if draw.below(2) == 0 {
+        let invoke =
+            |op: &str, argument: Value| recorder.invoke(format!("{node}"), op, Some(KEY), argument);
+        if rng.below(2) == 0 {
             value += 1;
-            let call = asks("write", value.into());
+            let call = invoke("write", value.into());
             match store.put(KEY, value.to_string()).await {
                 Ok(_) => call.ok(()),
                 Err(_) => call.unknown(),
             }
         } else {
-            let call = asks("read", Value::Null);
+            let call = invoke("read", Value::Null);
             match store.get(KEY).await {
                 Ok(None) => call.ok(Value::Null),
                 Ok(Some(entry)) => match entry.value.to_string().parse::<u64>() {
@@ -135,8 +134,8 @@ impl Scenario for Group {
     }
 }
 
-/// Measures and prints.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+/// Runs the benchmark and prints its results.
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn measure(rounds: u64, seeds: u64) {
     println!(
         "\nA replicated store on three simulated nodes, under faults, with all checks and the \
@@ -155,7 +154,7 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
         let mut messages = 0.0;
         let rounds = (0..rounds).map(|round| {
             let (mut simulated, mut sent) = (0.0, 0);
-            let time = processor_time(|| {
+            let time = cpu_time(|| {
                 for seed in round * seeds..(round + 1) * seeds {
                     let run = move || run_plan(&group, &group.plan(seed), Capture::Nothing).report;
                     let Ok(Ending::Returned(report)) = on_fresh_thread(run) else {
@@ -176,7 +175,7 @@ pub(crate) fn measure(rounds: u64, seeds: u64) {
 }
 
 /// Prints the cost of a run that finds a violation, captures its trace and explains it.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn measure_explanation(seeds: u64) {
     let time = |seed, is_violated| {
         let group = Group {
@@ -198,7 +197,7 @@ pub(crate) fn measure_explanation(seeds: u64) {
                 !is_violated
             );
         };
-        processor_time(|| assert!(matches!(on_fresh_thread(run), Ok(Ending::Returned(())))))
+        cpu_time(|| assert!(matches!(on_fresh_thread(run), Ok(Ending::Returned(())))))
     };
     let ratios = (0..seeds).map(|seed| time(seed, true).div_duration_f64(time(seed, false)));
     let Spread { min, median, max } = Spread::of(ratios.collect());

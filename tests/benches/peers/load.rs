@@ -33,31 +33,31 @@ pub(crate) const PORT: u16 = 700;
 /// Message size in bytes.
 pub(crate) const PAYLOAD_LEN: usize = 32;
 
-/// The nodes that a node sends to.
+/// Returns the nodes that `node` sends to.
 pub(crate) fn peers(node: u32) -> impl Iterator<Item = u32> {
     (1..=NODES).filter(move |peer| *peer != node)
 }
 
-/// The messages of a pair, from the first.
+/// Returns the sequence numbers of the messages of a pair.
 pub(crate) const fn ordinals() -> RangeInclusive<u64> {
     1..=MESSAGES_PER_PAIR
 }
 
 /// Relative timing of the pairs' sends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Rhythm {
+pub(crate) enum SendTiming {
     /// All at the same instants.
-    Together,
+    Simultaneous,
     /// A millisecond apart, so that no two events share an instant.
-    Apart,
+    Staggered,
 }
 
-impl Rhythm {
+impl SendTiming {
     /// Returns the send time of a message, relative to the start.
     pub(crate) fn due(self, from: u32, to: u32, ordinal: u64) -> Duration {
         let phase = match self {
-            Self::Together => 0,
-            Self::Apart => (from - 1) * (NODES - 1) + to % (NODES - 1),
+            Self::Simultaneous => 0,
+            Self::Staggered => (from - 1) * (NODES - 1) + to % (NODES - 1),
         };
         Duration::from_millis(u64::from(phase)) + PERIOD * ordinal as u32
     }

@@ -15,15 +15,15 @@ use steadfast_sim::{Scenario, run_plan};
 const WATCHDOG: Duration = Duration::from_secs(60);
 
 /// Number of memory samples.
-const LOOKS: u64 = 10;
+const SAMPLES: u64 = 10;
 
 /// Runs `seeds` seeds of a scenario of the catalogue and prints the resident memory
 /// after each tenth of them: of a sweep's driver and its worker, whose runs are
 /// forked, and of this process when it runs them all itself, on fresh threads.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
-pub(crate) fn watch(seeds: u64) {
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+pub(crate) fn measure(seeds: u64) {
     let scenario = catalogue().swap_remove(0);
-    let every = (seeds / LOOKS).max(1);
+    let every = (seeds / SAMPLES).max(1);
     println!(
         "\nResident memory: {seeds} seeds of {:?}, in KiB after every {every}",
         scenario.name()
@@ -54,7 +54,7 @@ pub(crate) fn watch(seeds: u64) {
 }
 
 fn on_threads(scenario: &Arc<dyn Scenario>, seeds: u64, every: u64) -> Vec<u64> {
-    let mut looks = Vec::new();
+    let mut samples = Vec::new();
     for seed in 0..seeds {
         let run = || {
             drop(run_plan(
@@ -66,20 +66,20 @@ fn on_threads(scenario: &Arc<dyn Scenario>, seeds: u64, every: u64) -> Vec<u64> 
         let ended = on_fresh_thread(run);
         assert!(matches!(ended, Ok(Ending::Returned(()))), "{ended:?}");
         if (seed + 1).is_multiple_of(every) {
-            looks.push(resident("self"));
+            samples.push(resident("self"));
         }
     }
-    looks
+    samples
 }
 
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
-fn show(name: &str, looks: &[u64]) {
-    let growth = match (looks.first(), looks.last()) {
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+fn show(name: &str, samples: &[u64]) {
+    let growth = match (samples.first(), samples.last()) {
         (Some(first), Some(last)) => *last as f64 / *first as f64 * 100.0 - 100.0,
         _ => f64::NAN,
     };
-    let looks: Vec<String> = looks.iter().map(u64::to_string).collect();
-    println!("{name:<28} {growth:>+6.2} %  {}", looks.join(" "));
+    let samples: Vec<String> = samples.iter().map(u64::to_string).collect();
+    println!("{name:<28} {growth:>+6.2} %  {}", samples.join(" "));
 }
 
 /// The resident memory of a process, in KiB; 0 if it is gone.

@@ -7,7 +7,7 @@ use nix::sys::time::TimeValLike as _;
 
 /// Returns the CPU time of `work`, including its threads and awaited child processes. Other
 /// load on the machine has little effect on it.
-pub(crate) fn processor_time(work: impl FnOnce()) -> Duration {
+pub(crate) fn cpu_time(work: impl FnOnce()) -> Duration {
     let before = used();
     work();
     used().saturating_sub(before)
@@ -35,7 +35,7 @@ impl Spread {
 
 fn used() -> Duration {
     [UsageWho::RUSAGE_SELF, UsageWho::RUSAGE_CHILDREN]
-        .map(|who| total(&getrusage(who).expect("the system counts processor time")))
+        .map(|who| total(&getrusage(who).expect("the clock is available")))
         .iter()
         .sum()
 }

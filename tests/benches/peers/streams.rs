@@ -3,7 +3,7 @@
 
 #![expect(
     clippy::disallowed_methods,
-    reason = "the peers are used as their documentation says"
+    reason = "the other simulators are used through their own APIs"
 )]
 
 use std::hint::black_box;
@@ -21,7 +21,7 @@ use steadfast_sim::{Outcome, ScenarioBuilder, run_plan};
 use tokio::io::{AsyncReadExt, AsyncWriteExt};
 
 use crate::load::{DELAY_MAX, DELAY_MIN, PORT};
-use crate::meter::{Spread, processor_time};
+use crate::meter::{Spread, cpu_time};
 
 /// A closed-loop workload: each client waits for a response before its next request.
 #[derive(Debug, Clone, Copy)]
@@ -30,7 +30,7 @@ struct Load {
     clients: u64,
     requests: u64,
     request_len: usize,
-    answer_len: usize,
+    response_len: usize,
 }
 
 const LOADS: [Load; 2] = [
@@ -39,14 +39,14 @@ const LOADS: [Load; 2] = [
         clients: 1,
         requests: 3_000,
         request_len: 64,
-        answer_len: 64,
+        response_len: 64,
     },
     Load {
         name: "requests: 20 clients, 300 times 200 bytes, answered by 2000",
         clients: 20,
         requests: 300,
         request_len: 200,
-        answer_len: 2_000,
+        response_len: 2_000,
     },
 ];
 
@@ -65,26 +65,28 @@ macro_rules! program {
                 loop {
                     let (stream, _) = listener.accept().await?;
                     // Dropping the handle detaches the task.
-                    drop($spawn(answer(stream, load)));
+                    drop($spawn(respond(stream, load)));
                 }
             }
 
-            async fn answer(mut stream: $stream, load: Load) -> io::Result<()> {
-                let (mut request, answer) = (vec![0; load.request_len], vec![7; load.answer_len]);
+            async fn respond(mut stream: $stream, load: Load) -> io::Result<()> {
+                let (mut request, response) =
+                    (vec![0; load.request_len], vec![7; load.response_len]);
                 loop {
                     stream.read_exact(&mut request).await?;
-                    stream.write_all(&answer).await?;
+                    stream.write_all(&response).await?;
                     stream.flush().await?;
                 }
             }
 
-            pub(super) async fn ask(server: SocketAddr, load: Load) -> io::Result<u64> {
+            pub(super) async fn run_client(server: SocketAddr, load: Load) -> io::Result<u64> {
                 let mut stream = <$stream>::connect(server).await?;
-                let (request, mut answer) = (vec![7; load.request_len], vec![0; load.answer_len]);
+                let (request, mut response) =
+                    (vec![7; load.request_len], vec![0; load.response_len]);
                 for _ in 0..load.requests {
                     stream.write_all(&request).await?;
                     stream.flush().await?;
-                    stream.read_exact(&mut answer).await?;
+                    stream.read_exact(&mut response).await?;
                 }
                 Ok(load.requests)
             }
@@ -117,46 +119,48 @@ fn address(node: u64) -> SocketAddr {
 
 /// Node 1 serves; each other node is a client. Trace, digest and checks are on.
 fn run_ours(seed: u64, load: Load) -> u64 {
-    let answered = Arc::new(AtomicU64::new(0));
-    let counted = answered.clone();
-    let scenario = ScenarioBuilder::new("streams", "clients ask a server over streams")
-        .plan(move |plan| {
-            plan.topology.nodes = 1 + load.clients as u32;
-            plan.topology.delay_min = DELAY_MIN;
-            plan.topology.delay_max = DELAY_MAX;
-            plan.limits.safety = LIMIT;
-        })
-        .boot(move |node, _| {
-            let counted = counted.clone();
-            async move {
-                if node.runtime().node() == NodeId(1) {
-                    node.start(ProcessSpec::new("server"), move |_| async move {
-                        ours::serve(load).await.map_err(|error| error.to_string())
-                    })?;
-                } else {
-                    node.start(ProcessSpec::new("client"), move |_| async move {
-                        let server = steadfast_sim::sockets::address(NodeId(1));
-                        let answers = ours::ask(SocketAddr::new(server, PORT), load).await;
-                        let answers = answers.map_err(|error| error.to_string())?;
-                        counted.fetch_add(answers, Ordering::Relaxed);
-                        Ok::<(), String>(())
-                    })?;
+    let completed = Arc::new(AtomicU64::new(0));
+    let counted = completed.clone();
+    let scenario =
+        ScenarioBuilder::new("streams", "clients send requests to a server over streams")
+            .plan(move |plan| {
+                plan.topology.nodes = 1 + load.clients as u32;
+                plan.topology.delay_min = DELAY_MIN;
+                plan.topology.delay_max = DELAY_MAX;
+                plan.limits.safety = LIMIT;
+            })
+            .boot(move |node, _| {
+                let counted = counted.clone();
+                async move {
+                    if node.runtime().node() == NodeId(1) {
+                        node.start(ProcessSpec::new("server"), move |_| async move {
+                            ours::serve(load).await.map_err(|error| error.to_string())
+                        })?;
+                    } else {
+                        node.start(ProcessSpec::new("client"), move |_| async move {
+                            let server = steadfast_sim::sockets::address(NodeId(1));
+                            let responses =
+                                ours::run_client(SocketAddr::new(server, PORT), load).await;
+                            let responses = responses.map_err(|error| error.to_string())?;
+                            counted.fetch_add(responses, Ordering::Relaxed);
+                            Ok::<(), String>(())
+                        })?;
+                    }
+                    Ok(())
                 }
-                Ok(())
-            }
-        })
-        .drive(move |world| {
-            let answered = answered.clone();
-            async move {
-                while answered.load(Ordering::Relaxed) < load.clients * load.requests {
-                    world.sleep(Duration::from_millis(10)).await;
+            })
+            .drive(move |world| {
+                let completed = completed.clone();
+                async move {
+                    while completed.load(Ordering::Relaxed) < load.clients * load.requests {
+                        world.sleep(Duration::from_millis(10)).await;
+                    }
+                    Ok(())
                 }
-                Ok(())
-            }
-        })
-        .drive_must_end(true)
-        .ends_with_drive(true)
-        .build();
+            })
+            .drive_must_end(true)
+            .ends_with_drive(true)
+            .build();
     let run = run_plan(&*scenario, &scenario.plan(seed), Capture::Nothing);
     assert_eq!(run.report.outcome, Outcome::Passed, "{:?}", run.report);
     load.clients * load.requests
@@ -174,16 +178,16 @@ fn run_madsim(seed: u64, load: Load) -> u64 {
         // Let the server bind before the clients connect.
         madsim::time::sleep(Duration::from_millis(1)).await;
         let clients: Vec<_> = (0..load.clients)
-            .map(|client| node(client + 2).spawn(over_madsim::ask(address(1), load)))
+            .map(|client| node(client + 2).spawn(over_madsim::run_client(address(1), load)))
             .collect();
-        let mut answered = 0;
+        let mut completed = 0;
         for client in clients {
-            let answers = client.await.expect("no client fails");
-            answered += answers.expect("the server answers");
+            let responses = client.await.expect("no client fails");
+            completed += responses.expect("the server responds");
         }
         handle.kill(server.id());
         madsim::time::sleep(Duration::from_millis(1)).await;
-        answered
+        completed
     })
 }
 
@@ -197,18 +201,18 @@ fn run_turmoil(seed: u64, load: Load) -> u64 {
     simulation.host("server", move || async move {
         Ok(over_turmoil::serve(load).await?)
     });
-    let answered = Arc::new(AtomicU64::new(0));
+    let completed = Arc::new(AtomicU64::new(0));
     for client in 0..load.clients {
-        let answered = answered.clone();
+        let completed = completed.clone();
         simulation.client(format!("client-{client}"), async move {
             let server = SocketAddr::new(turmoil::lookup("server"), PORT);
-            let answers = over_turmoil::ask(server, load).await?;
-            answered.fetch_add(answers, Ordering::Relaxed);
+            let responses = over_turmoil::run_client(server, load).await?;
+            completed.fetch_add(responses, Ordering::Relaxed);
             Ok(())
         });
     }
     simulation.run().expect("no client fails");
-    answered.load(Ordering::Relaxed)
+    completed.load(Ordering::Relaxed)
 }
 
 /// A simulator under test: its name, run function and seeds per measurement.
@@ -221,7 +225,7 @@ const CONTENDERS: [Contender; 3] = [
 ];
 
 /// Measures all contenders in turns, and prints a table for each load.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn compare(rounds: u64) {
     for load in LOADS {
         let mut rates = CONTENDERS.map(|_| Vec::new());
@@ -255,15 +259,15 @@ pub(crate) fn compare(rounds: u64) {
 /// Returns responses per second of CPU time.
 fn measure((name, run, seeds): &Contender, round: u64, load: Load) -> f64 {
     let first = round * seeds;
-    let mut answered = 0;
-    let time = processor_time(|| {
+    let mut completed = 0;
+    let time = cpu_time(|| {
         for seed in first..first + seeds {
             match on_fresh_thread(|| run(black_box(seed), load)) {
-                Ok(Ending::Returned(answers)) => answered += answers,
+                Ok(Ending::Returned(responses)) => completed += responses,
                 other => panic!("{name}: {other:?}"),
             }
         }
     });
-    assert_eq!(answered, load.clients * load.requests * seeds, "{name}");
-    answered as f64 / time.as_secs_f64()
+    assert_eq!(completed, load.clients * load.requests * seeds, "{name}");
+    completed as f64 / time.as_secs_f64()
 }

@@ -4,15 +4,15 @@ use std::hint::black_box;
 
 use steadfast_sim::isolation::{Ending, on_fresh_thread};
 
-use crate::load::{self, Rhythm};
-use crate::meter::{Spread, processor_time};
-use crate::ours::{Carrier, Mesh};
-use crate::{endpoint, ticks};
+use crate::load::{self, SendTiming};
+use crate::meter::{Spread, cpu_time};
+use crate::on_steadfast::{Concurrency, Mesh};
+use crate::{on_madsim, on_turmoil};
 
 /// A simulator under test.
 struct Contender {
     name: &'static str,
-    run: fn(u64, Rhythm) -> u64,
+    run: fn(u64, SendTiming) -> u64,
     /// Seeds in one measurement.
     seeds: u64,
 }
@@ -20,32 +20,32 @@ struct Contender {
 const CONTENDERS: [Contender; 6] = [
     Contender {
         name: "steadfast, digest on, checkers on",
-        run: |seed, rhythm| mesh(Carrier::Tasks, true, rhythm).run(seed),
+        run: |seed, timing| mesh(Concurrency::Tasks, true, timing).run(seed),
         seeds: 20,
     },
     Contender {
         name: "steadfast, digest on, checkers off",
-        run: |seed, rhythm| mesh(Carrier::Tasks, false, rhythm).run(seed),
+        run: |seed, timing| mesh(Concurrency::Tasks, false, timing).run(seed),
         seeds: 20,
     },
     Contender {
         name: "steadfast, as processes, checkers on",
-        run: |seed, rhythm| mesh(Carrier::Processes, true, rhythm).run(seed),
+        run: |seed, timing| mesh(Concurrency::Processes, true, timing).run(seed),
         seeds: 20,
     },
     Contender {
         name: "steadfast, as processes, checkers off",
-        run: |seed, rhythm| mesh(Carrier::Processes, false, rhythm).run(seed),
+        run: |seed, timing| mesh(Concurrency::Processes, false, timing).run(seed),
         seeds: 20,
     },
     Contender {
         name: MADSIM,
-        run: endpoint::run,
+        run: on_madsim::run,
         seeds: 6,
     },
     Contender {
         name: TURMOIL,
-        run: ticks::run,
+        run: on_turmoil::run,
         seeds: 2,
     },
 ];
@@ -54,12 +54,12 @@ const MADSIM: &str = "madsim 0.2.34, bare Endpoint";
 const TURMOIL: &str = "turmoil 0.7, tick of 1 ms";
 
 /// Measures all contenders in turns, and prints a table.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
-pub(crate) fn compare(rounds: u64, rhythm: Rhythm) {
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+pub(crate) fn compare(rounds: u64, timing: SendTiming) {
     let mut rates = CONTENDERS.map(|_| Vec::new());
     for round in 0..rounds {
         for (contender, rates) in CONTENDERS.iter().zip(&mut rates) {
-            rates.push(contender.measure(round, rhythm));
+            rates.push(contender.measure(round, timing));
         }
     }
     let spreads = rates.map(Spread::of);
@@ -73,9 +73,9 @@ pub(crate) fn compare(rounds: u64, rhythm: Rhythm) {
     println!(
         "Throughput, pairs sending {}: {} messages in 10 simulated seconds, a fresh \
          thread per seed, {rounds} rounds; messages per second of processor time",
-        match rhythm {
-            Rhythm::Together => "together",
-            Rhythm::Apart => "a millisecond apart",
+        match timing {
+            SendTiming::Simultaneous => "together",
+            SendTiming::Staggered => "a millisecond apart",
         },
         load::MESSAGES
     );
@@ -96,22 +96,22 @@ pub(crate) fn compare(rounds: u64, rhythm: Rhythm) {
     }
 }
 
-const fn mesh(carrier: Carrier, checked: bool, rhythm: Rhythm) -> Mesh {
+const fn mesh(concurrency: Concurrency, checked: bool, timing: SendTiming) -> Mesh {
     Mesh {
-        carrier,
-        rhythm,
+        concurrency,
+        timing,
         checked,
     }
 }
 
 impl Contender {
     /// Messages per second of processor time.
-    fn measure(&self, round: u64, rhythm: Rhythm) -> f64 {
+    fn measure(&self, round: u64, timing: SendTiming) -> f64 {
         let first = round * self.seeds;
         let mut arrived = 0;
-        let time = processor_time(|| {
+        let time = cpu_time(|| {
             for seed in first..first + self.seeds {
-                match on_fresh_thread(|| (self.run)(black_box(seed), rhythm)) {
+                match on_fresh_thread(|| (self.run)(black_box(seed), timing)) {
                     Ok(Ending::Returned(messages)) => arrived += messages,
                     other => panic!("{}: {other:?}", self.name),
                 }

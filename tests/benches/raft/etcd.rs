@@ -12,7 +12,7 @@ use tokio_rustls::TlsConnector;
 
 use crate::certificates::Certificates;
 use crate::grpc::{Channel, Content, field, put, text};
-use crate::load::{Figures, Load, drive, pause};
+use crate::load::{Figures, Load, drive, sleep};
 use crate::{ELECTION, HEARTBEAT, VALUE_LEN};
 
 /// Timeout for the first leader election.
@@ -109,7 +109,7 @@ impl Cluster {
             if Instant::now() > limit {
                 return Err("etcd elected no leader".to_owned());
             }
-            pause(HEARTBEAT).await;
+            sleep(HEARTBEAT).await;
         }
         Ok(cluster)
     }
@@ -132,10 +132,10 @@ impl Cluster {
                 _ => {}
             }
         }
-        Err("no member leads".to_owned())
+        Err("there is no leader".to_owned())
     }
 
-    /// A new connection to a member.
+    /// Opens a connection to a member.
     pub(crate) async fn channel(&mut self, member: usize) -> Result<Channel, String> {
         let address = self.members[member].address.clone();
         Channel::connect(&address, &self.tls, &mut self.tasks).await
@@ -147,11 +147,11 @@ impl Cluster {
     }
 }
 
-/// One committed write.
+/// Commits one write.
 pub(crate) async fn write(channel: &Channel, key: &str) -> Result<(), String> {
     let message = put(key.as_bytes(), &[7; VALUE_LEN]);
-    let answer = channel.call("/etcdserverpb.KV/Put", &message).await;
-    answer.map(drop)
+    let response = channel.call("/etcdserverpb.KV/Put", &message).await;
+    response.map(drop)
 }
 
 /// Clients per connection. etcd is slower here with more connections.

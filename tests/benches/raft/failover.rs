@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::{Instant, timeout_at};
 
-use crate::load::pause;
+use crate::load::sleep;
 use crate::{etcd, ours};
 
 /// Timeout for one write attempt. It is short so that waiting for the dead leader does not
@@ -16,20 +16,20 @@ const ATTEMPT: Duration = Duration::from_millis(50);
 /// Timeout for the failover.
 const LIMIT: Duration = Duration::from_secs(20);
 
-/// Retries a write until it succeeds. Returns the time elapsed since `begun`.
-async fn until_written<F>(begun: Instant, write: impl Fn() -> F) -> Result<Duration, String>
+/// Retries a write until it succeeds. Returns the time elapsed since `start`.
+async fn until_written<F>(start: Instant, write: impl Fn() -> F) -> Result<Duration, String>
 where
     F: Future<Output = Result<(), String>>,
 {
     let mut last = String::new();
-    while begun.elapsed() < LIMIT {
+    while start.elapsed() < LIMIT {
         let until = Instant::now() + ATTEMPT;
         match timeout_at(until, write()).await {
-            Ok(Ok(())) => return Ok(begun.elapsed()),
+            Ok(Ok(())) => return Ok(start.elapsed()),
             Ok(Err(error)) => {
                 last = error;
                 // Back off after an immediate failure.
-                pause(Duration::from_millis(5)).await;
+                sleep(Duration::from_millis(5)).await;
             }
             Err(_) => {}
         }
@@ -39,24 +39,24 @@ where
     ))
 }
 
-pub(crate) async fn of_etcd(program: &Path) -> Result<Duration, String> {
+pub(crate) async fn on_etcd(program: &Path) -> Result<Duration, String> {
     let mut cluster = etcd::Cluster::start(program).await?;
     let leader = cluster.leader().await?;
     let other = cluster.channel((leader + 1) % 3).await?;
     etcd::write(&other, "before").await?;
-    let begun = Instant::now();
+    let start = Instant::now();
     cluster.kill(leader)?;
-    until_written(begun, || etcd::write(&other, "after")).await
+    until_written(start, || etcd::write(&other, "after")).await
 }
 
-pub(crate) async fn of_ours() -> Result<Duration, String> {
+pub(crate) async fn on_steadfast() -> Result<Duration, String> {
     let cluster = ours::Cluster::start().await?;
-    let leader = cluster.leader().ok_or("nobody leads")?;
+    let leader = cluster.leader().ok_or("there is no leader")?;
     let other = cluster.store((leader + 1) % 3);
     ours::write(&other, "before").await?;
-    let begun = Instant::now();
+    let start = Instant::now();
     cluster.kill(leader).await;
-    let taken = until_written(begun, || ours::write(&other, "after")).await;
+    let latency = until_written(start, || ours::write(&other, "after")).await;
     cluster.stop().await;
-    taken
+    latency
 }

@@ -52,20 +52,20 @@ impl Channel {
         body.send_data(frame.into(), true).map_err(text)?;
         let response = response.await.map_err(text)?;
         let (head, mut body) = response.into_parts();
-        let mut answer = Vec::new();
+        let mut response = Vec::new();
         while let Some(part) = body.data().await {
             let part = part.map_err(text)?;
             body.flow_control()
                 .release_capacity(part.len())
                 .map_err(text)?;
-            answer.extend(part);
+            response.extend(part);
         }
         let trailers = body.trailers().await.map_err(text)?.unwrap_or(head.headers);
         let status = trailers.get("grpc-status").map(http::HeaderValue::as_bytes);
         if status != Some(b"0") {
             return Err(format!("{method}: {:?}", trailers.get("grpc-message")));
         }
-        Ok(answer.split_off(answer.len().min(5)))
+        Ok(response.split_off(response.len().min(5)))
     }
 }
 
@@ -118,7 +118,7 @@ pub(crate) enum Content<'a> {
 }
 
 /// Finds a field of a message that has numbers and bytes only.
-pub(crate) fn field(mut message: &[u8], wanted: u64) -> Option<Content<'_>> {
+pub(crate) fn field(mut message: &[u8], number: u64) -> Option<Content<'_>> {
     loop {
         let tag = read_varint(&mut message)?;
         let value = read_varint(&mut message)?;
@@ -131,7 +131,7 @@ pub(crate) fn field(mut message: &[u8], wanted: u64) -> Option<Content<'_>> {
             }
             _ => return None,
         };
-        if tag >> 3 == wanted {
+        if tag >> 3 == number {
             return Some(content);
         }
     }

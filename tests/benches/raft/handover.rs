@@ -11,7 +11,7 @@ use tokio::task::JoinSet;
 use tokio::time::Instant;
 
 use crate::grpc::{Channel, Content, bytes, field, number, text};
-use crate::load::pause;
+use crate::load::sleep;
 use crate::{etcd, ours};
 
 /// Time allowed for the next client to enter the queue.
@@ -34,23 +34,23 @@ where
     R: Future<Output = Result<(), String>>,
 {
     let mut held = acquire(0).await?;
-    let mut taken = Vec::new();
+    let mut latencies = Vec::new();
     for turn in 0..times {
         let next = acquire((turn + 1) % 2);
         let mut waiting = JoinSet::new();
         waiting.spawn(async move { (next.await, Instant::now()) });
-        pause(QUEUED).await;
-        let begun = Instant::now();
+        sleep(QUEUED).await;
+        let start = Instant::now();
         release(turn % 2, held).await?;
-        let next = waiting.join_next().await.ok_or("nobody waits")?;
+        let next = waiting.join_next().await.ok_or("there is no waiter")?;
         let (next, at) = next.map_err(text)?;
         held = next?;
-        taken.push(at - begun);
+        latencies.push(at - start);
     }
-    Ok(taken)
+    Ok(latencies)
 }
 
-pub(crate) async fn of_etcd(program: &Path, times: usize) -> Result<Vec<Duration>, String> {
+pub(crate) async fn on_etcd(program: &Path, times: usize) -> Result<Vec<Duration>, String> {
     let mut cluster = etcd::Cluster::start(program).await?;
     let leader = cluster.leader().await?;
     let mut clients = Vec::new();
@@ -91,9 +91,9 @@ async fn lock(channel: &Channel, lease: u64) -> Result<Vec<u8>, String> {
     }
 }
 
-pub(crate) async fn of_ours(times: usize) -> Result<Vec<Duration>, String> {
+pub(crate) async fn on_steadfast(times: usize) -> Result<Vec<Duration>, String> {
     let cluster = ours::Cluster::start().await?;
-    let leader = cluster.leader().ok_or("nobody leads")?;
+    let leader = cluster.leader().ok_or("there is no leader")?;
     let mut clients = Vec::new();
     for other in [1, 2] {
         let member = (leader + other) % 3;
@@ -104,7 +104,7 @@ pub(crate) async fn of_ours(times: usize) -> Result<Vec<Duration>, String> {
         let session = coordinator.session(SessionOptions::ttl(TTL)).await;
         clients.push(session.map_err(text)?);
     }
-    let taken = measure(
+    let latencies = measure(
         times,
         |client| {
             let mutex = Mutex::new(&clients[client], "handover");
@@ -114,5 +114,5 @@ pub(crate) async fn of_ours(times: usize) -> Result<Vec<Duration>, String> {
     )
     .await;
     cluster.stop().await;
-    taken
+    latencies
 }

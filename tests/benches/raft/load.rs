@@ -23,7 +23,7 @@ pub(crate) struct Figures {
 }
 
 impl Figures {
-    /// The round of the median rate.
+    /// Returns the round with the median rate.
     pub(crate) fn median(mut rounds: Vec<Self>) -> Self {
         rounds.sort_by(|one, other| one.rate.total_cmp(&other.rate));
         rounds.get(rounds.len() / 2).copied().unwrap_or(Self {
@@ -33,12 +33,12 @@ impl Figures {
     }
 }
 
-/// The key of a write: each client has a hundred of its own.
+/// Returns the key of a write. Each client cycles through 100 keys.
 pub(crate) fn key(client: usize, number: usize) -> String {
     format!("client/{client}/{}", number % 100)
 }
 
-/// Runs the clients; `put` makes the writer of one of them.
+/// Runs the clients. `writer` creates the write function of one client.
 ///
 /// A tenth of the time is spent on warm-up and is not counted.
 pub(crate) async fn drive<W, F>(load: Load, writer: impl Fn(usize) -> W) -> Result<Figures, String>
@@ -55,14 +55,14 @@ where
             let mut times = Vec::new();
             let mut number = 0;
             loop {
-                let asked = Instant::now();
-                if asked >= end {
+                let sent_at = Instant::now();
+                if sent_at >= end {
                     return Ok::<_, String>(times);
                 }
                 write(key(client, number)).await?;
                 number += 1;
-                if asked >= begin {
-                    times.push(asked.elapsed());
+                if sent_at >= begin {
+                    times.push(sent_at.elapsed());
                 }
             }
         });
@@ -82,10 +82,7 @@ where
 }
 
 /// Sleeps between polls.
-#[expect(
-    clippy::disallowed_methods,
-    reason = "what is measured runs by the clock of the operating system"
-)]
-pub(crate) async fn pause(time: Duration) {
+#[expect(clippy::disallowed_methods, reason = "the benchmark runs in real time")]
+pub(crate) async fn sleep(time: Duration) {
     tokio::time::sleep(time).await;
 }

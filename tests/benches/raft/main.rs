@@ -69,20 +69,20 @@ fn main() -> ExitCode {
         .worker_threads(2)
         .enable_all()
         .build()
-        .expect("an executor needs only memory");
+        .expect("the executor starts");
     match executor.block_on(compare(etcd, scale)) {
         Ok(()) => ExitCode::SUCCESS,
-        Err(what) => say_failure(&what),
+        Err(what) => report_failure(&what),
     }
 }
 
-#[expect(clippy::print_stderr, reason = "it is the last that is said")]
-fn say_failure(what: &str) -> ExitCode {
+#[expect(clippy::print_stderr, reason = "the benchmark prints its error")]
+fn report_failure(what: &str) -> ExitCode {
     eprintln!("{what}");
     ExitCode::FAILURE
 }
 
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 async fn compare(etcd: Option<PathBuf>, scale: Scale) -> Result<(), String> {
     if etcd.is_none() {
         println!("etcd is not installed (`apt-get install etcd-server`): ours alone");
@@ -108,34 +108,34 @@ async fn compare(etcd: Option<PathBuf>, scale: Scale) -> Result<(), String> {
             clients,
             time: scale.time,
         };
-        let [mut theirs, mut led, mut forwarded] = [const { Vec::new() }; 3];
+        let [mut theirs, mut direct, mut forwarded] = [const { Vec::new() }; 3];
         for _ in 0..scale.rounds {
             if let Some(etcd) = &etcd {
                 theirs.push(etcd::writes(etcd, load).await?);
             }
             let [at_leader, at_follower] = ours::writes(load).await?;
-            led.push(at_leader);
+            direct.push(at_leader);
             forwarded.push(at_follower);
         }
-        let [theirs, led, forwarded] = [theirs, led, forwarded].map(Figures::median);
+        let [theirs, direct, forwarded] = [theirs, direct, forwarded].map(Figures::median);
         println!(
             "{clients:>7} {:>9.0} {:>9.0} {:>9.0} {:>6.2} {:>6.2}   {:>7.0}us {:>7.0}us {:>7.0}us",
             theirs.rate,
-            led.rate,
+            direct.rate,
             forwarded.rate,
-            led.rate / theirs.rate,
+            direct.rate / theirs.rate,
             forwarded.rate / theirs.rate,
             theirs.median_us,
-            led.median_us,
+            direct.median_us,
             forwarded.median_us,
         );
     }
     let theirs = match &etcd {
-        Some(etcd) => handover::of_etcd(etcd, scale.handovers).await?,
+        Some(etcd) => handover::on_etcd(etcd, scale.handovers).await?,
         None => Vec::new(),
     };
-    let ours = handover::of_ours(scale.handovers).await?;
-    say_medians(
+    let ours = handover::on_steadfast(scale.handovers).await?;
+    print_medians(
         "from the release of a lock to its next holder",
         theirs,
         ours,
@@ -143,16 +143,16 @@ async fn compare(etcd: Option<PathBuf>, scale: Scale) -> Result<(), String> {
     let (mut theirs, mut ours) = (Vec::new(), Vec::new());
     for _ in 0..scale.failovers {
         if let Some(etcd) = &etcd {
-            theirs.push(failover::of_etcd(etcd).await?);
+            theirs.push(failover::on_etcd(etcd).await?);
         }
-        ours.push(failover::of_ours().await?);
+        ours.push(failover::on_steadfast().await?);
     }
-    say_medians("without a leader after it was killed", theirs, ours);
+    print_medians("without a leader after it was killed", theirs, ours);
     Ok(())
 }
 
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
-fn say_medians(what: &str, theirs: Vec<Duration>, ours: Vec<Duration>) {
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
+fn print_medians(what: &str, theirs: Vec<Duration>, ours: Vec<Duration>) {
     let count = ours.len();
     let [theirs, ours] = [theirs, ours].map(|mut times| {
         times.sort();

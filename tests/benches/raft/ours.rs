@@ -12,7 +12,7 @@ use tokio::time::Instant;
 
 use crate::certificates::Certificates;
 use crate::grpc::text;
-use crate::load::{Figures, Load, drive, pause};
+use crate::load::{Figures, Load, drive, sleep};
 use crate::{ELECTION, HEARTBEAT, VALUE_LEN};
 
 const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
@@ -73,7 +73,7 @@ impl Cluster {
             if Instant::now() > limit {
                 return Err("the nodes elected no leader".to_owned());
             }
-            pause(HEARTBEAT).await;
+            sleep(HEARTBEAT).await;
         }
         Ok(cluster)
     }
@@ -117,7 +117,7 @@ impl Cluster {
     }
 }
 
-/// One committed write.
+/// Commits one write.
 pub(crate) async fn write(store: &Store, key: &str) -> Result<(), String> {
     let put = store.put(key, vec![7; VALUE_LEN]).await;
     put.map(drop).map_err(text)
@@ -126,7 +126,7 @@ pub(crate) async fn write(store: &Store, key: &str) -> Result<(), String> {
 /// Measures writes at the leader and at a node that forwards to it.
 pub(crate) async fn writes(load: Load) -> Result<[Figures; 2], String> {
     let cluster = Cluster::start().await?;
-    let leader = cluster.leader().ok_or("nobody leads")?;
+    let leader = cluster.leader().ok_or("there is no leader")?;
     let mut figures = Vec::new();
     for member in [leader, (leader + 1) % NODES.len()] {
         let store = cluster.store(member);

@@ -7,21 +7,21 @@ use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::Removal;
 
+use crate::fixture::{Backend, Fixture, executor};
 use crate::hybrid::Hybrid;
 use crate::meter::{median, process_time};
 use crate::names::{Name, SCOPE};
-use crate::ours::{Kind, Ours, executor};
 use crate::peers;
 
 /// Measurements of one registry, in nanoseconds per process.
 #[derive(Default)]
-struct Lives {
+struct LifecycleCosts {
     named: Vec<f64>,
-    nameless: Vec<f64>,
+    unnamed: Vec<f64>,
 }
 
-/// Measures and prints.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+/// Runs the benchmark and prints its results.
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn compare(thorough: bool) {
     let (rounds, count) = if thorough { (7, 50_000) } else { (1, 200) };
     let executor = executor();
@@ -32,107 +32,110 @@ pub(crate) fn compare(thorough: bool) {
         (process_time() - before).as_nanos() as f64 / f64::from(count)
     };
     let names = ["memory", "partitioned", "hybrid", "ractor"];
-    let mut lives = names.map(|_| Lives::default());
+    let mut costs = names.map(|_| LifecycleCosts::default());
     let mut pairs = [Vec::new(), Vec::new()];
     for _ in 0..rounds {
-        let [memory, partitioned, hybrid, ractor] = &mut lives;
-        let ours = [(Kind::Memory, memory), (Kind::Partitioned, partitioned)];
-        for ((kind, lives), pairs) in ours.into_iter().zip(&mut pairs) {
-            let life = |named| run(&mut || executor.block_on(whole_life(kind, count, named)));
-            lives.named.push(life(true));
-            lives.nameless.push(life(false));
-            let ours = executor.block_on(Ours::new(kind));
-            let processes: Vec<_> = (0..count).map(|_| ours.idler()).collect();
+        let [memory, partitioned, hybrid, ractor] = &mut costs;
+        let fixture = [
+            (Backend::Memory, memory),
+            (Backend::Partitioned, partitioned),
+        ];
+        for ((backend, costs), pairs) in fixture.into_iter().zip(&mut pairs) {
+            let cost = |named| run(&mut || executor.block_on(lifecycle(backend, count, named)));
+            costs.named.push(cost(true));
+            costs.unnamed.push(cost(false));
+            let fixture = executor.block_on(Fixture::new(backend));
+            let processes: Vec<_> = (0..count).map(|_| fixture.start_idle()).collect();
             pairs.push(run(&mut || {
-                executor.block_on(there_and_back(&ours, &processes));
+                executor.block_on(register_and_unregister(&fixture, &processes));
             }));
-            executor.block_on(end(&ours, processes));
+            executor.block_on(kill_all(&fixture, processes));
         }
-        let life = |named| run(&mut || executor.block_on(hybrid_life(count, named)));
-        hybrid.named.push(life(true));
-        hybrid.nameless.push(life(false));
-        let life = |named| run(&mut || executor.block_on(ractor_life(count, named)));
-        ractor.named.push(life(true));
-        ractor.nameless.push(life(false));
+        let cost = |named| run(&mut || executor.block_on(hybrid_lifecycle(count, named)));
+        hybrid.named.push(cost(true));
+        hybrid.unnamed.push(cost(false));
+        let cost = |named| run(&mut || executor.block_on(ractor_lifecycle(count, named)));
+        ractor.named.push(cost(true));
+        ractor.unnamed.push(cost(false));
     }
-    let lives = lives.map(|lives| (median(lives.named), median(lives.nameless)));
-    let (ractor, ractor_nameless) = lives[3];
+    let costs = costs.map(|costs| (median(costs.named), median(costs.unnamed)));
+    let (ractor, ractor_unnamed) = costs[3];
     println!(
         "\nstart, register, end, clean up; {count} at once: ns of processor time, speed by ractor"
     );
-    for (name, (named, nameless)) in names.iter().zip(lives) {
+    for (name, (named, unnamed)) in names.iter().zip(costs) {
         let speed = ractor / named;
-        println!("  {name:<14} {named:>8.0}   {speed:.2}   without a name {nameless:>8.0}");
+        println!("  {name:<14} {named:>8.0}   {speed:.2}   without a name {unnamed:>8.0}");
     }
-    let ractor = ractor - ractor_nameless;
+    let ractor = ractor - ractor_unnamed;
     println!("\nwhat the name adds to that: ns of processor time, speed by ractor");
-    for (name, (named, nameless)) in names.iter().zip(lives) {
-        let added = named - nameless;
+    for (name, (named, unnamed)) in names.iter().zip(costs) {
+        let added = named - unnamed;
         println!("  {name:<14} {added:>8.0}   {:.2}", ractor / added);
     }
     println!("\nregister and unregister through the facade: ns of processor time, speed by ractor");
-    for (name, costs) in names.iter().zip(pairs) {
-        let cost = median(costs);
+    for (name, rounds) in names.iter().zip(pairs) {
+        let cost = median(rounds);
         println!("  {name:<14} {cost:>8.0}   {:.2}", ractor / cost);
     }
 }
 
-async fn whole_life(kind: Kind, count: u32, named: bool) {
-    let ours = Ours::new(kind).await;
+async fn lifecycle(backend: Backend, count: u32, named: bool) {
+    let fixture = Fixture::new(backend).await;
     let scope = Label::from(SCOPE);
-    let processes: Vec<_> = (0..count).map(|_| ours.idler()).collect();
+    let processes: Vec<_> = (0..count).map(|_| fixture.start_idle()).collect();
     if named {
         for (number, process) in (0..count).zip(&processes) {
-            ours.register(&scope, number, *process).await;
+            fixture.register(&scope, number, *process).await;
         }
     }
-    end(&ours, processes).await;
-    assert_eq!(ours.registry.stats().entries(), 0);
+    kill_all(&fixture, processes).await;
+    assert_eq!(fixture.registry.stats().entries(), 0);
 }
 
-async fn hybrid_life(count: u32, named: bool) {
-    let ours = Ours::new(Kind::Memory).await;
-    let hybrid = Hybrid::new(&ours);
+async fn hybrid_lifecycle(count: u32, named: bool) {
+    let fixture = Fixture::new(Backend::Memory).await;
+    let hybrid = Hybrid::new(&fixture);
     if !named {
-        let processes = (0..count).map(|_| ours.idler()).collect();
-        return end(&ours, processes).await;
+        let processes = (0..count).map(|_| fixture.start_idle()).collect();
+        return kill_all(&fixture, processes).await;
     }
     let processes: Vec<_> = (0..count).map(|number| hybrid.start(number)).collect();
     for (number, process) in (0..count).zip(&processes) {
         hybrid.register(number, *process);
     }
-    end(&ours, processes).await;
+    kill_all(&fixture, processes).await;
     hybrid.cleaned(count).await;
 }
 
-async fn ractor_life(count: u32, named: bool) {
+async fn ractor_lifecycle(count: u32, named: bool) {
     let actors = if named {
         peers::ractor_named(count).await
     } else {
-        peers::ractor_nameless(count).await
+        peers::ractor_unnamed(count).await
     };
-    peers::ractor_end(actors).await;
+    peers::ractor_kill(actors).await;
 }
 
 /// Kills the processes and waits for them to exit.
-pub(crate) async fn end(ours: &Ours, processes: Vec<ProcessId>) {
+pub(crate) async fn kill_all(fixture: &Fixture, processes: Vec<ProcessId>) {
     for process in &processes {
-        ours.node.kill(*process);
+        fixture.node.kill(*process);
     }
     for process in processes {
-        ours.node.exited(process).await;
+        fixture.node.exited(process).await;
     }
 }
 
 /// Registers one name per process, as ractor does, then unregisters it.
-async fn there_and_back(ours: &Ours, processes: &[ProcessId]) {
+async fn register_and_unregister(fixture: &Fixture, processes: &[ProcessId]) {
     let scope = Label::from(SCOPE);
     for (number, process) in (0..).zip(processes) {
-        ours.register(&scope, number, *process).await;
+        fixture.register(&scope, number, *process).await;
     }
     for (number, _) in (0..).zip(processes) {
         let removal = Removal::new(&scope, Name::of(number).as_str());
-        let removed = ours.registry.unregister(removal).await;
+        let removed = fixture.registry.unregister(removal).await;
         removed.expect("the name is held");
     }
 }

@@ -13,8 +13,8 @@ use steadfast::process::{Context, ExitReason, Node, ProcessId, ProcessSpec, Sign
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::tokio::TokioRuntime;
 
+use crate::fixture::Fixture;
 use crate::names::{Name, SCOPE};
-use crate::ours::Ours;
 use crate::raw::{Map as _, Papaya};
 
 /// Maps from names to holders and from holders to names.
@@ -25,7 +25,11 @@ struct Native {
 
 impl Native {
     fn forget(&self, holder: ProcessId) {
-        let held = self.held.lock().expect("nobody panics").remove(&holder);
+        let held = self
+            .held
+            .lock()
+            .expect("the lock is not poisoned")
+            .remove(&holder);
         if let Some(number) = held {
             self.names.remove(Name::of(number).as_str());
         }
@@ -38,11 +42,11 @@ pub(crate) struct Hybrid {
     table: Papaya<ProcessId>,
     node: Node<TokioRuntime>,
     /// The process of the native registry.
-    keeper: ProcessId,
+    native_process: ProcessId,
 }
 
 impl Hybrid {
-    pub(crate) fn new(ours: &Ours) -> Self {
+    pub(crate) fn new(fixture: &Fixture) -> Self {
         let native = Arc::new(Native {
             names: Papaya::new(),
             held: Mutex::new(BTreeMap::new()),
@@ -63,20 +67,20 @@ impl Hybrid {
                 }
             }
         };
-        let keeper = ProcessSpec::new("native registry").trap_exit(true);
-        let keeper = ours.node.start(keeper, body);
+        let native_process = ProcessSpec::new("native registry").trap_exit(true);
+        let native_process = fixture.node.start(native_process, body);
         Self {
             native,
             table: Papaya::new(),
-            node: ours.node.clone(),
-            keeper: keeper.expect("the node is open"),
+            node: fixture.node.clone(),
+            native_process: native_process.expect("the node is open"),
         }
     }
 
     /// Creates the stores with `count` names, all held by one process.
-    pub(crate) fn filled(ours: &Ours, count: u32) -> Self {
-        let hybrid = Self::new(ours);
-        let holder = ours.idler();
+    pub(crate) fn filled(fixture: &Fixture, count: u32) -> Self {
+        let hybrid = Self::new(fixture);
+        let holder = fixture.start_idle();
         for number in 0..count {
             hybrid.register(number, holder);
         }
@@ -85,10 +89,10 @@ impl Hybrid {
 
     /// Starts an idle process that will hold this name.
     pub(crate) fn start(&self, number: u32) -> ProcessId {
-        let keeper = self.keeper;
+        let native_process = self.native_process;
         let body = move |context: Context<TokioRuntime>| {
             if Self::is_native(number) {
-                context.link(keeper);
+                context.link(native_process);
             }
             pending::<()>()
         };
@@ -108,7 +112,7 @@ impl Hybrid {
             return;
         }
         if Self::is_native(number) {
-            let mut held = self.native.held.lock().expect("nobody panics");
+            let mut held = self.native.held.lock().expect("the lock is not poisoned");
             held.insert(holder, number);
             let names = &self.native.names;
             names.put(RegistryKey::new(SCOPE, name.as_str()), holder);
@@ -118,11 +122,11 @@ impl Hybrid {
     }
 
     pub(crate) fn find(&self, name: &str) -> Option<ProcessId> {
-        let lives = |holder: &ProcessId| self.node.is_alive(*holder);
-        let native = self.native.names.get(name).filter(lives);
+        let is_alive = |holder: &ProcessId| self.node.is_alive(*holder);
+        let native = self.native.names.get(name).filter(is_alive);
         native.or_else(|| {
             let row = self.table.get(name)?;
-            if lives(&row) {
+            if is_alive(&row) {
                 return Some(row);
             }
             self.table.remove(name);
@@ -133,8 +137,8 @@ impl Hybrid {
     /// Waits for both stores to be cleaned up after the holders of `count` names have
     /// exited.
     pub(crate) async fn cleaned(&self, count: u32) {
-        self.node.exit(self.keeper, &ExitReason::SHUTDOWN);
-        self.node.exited(self.keeper).await;
+        self.node.exit(self.native_process, &ExitReason::SHUTDOWN);
+        self.node.exited(self.native_process).await;
         for number in 0..count {
             assert_eq!(self.find(Name::of(number).as_str()), None);
         }

@@ -8,10 +8,10 @@ use std::time::Duration;
 use steadfast::process::ProcessId;
 use steadfast::registry::{RegistryEntry, RegistryError};
 
+use crate::fixture::{Backend, Fixture, executor};
 use crate::hybrid::Hybrid;
 use crate::meter::{median, thread_time};
 use crate::names::{Name, SCOPE, shuffled};
-use crate::ours::{Kind, Ours, executor};
 use crate::peers;
 use crate::raw::{Dash, Locked, Map, Papaya, Scc, SccIndex, Stored, filled};
 
@@ -33,7 +33,7 @@ struct Contender<'a> {
     find: Find<'a>,
 }
 
-/// Measures and prints.
+/// Runs the benchmark and prints its results.
 pub(crate) fn compare(thorough: bool, large: bool) {
     let (rounds, lookups) = if thorough { (9, 400_000) } else { (1, 2_000) };
     let mut counts = vec![1_000, 100_000];
@@ -43,11 +43,11 @@ pub(crate) fn compare(thorough: bool, large: bool) {
     let executor = executor();
     let _inside = executor.enter();
     for count in counts {
-        let ours = executor.block_on(Ours::filled(Kind::Memory, count));
-        let many = executor.block_on(Ours::filled(Kind::Partitioned, count));
-        let hybrid = Hybrid::filled(&ours, count);
+        let fixture = executor.block_on(Fixture::filled(Backend::Memory, count));
+        let many = executor.block_on(Fixture::filled(Backend::Partitioned, count));
+        let hybrid = Hybrid::filled(&fixture, count);
         let mut whereis = raw::<ProcessId>(count);
-        whereis.extend(registries(&ours, &many));
+        whereis.extend(registries(&fixture, &many));
         whereis.push(contender("hybrid", Group::Hybrid, move |name| {
             hybrid.find(name).is_some()
         }));
@@ -65,12 +65,12 @@ pub(crate) fn compare(thorough: bool, large: bool) {
             Vec::new()
         };
         measure("whereis", count, &whereis, rounds, lookups);
-        executor.block_on(peers::ractor_end(actors));
+        executor.block_on(peers::ractor_kill(actors));
         peers::kameo_clear();
         drop((actor, whereis));
         let mut lookup = raw::<RegistryEntry>(count);
         lookup.push(contender("memory", Group::Ours, |name| {
-            is_found(ours.registry.lookup(SCOPE, name))
+            is_found(fixture.registry.lookup(SCOPE, name))
         }));
         lookup.push(contender("partitioned", Group::Ours, |name| {
             is_found(many.registry.lookup(SCOPE, name))
@@ -85,15 +85,15 @@ pub(crate) fn compare(thorough: bool, large: bool) {
 /// Measures the contenders sequentially, because they do not fit into memory together.
 fn at_ten_million(executor: &tokio::runtime::Runtime, rounds: usize, lookups: u32) {
     const COUNT: u32 = 10_000_000;
-    for kind in Kind::ALL {
-        let ours = executor.block_on(Ours::filled(kind, COUNT));
-        let name = kind.name();
+    for backend in Backend::ALL {
+        let fixture = executor.block_on(Fixture::filled(backend, COUNT));
+        let name = backend.name();
         let whereis = contender(name, Group::Ours, |name| {
-            is_found(ours.registry.whereis(SCOPE, name))
+            is_found(fixture.registry.whereis(SCOPE, name))
         });
         measure("whereis", COUNT, &[whereis], rounds, lookups);
         let lookup = contender(name, Group::Ours, |name| {
-            is_found(ours.registry.lookup(SCOPE, name))
+            is_found(fixture.registry.lookup(SCOPE, name))
         });
         measure("lookup", COUNT, &[lookup], rounds, lookups);
     }
@@ -128,10 +128,11 @@ fn bare<V: Stored>(name: &'static str, map: impl Map<V> + 'static) -> Contender<
     })
 }
 
-fn registries<'a>(ours: &'a Ours, many: &'a Ours) -> [Contender<'a>; 2] {
-    let find = |ours: &'a Ours| move |name: &str| is_found(ours.registry.whereis(SCOPE, name));
+fn registries<'a>(fixture: &'a Fixture, many: &'a Fixture) -> [Contender<'a>; 2] {
+    let find =
+        |fixture: &'a Fixture| move |name: &str| is_found(fixture.registry.whereis(SCOPE, name));
     [
-        contender("memory", Group::Ours, find(ours)),
+        contender("memory", Group::Ours, find(fixture)),
         contender("partitioned", Group::Ours, find(many)),
     ]
 }
@@ -139,8 +140,8 @@ fn registries<'a>(ours: &'a Ours, many: &'a Ours) -> [Contender<'a>; 2] {
 /// Returns whether the lookup found an entry. The result is used unconverted, as for bare
 /// maps.
 #[inline(always)]
-fn is_found<T>(answer: Result<Option<T>, RegistryError>) -> bool {
-    matches!(black_box(answer), Ok(Some(_)))
+fn is_found<T>(result: Result<Option<T>, RegistryError>) -> bool {
+    matches!(black_box(result), Ok(Some(_)))
 }
 
 fn contender<'a>(
@@ -156,7 +157,7 @@ fn contender<'a>(
 }
 
 /// Measures contenders in turns, with one thread and with two, and prints a table.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 fn measure(what: &str, count: u32, contenders: &[Contender<'_>], rounds: usize, lookups: u32) {
     for threads in [1, 2] {
         let mut costs = vec![Vec::new(); contenders.len()];

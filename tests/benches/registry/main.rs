@@ -6,17 +6,17 @@
 //! `cargo bench -p steadfast-benches --bench registry -- WORD` selects one of `lookup`,
 //! `change`, `resident`, `death` and `query`; `large` adds 10 million names to `lookup`.
 //!
-//! Times are of the processor, per thread, so that other load counts for little.
+//! It measures CPU time per thread, so other load has little effect.
 //! Without `--bench`, as `cargo test --benches` runs it, everything is done once and
 //! quickly, to show that it still works.
 
 mod change;
-mod death;
+mod fixture;
 mod hybrid;
 mod lookup;
+mod mass_exit;
 mod meter;
 mod names;
-mod ours;
 mod peers;
 mod query;
 mod raw;
@@ -24,29 +24,29 @@ mod resident;
 
 fn main() {
     let arguments: Vec<String> = std::env::args().skip(1).collect();
-    if resident::measured_alone(&arguments) {
+    if resident::run_if_child(&arguments) {
         return;
     }
     let thorough = arguments.iter().any(|argument| argument == "--bench");
     let words: Vec<&String> = arguments.iter().filter(|a| !a.starts_with('-')).collect();
     let large = words.iter().any(|word| *word == "large");
-    let picked = |part: &str| {
+    let is_selected = |part: &str| {
         let mut words = words.iter().filter(|word| **word != "large").peekable();
         words.peek().is_none() || words.any(|word| part.contains(&***word))
     };
-    if picked("lookup") {
+    if is_selected("lookup") {
         lookup::compare(thorough, large);
     }
-    if picked("change") {
+    if is_selected("change") {
         change::compare(thorough);
     }
-    if picked("resident") {
+    if is_selected("resident") {
         resident::compare(thorough);
     }
-    if picked("death") {
-        death::compare(thorough);
+    if is_selected("death") {
+        mass_exit::compare(thorough);
     }
-    if picked("query") {
+    if is_selected("query") {
         query::compare(thorough);
     }
 }

@@ -4,12 +4,12 @@ use std::time::Duration;
 
 use nix::time::{ClockId, clock_gettime};
 
-/// The processor time that this thread has used.
+/// Returns the CPU time of this thread.
 pub(crate) fn thread_time() -> Duration {
     time(ClockId::CLOCK_THREAD_CPUTIME_ID)
 }
 
-/// The processor time that all threads have used.
+/// Returns the CPU time of all threads.
 pub(crate) fn process_time() -> Duration {
     time(ClockId::CLOCK_PROCESS_CPUTIME_ID)
 }
@@ -27,13 +27,11 @@ pub(crate) fn median(mut measurements: Vec<f64>) -> f64 {
 
 /// Returns the resident memory in bytes.
 pub(crate) fn resident() -> usize {
-    let pages = std::fs::read_to_string("/proc/self/statm").expect("the system counts pages");
+    let pages = std::fs::read_to_string("/proc/self/statm").expect("/proc is mounted");
     let resident = pages.split(' ').nth(1).expect("the second field");
     resident.parse::<usize>().expect("a number of pages") * 4096
 }
 
 fn time(clock: ClockId) -> Duration {
-    clock_gettime(clock)
-        .expect("the system counts processor time")
-        .into()
+    clock_gettime(clock).expect("the clock is available").into()
 }

@@ -12,11 +12,11 @@ impl Name {
     /// The length of all names.
     pub(crate) const LEN: usize = 14;
 
-    /// The name of a number.
+    /// Returns the name with this number.
     pub(crate) fn of(number: u32) -> Self {
         let mut text = *b"agent/00000000";
-        for (place, digit) in text[6..].iter_mut().enumerate() {
-            *digit = DIGITS[(number >> (28 - 4 * place)) as usize & 15];
+        for (index, digit) in text[6..].iter_mut().enumerate() {
+            *digit = DIGITS[(number >> (28 - 4 * index)) as usize & 15];
         }
         Self(text)
     }

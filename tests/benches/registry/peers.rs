@@ -29,13 +29,13 @@ impl kameo::Actor for Idle {
     }
 }
 
-/// Actors of ractor, each with a name: it names actors only when they are started.
+/// Starts named actors. ractor names an actor only at spawn.
 pub(crate) async fn ractor_named(count: u32) -> Vec<ActorCell> {
     ractor_started(count, |number| Some(Name::of(number).as_str().to_owned())).await
 }
 
-/// Actors of ractor without names.
-pub(crate) async fn ractor_nameless(count: u32) -> Vec<ActorCell> {
+/// Starts unnamed actors.
+pub(crate) async fn ractor_unnamed(count: u32) -> Vec<ActorCell> {
     ractor_started(count, |_| None).await
 }
 
@@ -50,7 +50,7 @@ async fn ractor_started(count: u32, name: impl Fn(u32) -> Option<String>) -> Vec
 }
 
 /// Kills ractor actors and waits for them to exit.
-pub(crate) async fn ractor_end(actors: Vec<ActorCell>) {
+pub(crate) async fn ractor_kill(actors: Vec<ActorCell>) {
     for actor in &actors {
         actor.kill();
     }
@@ -70,7 +70,7 @@ pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
     let actor = Idle::spawn(Idle);
     let mut registry = kameo::registry::ACTOR_REGISTRY
         .lock()
-        .expect("nobody panics");
+        .expect("the lock is not poisoned");
     for number in 0..count {
         let name = Name::of(number).as_str().to_owned();
         assert!(registry.insert(name, actor.clone()), "the name is free");
@@ -82,7 +82,7 @@ pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
 pub(crate) fn kameo_find(name: &str) -> Option<ActorRef<Idle>> {
     let mut registry = kameo::registry::ACTOR_REGISTRY
         .lock()
-        .expect("nobody panics");
+        .expect("the lock is not poisoned");
     let found = registry.get::<Idle, str>(name);
     found.expect("all actors are of one type")
 }
@@ -91,6 +91,6 @@ pub(crate) fn kameo_find(name: &str) -> Option<ActorRef<Idle>> {
 pub(crate) fn kameo_clear() {
     let mut registry = kameo::registry::ACTOR_REGISTRY
         .lock()
-        .expect("nobody panics");
+        .expect("the lock is not poisoned");
     registry.clear();
 }

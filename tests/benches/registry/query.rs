@@ -7,12 +7,12 @@ use std::sync::mpsc;
 use steadfast::Label;
 use steadfast::registry::{Query, Removal};
 
+use crate::fixture::{Backend, Fixture, executor};
 use crate::meter::{clock_time, median, thread_time};
 use crate::names::{Name, SCOPE};
-use crate::ours::{Kind, Ours, executor};
 
-/// Measures and prints.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+/// Runs the benchmark and prints its results.
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn compare(thorough: bool) {
     let (rounds, count, changes) = if thorough {
         (9, 1_000_000, 20_000)
@@ -27,13 +27,13 @@ pub(crate) fn compare(thorough: bool) {
             Query::all().prefix("agent/0000").limit(10),
         ),
     ];
-    for kind in Kind::ALL {
-        let ours = executor.block_on(Ours::filled(kind, count));
-        println!("\n{}, {count} names: us of processor time", kind.name());
+    for backend in Backend::ALL {
+        let fixture = executor.block_on(Fixture::filled(backend, count));
+        println!("\n{}, {count} names: us of processor time", backend.name());
         for (what, query) in &queries {
             let cost = |_| {
                 let before = thread_time();
-                let found = ours.registry.select(SCOPE, query);
+                let found = fixture.registry.select(SCOPE, query);
                 assert!(!black_box(found).expect("the scope is open").is_empty());
                 (thread_time() - before).as_nanos() as f64 / 1000.0
             };
@@ -43,8 +43,8 @@ pub(crate) fn compare(thorough: bool) {
             );
         }
         println!("register and unregister: us by the clock, the middle and the longest");
-        for (beside, asks) in [("alone", false), ("beside who asks for all", true)] {
-            let waits = waits(&ours, &executor, changes, asks);
+        for (beside, is_querying) in [("alone", false), ("beside who asks for all", true)] {
+            let waits = waits(&fixture, &executor, changes, is_querying);
             let longest = waits.iter().copied().max_by(f64::total_cmp);
             let longest = longest.unwrap_or_default();
             println!("  {beside:<24} {:>8.1} {longest:>10.1}", median(waits));
@@ -52,19 +52,24 @@ pub(crate) fn compare(thorough: bool) {
     }
 }
 
-/// Returns the latency of each write in microseconds. If `asks` is set, another thread
+/// Returns the latency of each write in microseconds. If `is_querying` is set, another thread
 /// repeatedly queries all names.
-fn waits(ours: &Ours, executor: &tokio::runtime::Runtime, changes: u32, asks: bool) -> Vec<f64> {
+fn waits(
+    fixture: &Fixture,
+    executor: &tokio::runtime::Runtime,
+    changes: u32,
+    is_querying: bool,
+) -> Vec<f64> {
     let (scope, name) = (Label::from(SCOPE), Name::of(u32::MAX));
-    let holder = executor.block_on(async { ours.idler() });
+    let holder = executor.block_on(async { fixture.start_idle() });
     let ended = &AtomicBool::new(false);
     std::thread::scope(|threads| {
-        if asks {
+        if is_querying {
             let (begins, begun) = mpsc::sync_channel(1);
             threads.spawn(move || {
-                begins.send(()).expect("it is waited for");
+                begins.send(()).expect("the receiver is alive");
                 while !ended.load(Ordering::Relaxed) {
-                    black_box(ours.registry.select(SCOPE, &Query::all())).expect("it is open");
+                    black_box(fixture.registry.select(SCOPE, &Query::all())).expect("it is open");
                 }
             });
             begun.recv().expect("the thread begins");
@@ -73,9 +78,13 @@ fn waits(ours: &Ours, executor: &tokio::runtime::Runtime, changes: u32, asks: bo
             let mut waits = Vec::new();
             for _ in 0..changes {
                 let before = clock_time();
-                ours.register(&scope, u32::MAX, holder).await;
+                fixture.register(&scope, u32::MAX, holder).await;
                 let removal = Removal::new(&scope, name.as_str());
-                ours.registry.unregister(removal).await.expect("it is held");
+                fixture
+                    .registry
+                    .unregister(removal)
+                    .await
+                    .expect("it is held");
                 waits.push((clock_time() - before).as_nanos() as f64 / 1000.0);
             }
             waits

@@ -9,8 +9,8 @@ use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::{EntryParts, Metadata, RegistryEntry, RegistryKey};
 
+use crate::fixture::process;
 use crate::names::{Name, SCOPE};
-use crate::ours::process;
 
 /// A stored value: a holder or a whole registration.
 pub(crate) trait Stored: Clone + Send + Sync + 'static {
@@ -234,12 +234,12 @@ impl<V> Locked<V> {
 
 impl<V: Stored> Map<V> for Locked<V> {
     fn put(&self, key: RegistryKey, value: V) {
-        let mut map = self.0.write().expect("nobody panics");
+        let mut map = self.0.write().expect("the lock is not poisoned");
         map.insert(key, value);
     }
 
     fn get(&self, name: &str) -> Option<V> {
-        let map = self.0.read().expect("nobody panics");
+        let map = self.0.read().expect("the lock is not poisoned");
         map.get(&Borrowed::new(name)).cloned()
     }
 }

@@ -8,13 +8,13 @@ use steadfast_sim::Outcome;
 use steadfast_sim::isolation::{Ending, Stopwatch, isolate, on_fresh_thread};
 use steadfast_sim::sweep::{Seeds, Sweep, Watchdog};
 
-use crate::load::Rhythm;
-use crate::meter::{Spread, processor_time};
-use crate::ours::{Carrier, Mesh};
+use crate::load::SendTiming;
+use crate::meter::{Spread, cpu_time};
+use crate::on_steadfast::{Concurrency, Mesh};
 
 const MESH: Mesh = Mesh {
-    carrier: Carrier::Tasks,
-    rhythm: Rhythm::Together,
+    concurrency: Concurrency::Tasks,
+    timing: SendTiming::Simultaneous,
     checked: true,
 };
 
@@ -23,7 +23,7 @@ const WATCHDOG: Duration = Duration::from_secs(60);
 
 /// Runs the same seeds alternately on fresh threads and as a sweep, and prints the sweep's
 /// overhead.
-#[expect(clippy::print_stdout, reason = "the figures are the product")]
+#[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn compare(rounds: u64, seeds: u64) {
     let (mut processor, mut wall) = (Vec::new(), Vec::new());
     for round in 0..rounds {
@@ -51,7 +51,7 @@ pub(crate) fn compare(rounds: u64, seeds: u64) {
 /// Processor time and wall-clock time, in seconds.
 fn measure(work: impl FnOnce()) -> (f64, f64) {
     let watch = Stopwatch::start();
-    let processor = processor_time(work);
+    let processor = cpu_time(work);
     (processor.as_secs_f64(), watch.elapsed().as_secs_f64())
 }
 

@@ -2,7 +2,7 @@
 
 #![expect(
     clippy::disallowed_methods,
-    reason = "the peer is used as its documentation says"
+    reason = "the other simulator is used through its own API"
 )]
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -13,10 +13,10 @@ use std::time::Duration;
 use tokio::time::{Instant, sleep_until};
 use turmoil::net::UdpSocket;
 
-use crate::load::{self, Rhythm};
+use crate::load::{self, SendTiming};
 
 /// Runs a seed and returns the number of delivered messages.
-pub(crate) fn run(seed: u64, rhythm: Rhythm) -> u64 {
+pub(crate) fn run(seed: u64, timing: SendTiming) -> u64 {
     let mut simulation = turmoil::Builder::new()
         .rng_seed(seed)
         .simulation_duration(load::LIMIT + Duration::from_secs(1))
@@ -28,7 +28,7 @@ pub(crate) fn run(seed: u64, rhythm: Rhythm) -> u64 {
     for node in 1..=load::NODES {
         let arrived = arrived.clone();
         simulation.client(name(node), async move {
-            arrived.fetch_add(mesh(node, rhythm).await?, Ordering::Relaxed);
+            arrived.fetch_add(mesh(node, timing).await?, Ordering::Relaxed);
             Ok(())
         });
     }
@@ -40,14 +40,14 @@ fn name(node: u32) -> String {
     format!("node-{node}")
 }
 
-async fn mesh(node: u32, rhythm: Rhythm) -> std::io::Result<u64> {
+async fn mesh(node: u32, timing: SendTiming) -> std::io::Result<u64> {
     let any = IpAddr::V4(Ipv4Addr::UNSPECIFIED);
     let socket = Arc::new(UdpSocket::bind((any, load::PORT)).await?);
     let start = Instant::now();
     let senders: Vec<_> = load::peers(node)
         .map(|peer| {
             let target = SocketAddr::new(turmoil::lookup(name(peer)), load::PORT);
-            tokio::spawn(send(socket.clone(), node, peer, target, (start, rhythm)))
+            tokio::spawn(send(socket.clone(), node, peer, target, (start, timing)))
         })
         .collect();
     let mut buffer = [0; load::PAYLOAD_LEN];
@@ -68,10 +68,10 @@ async fn send(
     from: u32,
     to: u32,
     target: SocketAddr,
-    (start, rhythm): (Instant, Rhythm),
+    (start, timing): (Instant, SendTiming),
 ) -> std::io::Result<()> {
     for ordinal in load::ordinals() {
-        sleep_until(start + rhythm.due(from, to, ordinal)).await;
+        sleep_until(start + timing.due(from, to, ordinal)).await;
         socket.send_to(&load::payload(ordinal), target).await?;
     }
     Ok(())

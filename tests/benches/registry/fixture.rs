@@ -10,12 +10,12 @@ use crate::names::{Name, SCOPE};
 
 /// The backend under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum Backend {
     Memory,
     Partitioned,
 }
 
-impl Kind {
+impl Backend {
     pub(crate) const ALL: [Self; 2] = [Self::Memory, Self::Partitioned];
 
     pub(crate) const fn name(self) -> &'static str {
@@ -28,19 +28,19 @@ impl Kind {
 
 /// A node with a registry.
 #[derive(Clone)]
-pub(crate) struct Ours {
+pub(crate) struct Fixture {
     pub(crate) node: Node<TokioRuntime>,
     pub(crate) registry: Registry<TokioRuntime>,
 }
 
-/// An executor with two threads.
+/// Creates an executor with two threads.
 pub(crate) fn executor() -> tokio::runtime::Runtime {
     let mut builder = tokio::runtime::Builder::new_multi_thread();
     let built = builder.worker_threads(2).enable_all().build();
     built.expect("threads can be started")
 }
 
-/// An identity that no process has.
+/// Returns an ID that no running process has.
 pub(crate) fn process(number: u32) -> ProcessId {
     ProcessId {
         node: NodeId(1),
@@ -49,16 +49,16 @@ pub(crate) fn process(number: u32) -> ProcessId {
     }
 }
 
-impl Ours {
+impl Fixture {
     /// Creates a registry with one empty scope.
-    pub(crate) async fn new(kind: Kind) -> Self {
+    pub(crate) async fn new(backend: Backend) -> Self {
         let runtime = TokioRuntime::builder(NodeId(1)).build();
-        let node = Node::new(runtime.expect("it is built inside of an executor"));
+        let node = Node::new(runtime.expect("an executor is running"));
         let entropy = node.runtime().clone();
         let options = MemoryOptions::new();
-        let registry = Registry::with_backend(&node, "names", |host| match kind {
-            Kind::Memory => Local::memory(host, &entropy, options),
-            Kind::Partitioned => Local::partitioned(host, &entropy, options, 8),
+        let registry = Registry::with_backend(&node, "names", |host| match backend {
+            Backend::Memory => Local::memory(host, &entropy, options),
+            Backend::Partitioned => Local::partitioned(host, &entropy, options, 8),
         });
         let opened = registry.open_scope(SCOPE, Keys::Unique).await;
         opened.expect("there is room for a scope");
@@ -66,24 +66,24 @@ impl Ours {
     }
 
     /// Creates a registry with `count` names, all held by one process.
-    pub(crate) async fn filled(kind: Kind, count: u32) -> Self {
-        let ours = Self::new(kind).await;
-        let holder = ours.idler();
+    pub(crate) async fn filled(backend: Backend, count: u32) -> Self {
+        let fixture = Self::new(backend).await;
+        let holder = fixture.start_idle();
         let scope = Label::from(SCOPE);
         for number in 0..count {
-            ours.register(&scope, number, holder).await;
+            fixture.register(&scope, number, holder).await;
         }
-        ours
+        fixture
     }
 
     pub(crate) async fn register(&self, scope: &Label, number: u32, holder: ProcessId) {
-        let wanted = Registration::new(scope, Name::of(number).as_str(), holder);
-        let registered = self.registry.register(wanted).await;
+        let registration = Registration::new(scope, Name::of(number).as_str(), holder);
+        let registered = self.registry.register(registration).await;
         registered.expect("the name is free");
     }
 
-    /// A process that waits for ever.
-    pub(crate) fn idler(&self) -> ProcessId {
+    /// Starts a process that waits forever.
+    pub(crate) fn start_idle(&self) -> ProcessId {
         let body = |_: Context<TokioRuntime>| std::future::pending::<()>();
         let started = self.node.start(ProcessSpec::new("idler"), body);
         started.expect("the node is open")

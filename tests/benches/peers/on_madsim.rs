@@ -2,11 +2,11 @@
 
 #![expect(
     clippy::disallowed_types,
-    reason = "the peer keeps time with it, in virtual time"
+    reason = "madsim makes this type use simulated time"
 )]
 #![expect(
     clippy::disallowed_methods,
-    reason = "the peer is used as its documentation says"
+    reason = "the other simulator is used through its own API"
 )]
 
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
@@ -18,14 +18,14 @@ use madsim::net::Endpoint;
 use madsim::runtime::{Handle, Runtime};
 use madsim::time::{Instant, sleep, sleep_until};
 
-use crate::load::{self, Rhythm};
+use crate::load::{self, SendTiming};
 
 /// The tag of all messages.
 const TAG: u64 = 1;
 
 /// Runs a seed on this thread, which must be fresh. Returns the number of delivered
 /// messages.
-pub(crate) fn run(seed: u64, rhythm: Rhythm) -> u64 {
+pub(crate) fn run(seed: u64, timing: SendTiming) -> u64 {
     let mut config = Config::default();
     config.net.send_latency = load::DELAY_MIN..load::DELAY_MAX;
     let runtime = Runtime::with_seed_and_config(seed, config);
@@ -35,7 +35,7 @@ pub(crate) fn run(seed: u64, rhythm: Rhythm) -> u64 {
         let nodes: Vec<_> = (1..=load::NODES)
             .map(|node| {
                 let built = handle.create_node().ip(address(node).ip()).build();
-                (built.id(), built.spawn(mesh(node, start, rhythm)))
+                (built.id(), built.spawn(mesh(node, start, timing)))
             })
             .collect();
         let mut arrived = 0;
@@ -53,7 +53,7 @@ fn address(node: u32) -> SocketAddr {
     SocketAddr::new(IpAddr::V4(Ipv4Addr::new(10, 0, 0, node as u8)), load::PORT)
 }
 
-async fn mesh(node: u32, start: Instant, rhythm: Rhythm) -> u64 {
+async fn mesh(node: u32, start: Instant, timing: SendTiming) -> u64 {
     let endpoint = Endpoint::bind(address(node)).await;
     let endpoint = Arc::new(endpoint.expect("the port is free"));
     for peer in load::peers(node) {
@@ -63,7 +63,7 @@ async fn mesh(node: u32, start: Instant, rhythm: Rhythm) -> u64 {
             node,
             peer,
             start,
-            rhythm,
+            timing,
         )));
     }
     let mut buffer = [0; load::PAYLOAD_LEN];
@@ -77,9 +77,9 @@ async fn mesh(node: u32, start: Instant, rhythm: Rhythm) -> u64 {
     arrived
 }
 
-async fn send(endpoint: Arc<Endpoint>, from: u32, to: u32, start: Instant, rhythm: Rhythm) {
+async fn send(endpoint: Arc<Endpoint>, from: u32, to: u32, start: Instant, timing: SendTiming) {
     for ordinal in load::ordinals() {
-        sleep_until(start + rhythm.due(from, to, ordinal)).await;
+        sleep_until(start + timing.due(from, to, ordinal)).await;
         let payload = load::payload(ordinal);
         let sent = endpoint.send_to(address(to), TAG, &payload).await;
         sent.expect("the endpoint is open");

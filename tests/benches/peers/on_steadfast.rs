@@ -8,11 +8,11 @@ use steadfast_sim::check::{Checker, standard};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{BoxFuture, Outcome, Plan, Scenario, SimRuntime, World, run_plan};
 
-use crate::load::{self, Rhythm};
+use crate::load::{self, SendTiming};
 
 /// The unit of concurrency that runs the workload on a node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Carrier {
+pub(crate) enum Concurrency {
     /// Runtime tasks owned by one process, comparable to madsim and turmoil.
     Tasks,
     /// A process for each task.
@@ -22,8 +22,8 @@ pub(crate) enum Carrier {
 /// The load as a scenario.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Mesh {
-    pub(crate) carrier: Carrier,
-    pub(crate) rhythm: Rhythm,
+    pub(crate) concurrency: Concurrency,
+    pub(crate) timing: SendTiming,
     /// Whether the standard checkers are enabled.
     pub(crate) checked: bool,
 }
@@ -61,15 +61,17 @@ impl Scenario for Mesh {
         _plan: Arc<Plan>,
     ) -> BoxFuture<'static, Result<(), String>> {
         let Self {
-            carrier, rhythm, ..
+            concurrency,
+            timing,
+            ..
         } = *self;
         Box::pin(async move {
-            let started = match carrier {
-                Carrier::Tasks => {
-                    let mesh = move |context| hold(context, rhythm);
+            let started = match concurrency {
+                Concurrency::Tasks => {
+                    let mesh = move |context| run_tasks(context, timing);
                     node.start(ProcessSpec::new("mesh"), mesh).map(drop)
                 }
-                Carrier::Processes => start(&node, rhythm),
+                Concurrency::Processes => start(&node, timing),
             };
             started.map_err(|error| error.to_string())
         })
@@ -89,12 +91,15 @@ impl Scenario for Mesh {
 }
 
 /// Starts the processes of a node.
-fn start(node: &Node<SimRuntime>, rhythm: Rhythm) -> Result<(), steadfast::process::SpawnError> {
+fn start(
+    node: &Node<SimRuntime>,
+    timing: SendTiming,
+) -> Result<(), steadfast::process::SpawnError> {
     let receiver = |context: Context<SimRuntime>| receive(context.runtime().clone());
     node.start(ProcessSpec::new("receiver"), receiver)?;
     for peer in load::peers(node.runtime().node().0) {
         let sender = move |context: Context<SimRuntime>| {
-            send(context.runtime().clone(), NodeId(peer), rhythm)
+            send(context.runtime().clone(), NodeId(peer), timing)
         };
         node.start(ProcessSpec::new("sender"), sender)?;
     }
@@ -102,11 +107,11 @@ fn start(node: &Node<SimRuntime>, rhythm: Rhythm) -> Result<(), steadfast::proce
 }
 
 /// Spawns the tasks of a node and waits for them to finish.
-async fn hold(context: Context<SimRuntime>, rhythm: Rhythm) {
+async fn run_tasks(context: Context<SimRuntime>, timing: SendTiming) {
     let runtime = context.runtime();
     let mut tasks = vec![runtime.spawn("receiver".into(), receive(runtime.clone()))];
     for peer in load::peers(runtime.node().0) {
-        let sender = send(runtime.clone(), NodeId(peer), rhythm);
+        let sender = send(runtime.clone(), NodeId(peer), timing);
         tasks.push(runtime.spawn("sender".into(), sender));
     }
     for task in tasks {
@@ -114,11 +119,11 @@ async fn hold(context: Context<SimRuntime>, rhythm: Rhythm) {
     }
 }
 
-async fn send(runtime: SimRuntime, to: NodeId, rhythm: Rhythm) {
+async fn send(runtime: SimRuntime, to: NodeId, timing: SendTiming) {
     let from = runtime.node();
     let start = runtime.now();
     for ordinal in load::ordinals() {
-        let due = start + rhythm.due(from.0, to.0, ordinal);
+        let due = start + timing.due(from.0, to.0, ordinal);
         runtime.sleep_until(due).await;
         runtime
             .send(to, Port(load::PORT), load::payload(ordinal).to_vec())
