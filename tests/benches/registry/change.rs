@@ -36,11 +36,11 @@ pub(crate) fn compare(thorough: bool) {
     let mut pairs = [Vec::new(), Vec::new()];
     for _ in 0..rounds {
         let [memory, partitioned, hybrid, ractor] = &mut costs;
-        let fixture = [
+        let backends = [
             (Backend::Memory, memory),
             (Backend::Partitioned, partitioned),
         ];
-        for ((backend, costs), pairs) in fixture.into_iter().zip(&mut pairs) {
+        for ((backend, costs), pairs) in backends.into_iter().zip(&mut pairs) {
             let cost = |named| run(&mut || executor.block_on(lifecycle(backend, count, named)));
             costs.named.push(cost(true));
             costs.unnamed.push(cost(false));
@@ -82,13 +82,7 @@ pub(crate) fn compare(thorough: bool) {
 
 async fn lifecycle(backend: Backend, count: u32, named: bool) {
     let fixture = Fixture::new(backend).await;
-    let scope = Label::from(SCOPE);
-    let processes: Vec<_> = (0..count).map(|_| fixture.start_idle()).collect();
-    if named {
-        for (number, process) in (0..count).zip(&processes) {
-            fixture.register(&scope, number, *process).await;
-        }
-    }
+    let processes = fixture.populate(count, named).await;
     kill_all(&fixture, processes).await;
     assert_eq!(fixture.registry.stats().entries(), 0);
 }

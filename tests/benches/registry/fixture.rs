@@ -82,6 +82,18 @@ impl Fixture {
         registered.expect("the name is free");
     }
 
+    /// Starts `count` idle processes. If `named` is set, registers a name for each.
+    pub(crate) async fn populate(&self, count: u32, named: bool) -> Vec<ProcessId> {
+        let scope = Label::from(SCOPE);
+        let processes: Vec<_> = (0..count).map(|_| self.start_idle()).collect();
+        if named {
+            for (number, process) in (0..count).zip(&processes) {
+                self.register(&scope, number, *process).await;
+            }
+        }
+        processes
+    }
+
     /// Starts a process that waits forever.
     pub(crate) fn start_idle(&self) -> ProcessId {
         let body = |_: Context<TokioRuntime>| std::future::pending::<()>();

@@ -36,13 +36,7 @@ pub(crate) fn compare(thorough: bool) {
 
 async fn exit_cost(backend: Backend, count: u32, named: bool) -> f64 {
     let fixture = Fixture::new(backend).await;
-    let scope = Label::from(SCOPE);
-    let processes: Vec<_> = (0..count).map(|_| fixture.start_idle()).collect();
-    if named {
-        for (number, process) in (0..count).zip(&processes) {
-            fixture.register(&scope, number, *process).await;
-        }
-    }
+    let processes = fixture.populate(count, named).await;
     let before = process_time();
     kill_all(&fixture, processes).await;
     let cost = process_time() - before;

@@ -3,6 +3,7 @@
 use std::convert::Infallible;
 
 use kameo::actor::{ActorRef, Spawn as _};
+use kameo::registry::ACTOR_REGISTRY;
 use ractor::{ActorCell, ActorProcessingErr};
 
 use crate::names::Name;
@@ -68,9 +69,7 @@ pub(crate) fn ractor_find(name: &str) -> Option<ActorCell> {
 /// Registers one kameo actor under `count` names.
 pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
     let actor = Idle::spawn(Idle);
-    let mut registry = kameo::registry::ACTOR_REGISTRY
-        .lock()
-        .expect("the lock is not poisoned");
+    let mut registry = ACTOR_REGISTRY.lock().expect("the lock is not poisoned");
     for number in 0..count {
         let name = Name::of(number).as_str().to_owned();
         assert!(registry.insert(name, actor.clone()), "the name is free");
@@ -80,17 +79,13 @@ pub(crate) fn kameo_named(count: u32) -> ActorRef<Idle> {
 
 /// Looks up a name in kameo.
 pub(crate) fn kameo_find(name: &str) -> Option<ActorRef<Idle>> {
-    let mut registry = kameo::registry::ACTOR_REGISTRY
-        .lock()
-        .expect("the lock is not poisoned");
+    let mut registry = ACTOR_REGISTRY.lock().expect("the lock is not poisoned");
     let found = registry.get::<Idle, str>(name);
     found.expect("all actors are of one type")
 }
 
 /// Clears kameo's registry.
 pub(crate) fn kameo_clear() {
-    let mut registry = kameo::registry::ACTOR_REGISTRY
-        .lock()
-        .expect("the lock is not poisoned");
+    let mut registry = ACTOR_REGISTRY.lock().expect("the lock is not poisoned");
     registry.clear();
 }

@@ -43,11 +43,11 @@ pub(crate) fn compare(thorough: bool) {
             );
         }
         println!("register and unregister: us by the clock, the middle and the longest");
-        for (beside, is_querying) in [("alone", false), ("beside who asks for all", true)] {
+        for (label, is_querying) in [("alone", false), ("beside who asks for all", true)] {
             let waits = waits(&fixture, &executor, changes, is_querying);
             let longest = waits.iter().copied().max_by(f64::total_cmp);
             let longest = longest.unwrap_or_default();
-            println!("  {beside:<24} {:>8.1} {longest:>10.1}", median(waits));
+            println!("  {label:<24} {:>8.1} {longest:>10.1}", median(waits));
         }
     }
 }
@@ -65,14 +65,14 @@ fn waits(
     let ended = &AtomicBool::new(false);
     std::thread::scope(|threads| {
         if is_querying {
-            let (begins, begun) = mpsc::sync_channel(1);
+            let (started, wait_for_start) = mpsc::sync_channel(1);
             threads.spawn(move || {
-                begins.send(()).expect("the receiver is alive");
+                started.send(()).expect("the receiver is alive");
                 while !ended.load(Ordering::Relaxed) {
                     black_box(fixture.registry.select(SCOPE, &Query::all())).expect("it is open");
                 }
             });
-            begun.recv().expect("the thread begins");
+            wait_for_start.recv().expect("the thread starts");
         }
         let waits = executor.block_on(async {
             let mut waits = Vec::new();

@@ -8,8 +8,8 @@ use crate::meter::resident;
 /// The flag that makes this program measure a single backend.
 const CHILD_FLAG: &str = "--resident";
 
-/// Runs the benchmark and prints its results. Each backend is filled in a fresh OS process, because reused freed
-/// memory would not be counted.
+/// Runs the benchmark and prints its results. Each backend is filled in a fresh OS process,
+/// because reused freed memory would not be counted.
 #[expect(clippy::print_stdout, reason = "the benchmark prints its results")]
 pub(crate) fn compare(thorough: bool) {
     let names: u32 = if thorough { 1_000_000 } else { 20_000 };
