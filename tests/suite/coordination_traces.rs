@@ -120,7 +120,7 @@ fn leader_crash_elects_the_next_candidate() {
         })
         .boot(|node| boot(node, campaign_or_observe))
         .event_log(1);
-    assert_trace_snapshot!("election__the_next_one_leads", trace);
+    assert_trace_snapshot!(trace);
 }
 
 /// Two participants take the same lock and write with their fencing tokens.
@@ -142,7 +142,7 @@ fn lock_handover_increases_the_token() {
     let trace = traced("lock", SECOND * 2)
         .boot(|node| boot(node, write))
         .event_log(1);
-    assert_trace_snapshot!("lock__handed_over_with_a_higher_token", trace);
+    assert_trace_snapshot!(trace);
 }
 
 /// All three enter and leave together; then two gather, and the third one resets.
@@ -168,7 +168,7 @@ fn double_barrier_is_entered_left_and_reset() {
     let trace = traced("barrier", SECOND * 2)
         .boot(|node| boot(node, gather))
         .event_log(1);
-    assert_trace_snapshot!("barrier__entered_left_and_reset", trace);
+    assert_trace_snapshot!(trace);
 }
 
 /// The first one holds the barrier, the others wait until it is lifted.
@@ -192,7 +192,7 @@ fn waiters_pass_when_the_barrier_is_released() {
     let trace = traced("migration", SECOND * 2)
         .boot(|node| boot(node, hold_or_wait))
         .event_log(1);
-    assert_trace_snapshot!("barrier__passed_when_it_is_lifted", trace);
+    assert_trace_snapshot!(trace);
 }
 
 /// The first two propose concurrently; the third reads the decision later.
@@ -216,5 +216,5 @@ fn concurrent_proposals_decide_one_value() {
     let trace = traced("agreement", SECOND * 2)
         .boot(|node| boot(node, propose_or_learn))
         .event_log(1);
-    assert_trace_snapshot!("consensus__all_learn_one_value", trace);
+    assert_trace_snapshot!(trace);
 }

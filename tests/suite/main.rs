@@ -7,6 +7,6 @@ mod determinism;
 mod public_items;
 mod registry_traces;
 mod seeds;
-mod snapshots;
 mod stable_traces;
+mod supervision_traces;
 mod tidy;

@@ -68,7 +68,7 @@ fn one_of_three_concurrent_registrations_wins() {
             start(node, spec).await
         })
         .event_log(1);
-    assert_trace_snapshot!("race__three_race_for_one_name", trace);
+    assert_trace_snapshot!(trace);
 }
 
 /// Takes the name, and panics after a while; its successor lives.
@@ -99,7 +99,7 @@ fn restarted_process_finds_its_name_free() {
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
         .event_log(1);
-    assert_trace_snapshot!("handover__a_successor_finds_its_name_free", trace);
+    assert_trace_snapshot!(trace);
 }
 
 #[test]
@@ -132,7 +132,7 @@ fn backend_switch_keeps_the_holder() {
             }
             Ok(())
         });
-    assert_trace_snapshot!("migration__a_backend_changes_and_nobody_notices", trace);
+    assert_trace_snapshot!(trace);
 }
 
 /// Starts a replicated registry and a process that registers the name during a partition.
@@ -178,5 +178,5 @@ fn healed_partition_leaves_one_holder() {
         })
         .boot(shared)
         .event_log(1);
-    assert_trace_snapshot!("split__a_split_heals_and_one_holder_is_left", trace);
+    assert_trace_snapshot!(trace);
 }

@@ -4,8 +4,7 @@ use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
 
-use super::harness::{Command, LONG, Mark, OnStart, STOP_LIMIT};
-use super::{Bench, cases};
+use super::harness::{Bench, Command, LONG, Mark, OnStart, STOP_LIMIT, cases};
 
 cases! {
     dependency_cycle_is_rejected_with_its_path,

@@ -1,44 +1,21 @@
 //! Conformance cases, restated from the test suites of comparable systems such as
 //! Erlang/OTP and etcd.
 //!
-//! A case is an async function over `AnyRuntime`. [`cases!`] runs it twice: on tokio with
+//! A case is an async function over `AnyRuntime`. `cases!` runs it twice: on tokio with
 //! paused time, and in simulation under several schedules with all standard checkers. Cases
 //! therefore wait for events, never for real time. Some also run on several threads
-//! ([`cases_on_threads!`]). A case that no macro lists is reported as dead code.
+//! (`cases_on_threads!`). A case that no macro lists is reported as dead code.
+//!
+//! Each module covers the module of `steadfast` with the same name, except that `tasks` and
+//! `distributed_registry` cover parts of `supervision` and `registry`. `harness` runs the cases.
 
-mod backoff;
 mod boot;
 mod cluster;
-mod cluster_processes;
 mod coordination;
-mod dynamic;
-mod exit_signals;
+mod distributed_registry;
 mod harness;
-mod hooks;
-mod intensity;
-mod introspection;
 mod membership;
-mod membership_handle;
-mod membership_incarnations;
-mod membership_on_tokio;
-mod membership_partitions;
-mod membership_traffic;
-mod messages;
-mod nesting;
 mod process;
 mod registry;
-mod requests;
-mod restarts;
-mod scale;
-mod shutdown;
-mod significance;
-mod specs;
-mod starts;
-mod strategies;
-mod task_streams;
-mod task_waits;
+mod supervision;
 mod tasks;
-mod termination;
-mod upgrades;
-
-use harness::{Bench, cases, cases_on_threads};

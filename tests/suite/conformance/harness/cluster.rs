@@ -101,7 +101,7 @@ impl Cluster {
 
     /// Runs one seed, which must pass.
     #[track_caller]
-    pub(super) fn run_with(&self, seed: u64, capture: Capture) -> Run {
+    pub(crate) fn run_with(&self, seed: u64, capture: Capture) -> Run {
         let plan = self.plan(seed);
         // A fresh thread, since the standard library seeds its maps once per thread.
         let run = std::thread::scope(|scope| {

@@ -5,7 +5,6 @@ mod bench;
 mod child_control;
 mod cluster;
 mod journal;
-mod membership;
 mod peer;
 mod processes;
 mod recording_runtime;
@@ -17,7 +16,6 @@ pub(crate) use bench::Bench;
 pub(crate) use child_control::{Command, OnStart, OnStop};
 pub(crate) use cluster::{Cluster, SCHEDULES};
 pub(crate) use journal::{JournalEntry, Mark};
-pub(crate) use membership::{DRIVER, History, Observation, Views, converged};
 pub(crate) use peer::{Peer, cases_with_a_peer, in_simulation_with_a_peer, on_tokio_with_a_peer};
 pub(crate) use processes::{LONG, LONG_BACKOFF, STOP_LIMIT};
 pub(crate) use runners::{

@@ -1,0 +1,169 @@
+//! Simulated clusters that run the membership protocol.
+
+use std::collections::BTreeMap;
+use std::sync::{Mutex, PoisonError};
+use std::time::Duration;
+
+use steadfast::event::{Event, MembershipEvent};
+use steadfast::membership::{Member, Membership, MembershipConfig, PeerState};
+use steadfast::process::Node;
+use steadfast::runtime::{Identity as _, Incarnation, NodeId};
+use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::trace::{Capture, Record, TraceEvent};
+use steadfast_sim::{Run, SimRuntime, World};
+
+use crate::conformance::harness::Cluster;
+
+/// The membership and supervisor handles of all nodes.
+#[derive(Default)]
+pub(super) struct Views(Mutex<BTreeMap<NodeId, View>>);
+
+/// The handles of one node.
+#[derive(Clone)]
+pub(super) struct View {
+    pub(super) membership: Membership<SimRuntime>,
+    pub(super) supervisor: SupervisorRef<SimRuntime>,
+}
+
+impl Views {
+    pub(super) fn of(&self, node: u32) -> View {
+        let views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        views
+            .get(&NodeId(node))
+            .expect("the node has booted")
+            .clone()
+    }
+
+    fn put(&self, node: NodeId, view: View) {
+        let mut views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        views.insert(node, view);
+    }
+}
+
+/// The name under which the driver runs.
+pub(super) const DRIVER: &str = "membership";
+
+impl Cluster {
+    /// Creates a cluster that runs membership with the fast preset and `n1` as its seed node.
+    pub(super) fn membership(nodes: u32) -> Self {
+        Self::new(nodes)
+            .length(Duration::from_secs(10))
+            .configured(|_| MembershipConfig::fast("test").seeds([NodeId(1)]))
+    }
+
+    /// Runs membership on each node with this configuration.
+    pub(super) fn configured(
+        self,
+        configure: impl Fn(NodeId) -> MembershipConfig + Send + Sync + 'static,
+    ) -> Self {
+        self.boot(move |node| {
+            let config = configure(node.runtime().node());
+            boot(node, config)
+        })
+    }
+
+    /// Runs one seed, which must pass, and returns its full trace.
+    #[track_caller]
+    pub(super) fn run(&self, seed: u64) -> History {
+        History(self.run_with(seed, Capture::All))
+    }
+}
+
+async fn boot(node: Node<SimRuntime>, config: MembershipConfig) -> Result<(), String> {
+    let membership = Membership::new(node.runtime(), config).map_err(|error| error.to_string())?;
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, Duration::from_secs(1))
+        .child(membership.child_spec(DRIVER));
+    let supervisor = Supervisor::start(&node, "top", spec)
+        .await
+        .map_err(|error| error.to_string())?;
+    let own = membership.own().node;
+    let view = View {
+        membership,
+        supervisor,
+    };
+    node.runtime().shared_state::<Views>().put(own, view);
+    Ok(())
+}
+
+/// Returns whether each node sees exactly these nodes, alive and in their latest
+/// incarnations.
+pub(super) fn converged(world: &World, nodes: &[u32]) -> bool {
+    let views = world.shared_state::<Views>();
+    let expected: Vec<_> = nodes
+        .iter()
+        .map(|node| {
+            let node = NodeId(*node);
+            let incarnation = world.incarnation(node).unwrap_or(Incarnation(0));
+            (Member { node, incarnation }, PeerState::Alive)
+        })
+        .collect();
+    nodes.iter().all(|node| {
+        let members = views.of(*node).membership.members();
+        let seen: Vec<_> = members
+            .iter()
+            .map(|peer| (peer.member, peer.state))
+            .collect();
+        seen == expected
+    })
+}
+
+/// The trace of one run.
+pub(super) struct History(Run);
+
+/// A membership event with its observer and time.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(super) struct Observation {
+    pub(super) at: Duration,
+    pub(super) observer: NodeId,
+    pub(super) event: MembershipEvent,
+}
+
+impl History {
+    pub(super) fn digest(&self) -> String {
+        format!("{:?}", self.0.report.digest)
+    }
+
+    pub(super) fn trace(&self) -> &[Record] {
+        &self.0.trace
+    }
+
+    /// Returns all membership events in order.
+    pub(super) fn observations(&self) -> Vec<Observation> {
+        let events = self.0.trace.iter().filter_map(|record| {
+            let TraceEvent::Core(Event::Membership(event)) = &record.event else {
+                return None;
+            };
+            Some(Observation {
+                at: Duration::from_nanos(record.time),
+                observer: record.node.expect("a node says it"),
+                event: event.clone(),
+            })
+        });
+        events.collect()
+    }
+}
+
+/// Waits until these nodes agree that they are the cluster.
+pub(super) async fn convergence(
+    world: &World,
+    nodes: &[u32],
+    limit: Duration,
+) -> Result<Duration, String> {
+    let started_at = world.time();
+    if world.until(limit, || converged(world, nodes)).await {
+        return Ok(world.time().saturating_sub(started_at));
+    }
+    let views = world.shared_state::<Views>();
+    let seen = nodes.iter().map(|node| {
+        let members = views.of(*node).membership.members();
+        let members = members
+            .iter()
+            .map(|peer| format!("{} {}", peer.member, peer.state));
+        format!("n{node}: {}", members.collect::<Vec<_>>().join(", "))
+    });
+    Err(format!(
+        "no agreement: {}",
+        seen.collect::<Vec<_>>().join("; ")
+    ))
+}

@@ -1,0 +1,9 @@
+//! Cluster membership, on simulated clusters and on tokio.
+
+mod fixture;
+mod handle;
+mod incarnations;
+mod lifecycle;
+mod on_tokio;
+mod partitions;
+mod traffic;

@@ -1,0 +1,202 @@
+//! Membership under partitions and message loss, including false positive rates.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use steadfast::event::MembershipEvent;
+use steadfast::membership::MembershipConfig;
+use steadfast::runtime::NodeId;
+use steadfast_sim::fault::{Fault, Target};
+
+use super::fixture::{Observation, convergence};
+use crate::conformance::harness::Cluster;
+
+const SECOND: Duration = Duration::from_secs(1);
+const MILLISECOND: Duration = Duration::from_millis(1);
+const CUT: Fault = Fault::Cut { in_flight: true };
+
+fn nodes(range: std::ops::RangeInclusive<u32>) -> Vec<NodeId> {
+    range.map(NodeId).collect()
+}
+
+fn downs(observations: &[Observation], until: Duration) -> usize {
+    let early = observations
+        .iter()
+        .filter(|observation| observation.at < until);
+    let down = |observation: &&Observation| {
+        matches!(observation.event, MembershipEvent::MemberDown { .. })
+    };
+    early.filter(down).count()
+}
+
+#[test]
+fn indirect_probes_bridge_a_cut_link() {
+    let cut = Target::Between {
+        left: nodes(1..=1),
+        right: nodes(2..=2),
+    };
+    let end = 23 * SECOND;
+    for size in [2, 5] {
+        let cluster = Cluster::membership(size)
+            .fault(CUT, cut.clone(), 3 * SECOND, None)
+            .length(end)
+            .drive(move |world| async move {
+                let all: Vec<_> = (1..=size).collect();
+                convergence(&world, &all, 2 * SECOND).await.map(drop)
+            });
+        for seed in 0..20 {
+            let observations = cluster.run(seed).observations();
+            let doubted = observations.iter().filter(|observation| {
+                let event = &observation.event;
+                observation.at < end
+                    && (matches!(event, MembershipEvent::MemberSuspected { .. })
+                        || matches!(event, MembershipEvent::MemberDown { .. }))
+            });
+            // Two nodes have no third node for an indirect probe.
+            assert_eq!(
+                doubted.count() > 0,
+                size == 2,
+                "seed {seed}: {observations:#?}"
+            );
+        }
+    }
+}
+
+#[test]
+fn members_reconnect_after_a_long_partition() {
+    let splits = [
+        (nodes(1..=1), nodes(2..=2)),
+        (nodes(1..=2), nodes(3..=5)),
+        (nodes(1..=4), nodes(5..=7)),
+    ];
+    for (left, right) in splits {
+        let size = (left.len() + right.len()) as u32;
+        let apart = Target::Between {
+            left: left.clone(),
+            right: right.clone(),
+        };
+        let cluster = Cluster::membership(size)
+            .configured(|node| {
+                // `n1` is the only seed node, and has no seed itself.
+                MembershipConfig::fast("test").seeds((node.0 > 1).then_some(NodeId(1)))
+            })
+            .fault(CUT, apart, 3 * SECOND, Some(120 * SECOND))
+            .length(140 * SECOND)
+            .drive(move |world| {
+                let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
+                let sides: [Vec<u32>; 2] = [numbers(&left), numbers(&right)];
+                async move {
+                    let all: Vec<_> = (1..=size).collect();
+                    convergence(&world, &all, 2 * SECOND).await?;
+                    world.sleep_until(60 * SECOND).await;
+                    for side in &sides {
+                        convergence(&world, side, MILLISECOND).await?;
+                    }
+                    world.sleep_until(123 * SECOND).await;
+                    convergence(&world, &all, 10 * SECOND).await?;
+                    world.sleep_until(139 * SECOND).await;
+                    convergence(&world, &all, MILLISECOND).await.map(drop)
+                }
+            });
+        for seed in 0..10 {
+            cluster.run(seed);
+        }
+    }
+}
+
+#[test]
+fn members_reconnect_after_a_one_way_partition() {
+    let deaf = Target::OneWay {
+        from: nodes(1..=2),
+        to: nodes(3..=5),
+    };
+    let cluster = Cluster::membership(5)
+        .fault(CUT, deaf, 3 * SECOND, Some(20 * SECOND))
+        .length(40 * SECOND)
+        .drive(|world| async move {
+            let all = [1, 2, 3, 4, 5];
+            convergence(&world, &all, 2 * SECOND).await?;
+            world.sleep_until(23 * SECOND).await;
+            convergence(&world, &all, 10 * SECOND).await.map(drop)
+        });
+    for seed in 0..20 {
+        cluster.run(seed);
+    }
+}
+
+#[test]
+fn lossy_network_detects_a_crash_without_false_positives() {
+    for (size, seeds) in [(10, 5), (40, 2), (100, 1)] {
+        let dies = 30 * SECOND;
+        let cluster = Cluster::membership(size)
+            .fault(
+                Fault::Drop { probability: 0.05 },
+                Target::All,
+                Duration::ZERO,
+                None,
+            )
+            .fault(
+                Fault::Crash { wipe_disk: false },
+                Target::Node(NodeId(2)),
+                dies,
+                None,
+            )
+            .length(45 * SECOND);
+        for seed in 0..seeds {
+            let observations = cluster.run(seed).observations();
+            assert_eq!(downs(&observations, dies), 0, "{size} nodes, seed {seed}");
+            let mut seen = BTreeMap::new();
+            for observation in observations
+                .iter()
+                .filter(|observation| observation.at < 45 * SECOND)
+            {
+                if let MembershipEvent::MemberDown { member } = observation.event {
+                    assert_eq!(member.node, NodeId(2), "seed {seed}: {observation:?}");
+                    seen.insert(observation.observer, observation.at - dies);
+                }
+            }
+            assert_eq!(seen.len(), size as usize - 1, "{size} nodes, seed {seed}");
+            let slowest = seen.values().max().expect("someone has seen it");
+            assert!(
+                *slowest < 10 * SECOND,
+                "{size} nodes, seed {seed}: {slowest:?}"
+            );
+        }
+    }
+}
+
+/// Counts suspicions and false deaths in 30-second runs of five nodes.
+fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (usize, usize) {
+    let cluster = Cluster::membership(5)
+        .configured(move |_| preset().seeds([NodeId(1)]))
+        .fault(
+            Fault::Drop { probability },
+            Target::All,
+            Duration::ZERO,
+            None,
+        )
+        .length(30 * SECOND);
+    let errors = (0..seeds).map(|seed| {
+        let observations = cluster.run(seed).observations();
+        let suspected = |observation: &&Observation| {
+            matches!(observation.event, MembershipEvent::MemberSuspected { .. })
+        };
+        let suspected = observations.iter().filter(suspected).count();
+        (suspected, downs(&observations, 30 * SECOND))
+    });
+    errors.fold((0, 0), |sum, errors| (sum.0 + errors.0, sum.1 + errors.1))
+}
+
+#[test]
+fn false_positives_are_rare_under_message_loss() {
+    let lan = || MembershipConfig::lan("test");
+    let fast = || MembershipConfig::fast("test");
+    let counts = [(errors(lan, 0.1, 100)), (errors(fast, 0.3, 20))];
+    // Plain SWIM with the `lan` parameters has 43 false deaths at 10 % loss.
+    let [(suspected, dead), (often_suspected, often_dead)] = counts;
+    assert!(
+        suspected > 20 && often_suspected > 200,
+        "the network was good"
+    );
+    assert!(dead == 0 && often_dead <= 4, "{counts:?}");
+}

@@ -1,0 +1,403 @@
+//! The order in which a process handles messages and signals, and what happens to messages
+//! when it stops or crashes.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::process::{
+    Address, CallError, Context, DeliveryError, DurableMailbox, ExitReason, FullPolicy, Next,
+    ProcessId, ProcessSpec, Reply, Signal,
+};
+use steadfast::runtime::Clock as _;
+use steadfast::supervision::{
+    ChildSpec, Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
+};
+
+use crate::conformance::harness::{
+    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStop, SharedLog, cases,
+};
+
+cases! {
+    exit_requests_precede_signals_which_precede_messages,
+    kill_preempts_queued_messages_and_signals,
+    exit_request_does_not_interrupt_current_work,
+    graceful_stop_drains_the_queue_and_rejects_new_messages,
+    durable_mailbox_loses_only_the_message_that_caused_the_crash,
+    durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff,
+    undelivered_messages_are_reported_once_when_the_supervisor_exits,
+    messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted,
+    undelivered_messages_are_reported_when_a_temporary_child_exits,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+
+/// A message for the process under test.
+enum Order {
+    Work(u32),
+    Ask(Reply<u32>),
+}
+
+/// Works for a second, then records every message and signal.
+async fn record_inputs(
+    context: Context,
+    target: ProcessId,
+    addresses: SharedLog<Address<u32>>,
+    seen: SharedLog<String>,
+) {
+    let (address, mut mailbox) = context.mailbox(8, FullPolicy::Reject);
+    addresses.write(address);
+    context.monitor(target);
+    context.link(target);
+    context.runtime().sleep(SECOND).await;
+    loop {
+        let next = context.next(&mut mailbox).await;
+        let line = match next {
+            Next::Message(number) => format!("message {number}"),
+            Next::Signal(Signal::Down { reason, .. }) => format!("down: {reason}"),
+            Next::Signal(Signal::Exit {
+                reason,
+                linked: true,
+                ..
+            }) => format!("link: {reason}"),
+            Next::Signal(Signal::Exit {
+                reason,
+                linked: false,
+                ..
+            }) => format!("stop: {reason}"),
+            Next::Signal(Signal::ChildExited { .. }) => "child".to_owned(),
+            Next::Closed => return,
+        };
+        seen.write(line);
+    }
+}
+
+/// A process that is busy for a second and by then has messages, notices and a
+/// request to stop, in this order of arrival.
+async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address<u32>>) {
+    let target = bench.start(ProcessSpec::new("target"), |context| {
+        bench
+            .control()
+            .clone()
+            .run_child("target".into(), OnStop::Untrapped, context)
+    });
+    let (addresses, seen) = (SharedLog::default(), SharedLog::default());
+    let (sender, writer) = (addresses.clone(), seen.clone());
+    let spec = ProcessSpec::new("receiver").trap_exit(true);
+    let receiver = bench.start(spec, |context| {
+        record_inputs(context, target, sender, writer)
+    });
+    bench.settle().await;
+    let address = addresses.take_one();
+    for number in 1..=3 {
+        address.try_send(number).expect("there is room");
+    }
+    bench.command("target", Command::Exit(ExitReason::failed("no")));
+    bench.exit_of(target).await;
+    bench.settle().await;
+    bench.node().exit(receiver, &ExitReason::SHUTDOWN);
+    address.try_send(4).expect("there is room");
+    bench.settle().await;
+    assert_eq!(seen.len(), 0);
+    addresses.write(address);
+    (receiver, seen, addresses)
+}
+
+async fn exit_requests_precede_signals_which_precede_messages(bench: Bench) {
+    let (receiver, seen, addresses) = busy(&bench).await;
+    // It exits once all senders are dropped.
+    drop(addresses.take_one());
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
+    let mut seen = seen.take();
+    // The target's exit is reported twice: by the link and by the monitor.
+    seen[1..3].sort();
+    let expected = [
+        "stop: shutdown",
+        "down: error: no",
+        "link: error: no",
+        "message 1",
+        "message 2",
+        "message 3",
+        "message 4",
+    ];
+    assert_eq!(seen, expected.map(str::to_owned).to_vec());
+}
+
+async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
+    let (receiver, seen, _addresses) = busy(&bench).await;
+    let started_at = bench.now();
+    bench.node().kill(receiver);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Killed);
+    // Neither the work at hand nor anything queued holds it up.
+    assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(seen.len(), 0);
+}
+
+async fn exit_request_does_not_interrupt_current_work(bench: Bench) {
+    let done = SharedLog::default();
+    let writer = done.clone();
+    let spec = ProcessSpec::new("worker").trap_exit(true);
+    let worker = bench.start(spec, |context| async move {
+        context.runtime().sleep(10 * SECOND).await;
+        writer.write(context.runtime().now());
+        context.exit_requested().await
+    });
+    let started_at = bench.now();
+    bench.sleep(SECOND).await;
+    bench.node().exit(worker, &ExitReason::SHUTDOWN);
+    assert_eq!(bench.exit_of(worker).await, ExitReason::SHUTDOWN);
+    let took = done.take_one().since(started_at);
+    assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
+}
+
+/// Handles one order per second until it receives an exit request, then drains its mailbox.
+async fn drain(
+    context: Context,
+    addresses: SharedLog<Address<Order>>,
+    handled: SharedLog<u32>,
+) -> ExitReason {
+    let (address, mut mailbox) = context.mailbox(3, FullPolicy::Wait);
+    addresses.write(address);
+    let mut reason = ExitReason::Normal;
+    loop {
+        match context.next(&mut mailbox).await {
+            Next::Message(Order::Work(number)) => {
+                context.runtime().sleep(SECOND).await;
+                handled.write(number);
+            }
+            Next::Message(Order::Ask(reply)) => reply.answer(7),
+            Next::Signal(Signal::Exit { reason: asked, .. }) => {
+                reason = asked;
+                mailbox.close();
+            }
+            Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
+            Next::Closed => return reason,
+        }
+    }
+}
+
+async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
+    let (addresses, handled) = (SharedLog::default(), SharedLog::default());
+    let (handed, writer) = (addresses.clone(), handled.clone());
+    let body = move |context| drain(context, handed.clone(), writer.clone());
+    let child = ChildSpec::worker("a", body)
+        .trap_exit(true)
+        .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
+    let top = bench
+        .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
+        .await;
+    bench.settle().await;
+    let address: Address<Order> = addresses.take_one();
+    let limit = 5 * SECOND;
+    let result = address
+        .call(bench.node().runtime(), limit, Order::Ask)
+        .await;
+    assert!(matches!(result, Ok(7)), "{result:?}");
+
+    // One is being handled, three are queued, and one waits for room.
+    for number in 1..=4 {
+        address.send(Order::Work(number)).await.expect("it is open");
+    }
+    let (waiting, rejected) = (address.clone(), SharedLog::default());
+    let writer = rejected.clone();
+    let sender = bench.start(ProcessSpec::new("sender"), |_| async move {
+        writer.write(waiting.send(Order::Work(5)).await);
+    });
+    bench.sleep(SECOND / 2).await;
+    let mark = bench.mark();
+    assert_eq!(rejected.len(), 0);
+    bench.node().exit(child_of(&bench), &ExitReason::SHUTDOWN);
+
+    // The request is seen when the work at hand is done.
+    bench.exit_of(sender).await;
+    let sent = rejected.take_one();
+    assert!(matches!(sent, Err(DeliveryError::Closed(Order::Work(5)))));
+    let late = address.try_send(Order::Work(6));
+    assert!(matches!(late, Err(DeliveryError::Closed(Order::Work(6)))));
+    let late = address
+        .call(bench.node().runtime(), limit, Order::Ask)
+        .await;
+    assert!(matches!(late, Err(CallError::Closed(Order::Ask(_)))));
+    assert!(address.is_closed());
+    assert_eq!(handled.take(), [1]);
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown", "start a"])
+        .await;
+    assert_eq!(handled.take(), [2, 3, 4]);
+}
+
+/// The process of the only child that runs.
+fn child_of(bench: &Bench) -> ProcessId {
+    let living = bench.live_processes();
+    let child = living.into_iter().find(|process| {
+        let path = bench.node().path(*process);
+        path.is_some_and(|path| &*path == "top/a")
+    });
+    child.expect("it runs")
+}
+
+/// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
+/// it forever.
+fn handler(orders: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -> ChildSpec {
+    let (orders, handled) = (Arc::new(orders), handled.clone());
+    ChildSpec::worker("a", move |context: Context| {
+        let (orders, handled) = (orders.clone(), handled.clone());
+        async move {
+            let mut mailbox = orders.lend(&context)?;
+            while let Some(order) = mailbox.receive().await {
+                match order {
+                    13 => panic!("poison"),
+                    100 => std::future::pending().await,
+                    order => handled.write((context.id(), order)),
+                }
+            }
+            Ok::<_, ExitReason>(())
+        }
+    })
+}
+
+async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Bench) {
+    for strategy in [
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ] {
+        let handled = SharedLog::default();
+        let orders = DurableMailbox::new(16, FullPolicy::Reject);
+        let address = orders.address();
+        let spec = SupervisorSpec::new(strategy)
+            .intensity(100, LONG)
+            .child(handler(orders, &handled))
+            .child(bench.worker("b"));
+        let top = bench.supervise(spec).await;
+        bench.settle().await;
+        let first = child_of(&bench);
+        for order in [1, 2, 13, 4, 13, 6] {
+            address.try_send(order).expect("there is room");
+        }
+        bench.settle().await;
+        address.try_send(7).expect("there is room");
+        bench.settle().await;
+        let lines = handled.take();
+        let orders: Vec<_> = lines.iter().map(|(_, order)| *order).collect();
+        assert_eq!(orders, [1, 2, 4, 6, 7]);
+        // Three incarnations: each poisonous message ended one.
+        let (second, third) = (lines[2].0, lines[3].0);
+        let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
+        assert_eq!(by, [first, first, second, third, third]);
+        assert!(first < second && second < third);
+        top.stop(LONG).await.expect("it stops");
+    }
+}
+
+async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: Bench) {
+    let handled = SharedLog::default();
+    let orders = DurableMailbox::new(16, FullPolicy::Reject);
+    let address = orders.address();
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .backoff(LONG_BACKOFF)
+        .child(handler(orders, &handled));
+    let top = bench.supervise(spec).await;
+    bench.settle().await;
+    let first = child_of(&bench);
+    address.try_send(100).expect("there is room");
+    address.try_send(1).expect("there is room");
+    bench.settle().await;
+    let mark = bench.mark();
+    bench.node().kill(first);
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
+    address.try_send(2).expect("nobody need be there");
+    bench.sleep(LONG).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: killed", "start a"])
+        .await;
+    let second = child_of(&bench);
+    assert_eq!(handled.take(), [(second, 1), (second, 2)]);
+}
+
+/// Returns a durable mailbox that records undelivered messages.
+fn durable(undelivered: &SharedLog<Vec<u32>>) -> DurableMailbox<u32> {
+    let writer = undelivered.clone();
+    DurableMailbox::new(16, FullPolicy::Reject).on_undelivered(move |left| writer.write(left))
+}
+
+async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench: Bench) {
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
+    let orders = durable(&undelivered);
+    let address = orders.address();
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(1, LONG)
+        .child(handler(orders, &handled));
+    let top = bench.supervise(spec).await;
+    address.try_send(13).expect("there is room");
+    address.try_send(1).expect("there is room");
+    bench.settle().await;
+    // A restart discards no messages.
+    assert_eq!(handled.take().len(), 1);
+    assert_eq!(undelivered.len(), 0);
+
+    for order in [13, 2, 3] {
+        address.try_send(order).expect("there is room");
+    }
+    let reason = bench.exit_of(top.id()).await;
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(undelivered.take(), [vec![2, 3]]);
+    assert_eq!(handled.take(), []);
+    let late = address.try_send(4);
+    assert!(matches!(late, Err(DeliveryError::Closed(4))), "{late:?}");
+    drop(address);
+    bench.settle().await;
+    assert_eq!(undelivered.len(), 0);
+}
+
+async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench: Bench) {
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
+    let orders = durable(&undelivered);
+    let address = orders.address();
+    let limit = RestartLimit {
+        intensity: 0,
+        period: LONG,
+    };
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .child(handler(orders, &handled).limit(limit));
+    let top = bench.supervise(spec).await;
+    for order in [13, 1, 13, 2] {
+        address.try_send(order).expect("there is room");
+    }
+    bench.settle().await;
+    // It can still be restarted, so no messages are discarded.
+    assert_eq!(handled.take(), []);
+    assert_eq!(undelivered.len(), 0);
+    let again = top.restart_child("a").await.expect("it starts").process;
+    bench.settle().await;
+    assert_eq!(handled.take(), [(again, 1)]);
+    assert_eq!(undelivered.len(), 0);
+
+    assert_eq!(top.delete_child("a").await, Ok(()));
+    bench.settle().await;
+    assert_eq!(undelivered.take(), [vec![2]]);
+}
+
+async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: Bench) {
+    let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
+    let orders = durable(&undelivered);
+    let address = orders.address();
+    let child = handler(orders, &handled).restart(Restart::Temporary);
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
+    let top = bench.supervise(spec).await;
+    for order in [1, 13, 2] {
+        address.try_send(order).expect("there is room");
+    }
+    bench
+        .assert_log(
+            top.id(),
+            Mark::default(),
+            &["start a", "exit a: panic: poison"],
+        )
+        .await;
+    assert_eq!(handled.take().len(), 1);
+    assert_eq!(undelivered.take(), [vec![2]]);
+}

@@ -1,0 +1,121 @@
+//! Requests to a node that is lost while they are in flight.
+
+use std::time::Duration;
+
+use steadfast::process::{ExitReason, ProcessSpec};
+use steadfast::runtime::{
+    Clock as _, Port, RequestError, RequestLimits, Requester, Responder, Timestamp,
+};
+
+use crate::conformance::harness::{Bench, LONG, Peer, SharedLog, cases_with_a_peer};
+use crate::conformance::tasks::task_supervisor;
+
+cases_with_a_peer! {
+    request_to_a_lost_peer_fails_with_no_connection,
+    task_awaiting_a_lost_peer_returns_no_connection,
+    request_to_a_dead_peer_fails_immediately,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+const RESPONSES: Port = Port(1);
+const REQUESTS: Port = Port(2);
+
+/// Starts a process on the peer that records requests and never responds.
+fn silent(peer: &Peer) -> SharedLog<Vec<u8>> {
+    let taken = SharedLog::default();
+    let writer = taken.clone();
+    let started = peer
+        .node
+        .start(ProcessSpec::new("silent"), |context| async move {
+            let mut responder =
+                Responder::open(context.runtime(), REQUESTS, 8).expect("the port is free");
+            // A dropped request would also leave the requester waiting.
+            let mut kept = Vec::new();
+            while let Some(request) = responder.receive().await {
+                writer.write(request.payload.clone());
+                kept.push(request);
+            }
+        });
+    started.expect("the peer takes processes");
+    taken
+}
+
+fn limits() -> RequestLimits {
+    RequestLimits::default().probe_interval(SECOND)
+}
+
+/// The result of a request and its completion time.
+type Response = (Result<Vec<u8>, RequestError>, Timestamp);
+
+/// Asserts that the next probe detected the loss, long before the request's timeout.
+fn assert_detected(result: &Response, expected: RequestError, lost: Timestamp) {
+    assert_eq!(result.0, Err(expected));
+    let took = result.1.since(lost);
+    assert!(result.1 >= lost && took <= SECOND + STEP, "{took:?}");
+}
+
+async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Peer) {
+    let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
+    bench.settle().await;
+    let writer = results.clone();
+    let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
+        let runtime = context.runtime();
+        let requester = Requester::open(runtime, RESPONSES, limits()).expect("the port is free");
+        let request = requester.request(id, REQUESTS, b"are you there?".to_vec(), LONG);
+        writer.write((request.await, runtime.now()));
+        // It has left nothing behind.
+        assert_eq!(requester.in_flight(), 0);
+    });
+    bench.sleep(5 * SECOND / 2).await;
+    assert_eq!(taken.take_one(), b"are you there?".to_vec());
+    assert!(bench.node().is_alive(caller), "it waits");
+    let lost = bench.now();
+    peer.lose().await;
+    let reason = bench.exit_of(caller).await;
+    assert_eq!(reason, ExitReason::Normal);
+    let expected = RequestError::NoConnection { peer: id };
+    assert_detected(&results.take_one(), expected, lost);
+}
+
+async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Peer) {
+    let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
+    bench.settle().await;
+    let (tasks, writer) = (task_supervisor(&bench), results.clone());
+    let counted = tasks.clone();
+    let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
+        let task = tasks.spawn_async(&context, "remote", move |own| async move {
+            let runtime = own.runtime();
+            let requester =
+                Requester::open(runtime, RESPONSES, limits()).expect("the port is free");
+            let request = requester.request(id, REQUESTS, b"work".to_vec(), LONG);
+            request.await
+        });
+        let result = task.expect("it starts").wait(LONG).await;
+        let result = result.expect("the task has ended normally");
+        writer.write((result, context.runtime().now()));
+    });
+    bench.sleep(5 * SECOND / 2).await;
+    assert_eq!(taken.len(), 1);
+    let lost = bench.now();
+    peer.lose().await;
+    let reason = bench.exit_of(caller).await;
+    assert_eq!(reason, ExitReason::Normal);
+    let expected = RequestError::NoConnection { peer: id };
+    assert_detected(&results.take_one(), expected, lost);
+    assert_eq!(counted.task_count(), 0);
+}
+
+async fn request_to_a_dead_peer_fails_immediately(bench: Bench, peer: Peer) {
+    let id = peer.id();
+    peer.lose().await;
+    bench.settle().await;
+    let started_at = bench.now();
+    let requester = Requester::open(bench.node().runtime(), RESPONSES, limits());
+    let requester = requester.expect("the port is free");
+    let result = requester.request(id, REQUESTS, Vec::new(), LONG).await;
+    let expected = RequestError::NoConnection { peer: id };
+    assert_eq!(result, Err(expected));
+    assert!(bench.now().since(started_at) < STEP);
+}

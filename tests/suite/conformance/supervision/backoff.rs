@@ -1,0 +1,217 @@
+//! Restart backoff, in virtual time.
+
+use std::time::Duration;
+
+use steadfast::event::SupervisionEvent;
+use steadfast::process::ExitReason;
+use steadfast::runtime::Timestamp;
+use steadfast::supervision::{
+    Backoff, DynamicSupervisorSpec, RestartChildError, Strategy, SupervisorRef, SupervisorSpec,
+};
+
+use crate::conformance::harness::{
+    Bench, Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, cases,
+};
+
+cases! {
+    delay_grows_by_the_factor_up_to_the_cap,
+    factor_one_keeps_the_delay_and_factor_zero_removes_it,
+    jitter_only_shortens_the_delay,
+    failed_start_increases_the_delay_and_uptime_resets_it,
+    uptime_below_the_threshold_does_not_reset_the_delay,
+    child_backoff_overrides_supervisor_backoff,
+    stop_interrupts_backoff_immediately,
+    child_in_backoff_is_terminated_immediately,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+
+fn growing(factor: f64, jitter: f64) -> Backoff {
+    Backoff {
+        base: SECOND,
+        factor,
+        cap: 8 * SECOND,
+        jitter,
+        reset_after: 60 * SECOND,
+    }
+}
+
+fn with_backoff(backoff: Backoff) -> SupervisorSpec {
+    SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(1000, LONG)
+        .backoff(backoff)
+}
+
+/// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
+async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
+    bench
+        .until_since(mark, "the restart", |entries| {
+            let mut announced = Duration::ZERO;
+            for entry in entries {
+                if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = entry.supervision()
+                {
+                    announced = *delay;
+                }
+                if let Some(SupervisionEvent::ChildStarted { .. }) = entry.supervision() {
+                    return Some((entry.at, announced));
+                }
+            }
+            None
+        })
+        .await
+}
+
+/// Makes `a` crash at once and measures the wait until it is up again.
+async fn crash_and_measure_delay(bench: &Bench) -> Duration {
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("a", Command::Panic("boom"));
+    let (started, announced) = next_start(bench, mark).await;
+    let waited = started.since(started_at);
+    // The actual delay matches the scheduled one.
+    assert!(
+        waited >= announced && waited < announced + STEP,
+        "{waited:?} instead of {announced:?}"
+    );
+    announced
+}
+
+async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
+    let spec = with_backoff(backoff).child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let mut waits = Vec::new();
+    for _ in 0..times {
+        waits.push(crash_and_measure_delay(bench).await);
+    }
+    let stopped = top.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    waits
+}
+
+async fn delay_grows_by_the_factor_up_to_the_cap(bench: Bench) {
+    let waits = waits(&bench, growing(2.0, 0.0), 6).await;
+    let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
+    assert_eq!(waits, expected.to_vec());
+}
+
+async fn factor_one_keeps_the_delay_and_factor_zero_removes_it(bench: Bench) {
+    let constant = waits(&bench, growing(1.0, 0.0), 4).await;
+    assert_eq!(constant, [SECOND; 4]);
+    let once = waits(&bench, growing(0.0, 0.0), 4).await;
+    let zero = Duration::ZERO;
+    assert_eq!(once, [SECOND, zero, zero, zero]);
+}
+
+async fn jitter_only_shortens_the_delay(bench: Bench) {
+    let waits = waits(&bench, growing(1.0, 0.5), 40).await;
+    for wait in &waits {
+        assert!(*wait >= SECOND / 2 && *wait <= SECOND, "{wait:?}");
+    }
+    // Forty equal delays would mean that there is no jitter.
+    assert!(waits.iter().any(|wait| *wait != waits[0]), "{waits:?}");
+}
+
+async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
+    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
+    bench.supervise(spec).await;
+    bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.command("a", Command::Panic("boom"));
+    let (started, last) = next_start(&bench, mark).await;
+    assert_eq!(last, 4 * SECOND);
+    let waited = started.since(started_at);
+    assert!(
+        waited >= 7 * SECOND && waited < 7 * SECOND + STEP,
+        "{waited:?}"
+    );
+    bench.sleep(60 * SECOND).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
+}
+
+async fn uptime_below_the_threshold_does_not_reset_the_delay(bench: Bench) {
+    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
+    bench.supervise(spec).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+    bench.sleep(60 * SECOND - STEP).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, 2 * SECOND);
+    bench.sleep(60 * SECOND).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+}
+
+async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {
+    let own = growing(2.0, 0.0);
+    let spec = with_backoff(LONG_BACKOFF).child(bench.worker("a").backoff(own));
+    bench.supervise(spec).await;
+    assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
+}
+
+/// Waits until a restart is scheduled after `mark`.
+async fn restart_scheduled(bench: &Bench, mark: Mark) {
+    let scheduled = |entry: &JournalEntry| {
+        let event = entry.supervision();
+        matches!(event, Some(SupervisionEvent::RestartScheduled { .. }))
+    };
+    let look = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
+    bench.until_since(mark, "the wait", look).await;
+    bench.settle().await;
+}
+
+async fn assert_stops_immediately(bench: &Bench, top: &SupervisorRef) {
+    let started_at = bench.now();
+    let stopped = top.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
+    assert_eq!(bench.node().process_count(), 0);
+}
+
+async fn stop_interrupts_backoff_immediately(bench: Bench) {
+    for strategy in [
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ] {
+        let spec = SupervisorSpec::new(strategy)
+            .backoff(LONG_BACKOFF)
+            .child(bench.worker("a"))
+            .child(bench.worker("b"));
+        let top = bench.supervise(spec).await;
+        let mark = bench.mark();
+        bench.command("a", Command::Panic("boom"));
+        restart_scheduled(&bench, mark).await;
+        assert_stops_immediately(&bench, &top).await;
+    }
+    let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    top.start_child(bench.worker("a")).await.expect("it starts");
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    restart_scheduled(&bench, mark).await;
+    let started_at = bench.now();
+    let stopped = top.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
+}
+
+async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .backoff(LONG_BACKOFF)
+        .child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    restart_scheduled(&bench, mark).await;
+    let started_at = bench.now();
+    let rejected = top.restart_child("a").await;
+    assert_eq!(rejected.err(), Some(RestartChildError::Restarting));
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    assert!(bench.now().since(started_at) < STEP);
+    // It stays stopped after the backoff would have elapsed.
+    bench.sleep(2 * LONG).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: panic: boom"])
+        .await;
+    assert_eq!(bench.summary(mark), "!a ~a ^a");
+    top.restart_child("a").await.expect("it starts");
+}

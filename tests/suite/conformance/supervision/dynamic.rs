@@ -1,0 +1,218 @@
+//! Counting children, and the children of a dynamic supervisor.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::event::SupervisionEvent;
+use steadfast::process::{Context, ExitReason};
+use steadfast::supervision::{
+    ChildCount, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, StartChildError, Strategy,
+    SupervisorSpec,
+};
+
+use crate::conformance::harness::{Bench, Command, LONG, LONG_BACKOFF, OnStart, cases};
+
+cases! {
+    child_counts_track_exits_and_restarts,
+    dynamic_child_counts_track_exits_and_restarts,
+    temporary_child_start_arguments_are_not_retained,
+    max_children_counts_running_and_restarting_children,
+    dynamic_child_that_ignores_its_restart_is_removed,
+    dynamic_child_can_be_stopped_in_every_backoff,
+}
+
+async fn child_counts_track_exits_and_restarts(bench: Bench) {
+    let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .child(bench.worker("a"))
+        .child(bench.worker("b").restart(Restart::Transient))
+        .child(bench.worker("t").restart(Restart::Temporary))
+        .child(ChildSpec::supervisor("inner", inner));
+    let top = bench.supervise(spec).await;
+    let count = async || top.count_children().await.expect("the supervisor responds");
+    let whole = ChildCount {
+        specs: 4,
+        active: 4,
+        supervisors: 1,
+        workers: 3,
+    };
+    assert_eq!(count().await, whole);
+
+    // A restarted child counts as before, one that stopped is no longer active, and
+    // a temporary one is gone.
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    assert_eq!(count().await, whole);
+    bench.command("b", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    let active = 3;
+    assert_eq!(count().await, ChildCount { active, ..whole });
+    bench.command("t", Command::Panic("boom"));
+    bench.settle().await;
+    let rest = ChildCount {
+        specs: 3,
+        active: 2,
+        supervisors: 1,
+        workers: 2,
+    };
+    assert_eq!(count().await, rest);
+    top.terminate_child("inner").await.expect("it stops");
+    let active = 1;
+    assert_eq!(count().await, ChildCount { active, ..rest });
+}
+
+async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    let count = async || top.count_children().await.expect("the supervisor responds");
+    let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
+    for child in [
+        bench.worker("a"),
+        bench.worker("t").restart(Restart::Temporary),
+        ChildSpec::supervisor("inner", inner),
+    ] {
+        top.start_child(child).await.expect("it starts");
+    }
+    let whole = ChildCount {
+        specs: 3,
+        active: 3,
+        supervisors: 1,
+        workers: 2,
+    };
+    assert_eq!(count().await, whole);
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let active = 2;
+    assert_eq!(count().await, ChildCount { active, ..whole });
+    bench.command("t", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    let rest = ChildCount {
+        specs: 2,
+        active: 1,
+        supervisors: 1,
+        workers: 1,
+    };
+    assert_eq!(count().await, rest);
+    bench.sleep(LONG).await;
+    let active = 2;
+    assert_eq!(count().await, ChildCount { active, ..rest });
+}
+
+/// A child that was started with `argument`, which it does not need once it is up.
+fn started_with(argument: Arc<()>) -> ChildSpec {
+    ChildSpec::worker("a", move |context: Context| {
+        assert!(Arc::strong_count(&argument) > 0);
+        async move { context.exit_requested().await }
+    })
+}
+
+async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
+    let top = bench
+        .supervise(SupervisorSpec::new(Strategy::OneForOne))
+        .await;
+    let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    for (restart, kept) in [(Restart::Temporary, false), (Restart::Permanent, true)] {
+        let argument = Arc::new(());
+        let child = || {
+            started_with(argument.clone())
+                .restart(restart)
+                .trap_exit(true)
+        };
+        top.start_child(child()).await.expect("it starts");
+        dynamic.start_child(child()).await.expect("it starts");
+        bench.settle().await;
+        // Ours, and one for each child that may be started again.
+        let holders = if kept { 3 } else { 1 };
+        assert_eq!(Arc::strong_count(&argument), holders);
+        if restart == Restart::Temporary {
+            top.terminate_child("a").await.expect("it stops");
+        }
+    }
+}
+
+async fn max_children_counts_running_and_restarting_children(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new()
+        .max_children(2)
+        .intensity(10, LONG)
+        .backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    let full = Some(StartChildError::MaxChildren { limit: 2 });
+    for name in ["a", "b"] {
+        top.start_child(bench.worker(name))
+            .await
+            .expect("there is room");
+    }
+    let rejected = top.start_child(bench.worker("c")).await.err();
+    assert_eq!(rejected, full);
+
+    // One that is being restarted takes its place still.
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let children = top.which_children().await.expect("the supervisor responds");
+    let restarting = |status| status == ChildStatus::Restarting;
+    let waiting = children.iter().filter(|child| restarting(child.status));
+    assert_eq!(waiting.count(), 1);
+    let rejected = top.start_child(bench.worker("c")).await.err();
+    assert_eq!(rejected, full);
+
+    // One that has ended for good does not.
+    let process = children.iter().find_map(|child| child.process);
+    let process = process.expect("the other one runs");
+    top.terminate_child(process).await.expect("it stops");
+    top.start_child(bench.worker("c"))
+        .await
+        .expect("there is room");
+    let rejected = top.start_child(bench.worker("d")).await.err();
+    assert_eq!(rejected, full);
+}
+
+async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
+    let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    top.start_child(bench.worker("a")).await.expect("it starts");
+    top.start_child(bench.worker("b")).await.expect("it starts");
+    let mark = bench.mark();
+    bench.script_starts("a", [OnStart::Ignore]);
+    bench.command("a", Command::Panic("boom"));
+    let removed = bench.until_since(mark, "the removal", |entries| {
+        entries.iter().find_map(|entry| {
+            let SupervisionEvent::ChildRemoved { child, .. } = entry.supervision()? else {
+                return None;
+            };
+            Some(child.clone())
+        })
+    });
+    let removed = removed.await;
+    bench.sleep(Duration::from_secs(60)).await;
+    let children = top.which_children().await.expect("the supervisor responds");
+    assert_eq!(children.len(), 1);
+    assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
+    assert_eq!(bench.summary(mark), "!a#1 ~a#1 -a#1 oa#1 ]a#1");
+}
+
+async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new()
+        .intensity(100, LONG)
+        .backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    for (backoffs, by_id) in [(1, false), (2, false), (3, false), (2, true)] {
+        let started = top.start_child(bench.worker("a")).await.expect("it starts");
+        for backoff in 0..backoffs {
+            if backoff > 0 {
+                bench.sleep(LONG + Duration::from_secs(1)).await;
+            }
+            bench.command("a", Command::Panic("boom"));
+            bench.settle().await;
+        }
+        let listed = top.which_children().await.expect("it responds").remove(0);
+        assert_eq!(listed.status, ChildStatus::Restarting);
+        assert_eq!(listed.starts, backoffs);
+        let stopped = if by_id {
+            top.terminate_child_by_id(listed.id).await
+        } else {
+            top.terminate_child(started.process).await
+        };
+        assert_eq!(stopped, Ok(()));
+        bench.sleep(LONG * 2).await;
+        assert_eq!(top.which_children().await, Ok(Vec::new()));
+    }
+}

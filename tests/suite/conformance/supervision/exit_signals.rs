@@ -1,0 +1,454 @@
+//! Exit notifications to supervisors, linked processes and peers.
+
+use std::error::Error;
+use std::fmt;
+
+use steadfast::event::SupervisionEvent;
+use steadfast::failure::Severity;
+use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
+use steadfast::supervision::{
+    ChildSpec, Restart, RestartLimit, ShutdownPolicy, StartChildError, Strategy, Supervisor,
+    SupervisorRef, SupervisorSpec,
+};
+
+use crate::conformance::harness::{
+    Bench, Command, JournalEntry, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases,
+};
+
+cases! {
+    supervisor_observes_each_exit_reason_once,
+    panic_during_start_is_reported_with_its_message,
+    panic_during_stop_is_reported_with_its_message,
+    duplicate_link_delivers_one_signal,
+    one_unlink_removes_a_duplicate_link,
+    exit_of_a_child_linked_to_its_supervisor_is_observed_once,
+    moved_child_is_independent_of_its_old_supervisor,
+    demonitor_removes_a_queued_signal,
+    each_monitor_delivers_its_own_signal,
+    restart_sends_no_signal_to_peers,
+    final_exit_signals_each_peer_once,
+    peer_that_does_not_trap_exits_also_exits,
+}
+
+/// An error with a cause.
+#[derive(Debug)]
+struct NoConfiguration;
+
+#[derive(Debug)]
+struct NoFile;
+
+impl fmt::Display for NoConfiguration {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("no configuration")
+    }
+}
+
+impl fmt::Display for NoFile {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("no such file")
+    }
+}
+
+impl Error for NoFile {}
+
+impl Error for NoConfiguration {
+    fn source(&self) -> Option<&(dyn Error + 'static)> {
+        Some(&NoFile)
+    }
+}
+
+fn boom() -> ExitReason {
+    ExitReason::Panic("boom".into())
+}
+
+/// The process of a child that runs.
+async fn process_of(top: &SupervisorRef, id: &str) -> ProcessId {
+    let child = top.which_child(id).await.expect("it is there");
+    child.process.expect("it runs")
+}
+
+async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let chain = ExitReason::error(&NoConfiguration);
+    assert_eq!(
+        chain.to_string().as_str(),
+        "error: no configuration: no such file"
+    );
+    for (command, reason) in [
+        (Some(Command::Exit(ExitReason::Normal)), ExitReason::Normal),
+        (
+            Some(Command::Exit(ExitReason::SHUTDOWN)),
+            ExitReason::SHUTDOWN,
+        ),
+        (
+            Some(Command::Exit(ExitReason::Shutdown(Some("7 left".into())))),
+            ExitReason::Shutdown(Some("7 left".into())),
+        ),
+        (Some(Command::Exit(chain.clone())), chain),
+        (Some(Command::Panic("boom")), boom()),
+        (None, ExitReason::Killed),
+    ] {
+        let (mark, old) = (bench.mark(), process_of(&top, "a").await);
+        match command {
+            Some(command) => bench.command("a", command),
+            None => bench.node().kill(old),
+        }
+        let exit = format!("exit a: {reason}");
+        bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
+        assert_eq!(bench.observed_exits(old), [(top.id(), reason.clone())]);
+        // An abnormal end is reported once, with the reason and the process.
+        let reported = bench.incidents(mark);
+        assert_eq!(reported.len(), usize::from(reason.is_abnormal()));
+        for (severity, what) in reported {
+            assert_eq!(severity, Severity::Warning);
+            let writer = what.contains(&reason.to_string()) && what.contains(&old.to_string());
+            assert!(writer, "{what}");
+        }
+    }
+}
+
+async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
+    let top = bench.supervise(spec).await;
+    bench.script_starts("a", [OnStart::Panic("no luck")]);
+    let mark = bench.mark();
+    let failed = top.start_child(bench.worker("a")).await;
+    let reason = ExitReason::Panic("no luck".into());
+    let writer = Some(StartChildError::Failed(reason.clone()));
+    assert_eq!(failed.err(), writer);
+    let process = bench.spawned(mark, "top/a").await;
+    assert_eq!(bench.summary(mark), "[a !a xa ]a");
+    let once = vec![(top.id(), reason)];
+    assert_eq!(bench.observed_exits(process), once);
+    // The error was returned to the caller, so no incident is reported.
+    assert_eq!(bench.incidents(mark), []);
+
+    // During a restart there is no caller.
+    top.start_child(bench.worker("a")).await.expect("it starts");
+    bench.script_starts("a", [OnStart::Panic("no luck")]);
+    let mark = bench.mark();
+    bench.command("a", Command::Exit(ExitReason::Normal));
+    let expected = ["exit a: normal", "fail a: panic: no luck", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    let process = bench.spawned(mark, "top/a").await;
+    assert_eq!(bench.observed_exits(process), once);
+    assert_eq!(bench.incidents(mark).len(), 1);
+}
+
+async fn panic_during_stop_is_reported_with_its_message(bench: Bench) {
+    let child = ChildSpec::worker("a", |context: Context| async move {
+        let reason = context.exit_requested().await;
+        assert!(reason.is_abnormal(), "not now");
+    });
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(child.trap_exit(true));
+    let top = bench.supervise(spec).await;
+    let (mark, process) = (bench.mark(), process_of(&top, "a").await);
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    let reason = ExitReason::Panic("not now".into());
+    assert_eq!(bench.observed_exits(process), [(top.id(), reason)]);
+    let reported = bench.incidents(mark);
+    assert_eq!(reported.len(), 1);
+    let (severity, what) = &reported[0];
+    assert_eq!(*severity, Severity::Error);
+    assert!(what.contains("panic: not now"), "{what}");
+}
+
+/// Starts a process that traps exits, calls `first` and records its signals.
+fn listener(
+    bench: &Bench,
+    first: impl FnOnce(&Context) + Send + 'static,
+) -> (ProcessId, SharedLog<Signal>) {
+    let log = SharedLog::default();
+    let signals = log.clone();
+    let spec = ProcessSpec::new("listener").trap_exit(true);
+    let process = bench.start(spec, |context| async move {
+        first(&context);
+        listen(context, signals).await
+    });
+    (process, log)
+}
+
+/// Records signals until the process receives an exit request.
+async fn listen(context: Context, signals: SharedLog<Signal>) -> ExitReason {
+    loop {
+        let signal = context.signal().await;
+        if let Signal::Exit {
+            reason,
+            linked: false,
+            ..
+        } = signal
+        {
+            return reason;
+        }
+        signals.write(signal);
+    }
+}
+
+fn link_exit(process: ProcessId, reason: ExitReason) -> Signal {
+    Signal::Exit {
+        from: Some(process),
+        reason,
+        linked: true,
+    }
+}
+
+async fn duplicate_link_delivers_one_signal(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let target = process_of(&top, "a").await;
+    let (first, signals) = listener(&bench, move |context| {
+        context.link(target);
+        context.link(target);
+    });
+    // A link has no direction: this one is there already, and the third is another's.
+    let (_, other_signals) = listener(&bench, move |context| {
+        context.link(first);
+        context.link(target);
+        context.link(first);
+    });
+    bench.settle().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.exit_of(target).await;
+    bench.settle().await;
+    let once = vec![link_exit(target, boom())];
+    assert_eq!(signals.take(), once);
+    assert_eq!(other_signals.take(), once);
+
+    // The restarted child is a new process without links.
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    assert_eq!(signals.take(), []);
+}
+
+async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let target = process_of(&top, "a").await;
+    let (_, signals) = listener(&bench, move |context| {
+        context.link(target);
+        context.link(target);
+        context.unlink(target);
+    });
+    bench.settle().await;
+    bench.command("a", Command::Panic("boom"));
+    bench.exit_of(target).await;
+    bench.settle().await;
+    assert_eq!(signals.take(), []);
+}
+
+async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench) {
+    let (journal, control) = (bench.clone(), bench.control().clone());
+    let child = ChildSpec::worker("a", move |context: Context| {
+        let parent = journal.parent_of(context.id()).expect("it has a parent");
+        context.link(parent);
+        context.link(parent);
+        control
+            .clone()
+            .run_child("a".into(), OnStop::Untrapped, context)
+    });
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .child(child);
+    let top = bench.supervise(spec).await;
+    bench.settle().await;
+    for _ in 0..3 {
+        let (mark, old) = (bench.mark(), process_of(&top, "a").await);
+        bench.command("a", Command::Panic("boom"));
+        bench
+            .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
+            .await;
+        assert_eq!(bench.observed_exits(old), [(top.id(), boom())]);
+        assert_eq!(bench.incidents(mark).len(), 1);
+    }
+}
+
+async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
+    let spec = || SupervisorSpec::new(Strategy::OneForAll).intensity(100, LONG);
+    let old = Supervisor::start(bench.node(), "old", spec().child(bench.worker("b"))).await;
+    let old = old.expect("it starts");
+    let new = Supervisor::start(bench.node(), "new", spec()).await;
+    let new = new.expect("it starts");
+    old.start_child(bench.worker("a")).await.expect("it starts");
+    assert_eq!(old.terminate_child("a").await, Ok(()));
+    assert_eq!(old.delete_child("a").await, Ok(()));
+    let moved = new.start_child(bench.worker("a")).await;
+    let moved = moved.expect("it starts").process;
+
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench
+        .assert_log(new.id(), mark, &["exit a: panic: boom", "start a"])
+        .await;
+    bench.assert_log(old.id(), mark, &[]).await;
+    assert_eq!(bench.observed_exits(moved), [(new.id(), boom())]);
+
+    let again = process_of(&new, "a").await;
+    bench.node().kill(old.id());
+    bench.exit_of(old.id()).await;
+    bench.settle().await;
+    assert!(bench.node().is_alive(again));
+    let stopped = new.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+}
+
+async fn demonitor_removes_a_queued_signal(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let target = process_of(&top, "a").await;
+    let control = bench.clone();
+    bench
+        .run_process(move |context| async move {
+            let (kept, withdrawn) = (context.monitor(target), context.monitor(target));
+            control.command("a", Command::Panic("boom"));
+            control.exit_of(target).await;
+            // Both notices are there by now.
+            context.demonitor(withdrawn);
+            let notice = Signal::Down {
+                monitor: kept,
+                process: target,
+                reason: boom(),
+            };
+            assert_eq!(context.signal().await, notice);
+            assert_eq!(context.try_signal(), None);
+        })
+        .await;
+}
+
+async fn each_monitor_delivers_its_own_signal(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let target = process_of(&top, "a").await;
+    let control = bench.clone();
+    bench
+        .run_process(move |context| async move {
+            let mut monitors = vec![context.monitor(target), context.monitor(target)];
+            control.command("a", Command::Panic("boom"));
+            control.exit_of(target).await;
+            control.settle().await;
+            while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
+                let place = monitors.iter().position(|known| *known == monitor);
+                monitors.remove(place.expect("it is one of ours, once"));
+            }
+            assert!(monitors.is_empty());
+        })
+        .await;
+}
+
+/// Returns a child that records its signals.
+fn signal_recorder(name: &'static str, signals: &SharedLog<Signal>) -> ChildSpec {
+    let signals = signals.clone();
+    let body = move |context| listen(context, signals.clone());
+    ChildSpec::worker(name, body).trap_exit(true)
+}
+
+async fn restart_sends_no_signal_to_peers(bench: Bench) {
+    let signals = SharedLog::default();
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .child(signal_recorder("a", &signals).peers(["b"]))
+        .child(bench.worker("b"));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    for _ in 0..3 {
+        bench.script_starts("b", [OnStart::Fail("no")]);
+        bench.command("b", Command::Panic("boom"));
+        bench.settle().await;
+    }
+    let once = ["exit b: panic: boom", "fail b: error: no", "start b"];
+    bench.assert_log(top.id(), mark, &once.repeat(3)).await;
+    assert_eq!(signals.take(), []);
+    // Nor is the end of the supervisor with all of them.
+    let stopped = top.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(signals.take(), []);
+}
+
+async fn final_exit_signals_each_peer_once(bench: Bench) {
+    let limit = RestartLimit {
+        intensity: 0,
+        period: LONG,
+    };
+    let normal = || Some(Command::Exit(ExitReason::Normal));
+    let panic = || Some(Command::Panic("boom"));
+    for (restart, own_limit, command, reason) in [
+        (Restart::Transient, None, normal(), ExitReason::Normal),
+        (Restart::Temporary, None, normal(), ExitReason::Normal),
+        (Restart::Temporary, None, panic(), boom()),
+        (Restart::Permanent, Some(limit), panic(), boom()),
+        // Terminated on request.
+        (Restart::Permanent, None, None, ExitReason::SHUTDOWN),
+    ] {
+        // The peer relation is symmetric and affects no other child.
+        let (declared, declaring, unrelated) = (
+            SharedLog::default(),
+            SharedLog::default(),
+            SharedLog::default(),
+        );
+        let mut b = bench.worker("b").restart(restart).peers(["a"]);
+        if let Some(limit) = own_limit {
+            b = b.limit(limit);
+        }
+        let spec = SupervisorSpec::new(Strategy::OneForOne)
+            .intensity(100, LONG)
+            .child(signal_recorder("a", &declared))
+            .child(b)
+            .child(signal_recorder("c", &declaring).peers(["b"]))
+            .child(signal_recorder("d", &unrelated).peers(["a", "c"]));
+        let top = bench.supervise(spec).await;
+        let process = process_of(&top, "b").await;
+        match command {
+            Some(command) => bench.command("b", command),
+            None => assert_eq!(top.terminate_child("b").await, Ok(())),
+        }
+        bench.exit_of(process).await;
+        bench.settle().await;
+        // Terminating a child that has exited is not another exit.
+        if restart != Restart::Temporary {
+            assert_eq!(top.terminate_child("b").await, Ok(()));
+            bench.settle().await;
+        }
+        let once = vec![link_exit(process, reason)];
+        assert_eq!(declared.take(), once);
+        assert_eq!(declaring.take(), once);
+        assert_eq!(unrelated.take(), []);
+        let stopped = top.stop(STOP_LIMIT).await;
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(declared.take(), []);
+    }
+}
+
+async fn peer_that_does_not_trap_exits_also_exits(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(100, LONG)
+        .child(bench.worker("a").peers(["b"]))
+        .child(bench.worker("b").restart(Restart::Temporary))
+        .child(bench.worker("c").shutdown(ShutdownPolicy::Brutal));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("b", Command::Panic("boom"));
+    // It is a child like any other, so it is restarted.
+    let expected = ["exit b: panic: boom", "exit a: panic: boom", "start a"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    let restarts = bench.since(Mark::default(), |entries| {
+        let events = entries.iter().filter_map(JournalEntry::supervision);
+        events
+            .filter(|event| matches!(event, SupervisionEvent::RestartScheduled { .. }))
+            .count()
+    });
+    assert_eq!(restarts, 1);
+
+    // A graceful exit propagates too, and a transient peer then stays stopped.
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .child(bench.worker("x").restart(Restart::Transient))
+        .child(bench.worker("y").restart(Restart::Temporary).peers(["x"]));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("y", Command::Exit(ExitReason::SHUTDOWN));
+    let expected = ["exit y: shutdown", "exit x: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
+}

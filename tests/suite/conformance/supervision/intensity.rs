@@ -1,0 +1,318 @@
+//! Restart intensity: the maximum number of failures in a time window.
+
+use std::time::Duration;
+
+use steadfast::event::{Event, SupervisionEvent};
+use steadfast::failure::Severity;
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::{
+    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
+};
+
+use crate::conformance::harness::{Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, cases};
+
+cases! {
+    exceeded_intensity_stops_children_in_reverse_order,
+    exceeded_intensity_stops_a_dynamic_supervisor,
+    escalation_counts_as_one_failure_of_the_parent,
+    escalation_does_not_restart_a_transient_supervisor,
+    failures_spaced_wider_than_the_window_never_escalate,
+    intensity_window_is_sliding,
+    failed_restart_attempts_count_toward_intensity,
+    failed_dynamic_restart_attempts_count_toward_intensity,
+    restarting_child_is_counted_but_not_active,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+
+fn two(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
+    SupervisorSpec::new(strategy)
+        .intensity(1, SECOND)
+        .child(bench.worker("a"))
+        .child(bench.worker("b"))
+}
+
+fn escalated(event: &Event) -> bool {
+    matches!(
+        event,
+        Event::Supervision(SupervisionEvent::IntensityExceeded { .. })
+    )
+}
+
+async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
+    let again = |strategy| match strategy {
+        // No child of these depends on another.
+        Strategy::OneForOne | Strategy::DependentsForOne => vec!["start a"],
+        Strategy::OneForAll | Strategy::RestForOne => {
+            vec![
+                "exit c: shutdown",
+                "exit b: shutdown",
+                "start a",
+                "start b",
+                "start c",
+            ]
+        }
+    };
+    for strategy in [
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+        Strategy::DependentsForOne,
+    ] {
+        let spec = two(&bench, strategy).child(bench.worker("c"));
+        let top = bench.supervise(spec).await;
+        let mark = bench.mark();
+        bench.command("a", Command::Panic("boom"));
+        let mut expected = vec!["exit a: panic: boom"];
+        expected.extend(again(strategy));
+        bench.assert_log(top.id(), mark, &expected).await;
+        assert_eq!(bench.count(mark, escalated), 0);
+
+        let last = incarnations(&bench, top.id(), "a")[1];
+        let mark = bench.mark();
+        bench.command("a", Command::Panic("boom"));
+        let reason = bench.exit_of(top.id()).await;
+        assert_eq!(reason, ExitReason::SHUTDOWN);
+        let expected = [
+            "exit a: panic: boom",
+            "exit c: shutdown",
+            "exit b: shutdown",
+        ];
+        bench.assert_log(top.id(), mark, &expected).await;
+        assert_eq!(bench.count(mark, escalated), 1);
+        assert_eq!(bench.node().process_count(), 0);
+        assert_eq!(
+            bench.summary(mark),
+            "!a intensity:a stopping .c -c .b -b stopped"
+        );
+        assert_eq!(bench.severities(mark), [Severity::Error]);
+        let detail = format!(
+            "restart 2 within 1s is above the limit of 1: child `a` {last} ended: panic: boom"
+        );
+        let reason = ExitReason::Shutdown(Some(detail.into()));
+        // A later caller receives the same reason.
+        assert_eq!(top.ended().await, reason);
+        assert_eq!(top.ended().await, reason);
+    }
+}
+
+async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new().intensity(1, SECOND);
+    let top = bench.supervise_dynamic(spec).await;
+    for name in ["a", "b"] {
+        top.start_child(bench.worker(name))
+            .await
+            .expect("it starts");
+    }
+    // The window is one for all children.
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    assert!(bench.node().is_alive(top.id()));
+    let mark = bench.mark();
+    bench.command("b", Command::Panic("boom"));
+    let reason = bench.exit_of(top.id()).await;
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(
+        bench.summary(mark),
+        "!b#2 intensity:b#2 ]b#2 stopping .a#1 -a#1 ]a#1 stopped"
+    );
+    let reason = top.ended().await;
+    assert!(
+        reason
+            .to_string()
+            .contains("above the limit of 1: child `b#2`"),
+        "{reason}"
+    );
+    assert_eq!(top.ended().await, reason);
+}
+
+/// The processes that `supervisor` has started as `child`.
+fn incarnations(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
+    bench.since(Mark::default(), |entries| {
+        let starts = entries.iter().filter_map(|entry| {
+            let SupervisionEvent::ChildStarted {
+                supervisor: of,
+                child,
+                process,
+                ..
+            } = entry.supervision()?
+            else {
+                return None;
+            };
+            (*of == supervisor && child.as_str() == name).then_some(*process)
+        });
+        starts.collect()
+    })
+}
+
+async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
+    let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
+    let outer = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(1, Duration::from_secs(60))
+        .child(inner);
+    let top = bench.supervise(outer).await;
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    bench.command("a", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
+        .await;
+    // The new one starts with an empty window, so it takes two failures again, which
+    // are the second one of the parent: more than it allows.
+    let inner = *incarnations(&bench, top.id(), "inner")
+        .last()
+        .expect("it runs");
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench
+        .assert_log(inner, mark, &["exit a: panic: boom", "start a"])
+        .await;
+    bench.command("a", Command::Panic("boom"));
+    let reason = bench.exit_of(top.id()).await;
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    // The reason names each level down to the child that failed.
+    let reason = top.ended().await.to_string();
+    let nested = format!("child `inner` {inner} ended: shutdown: restart 2 within 1s");
+    assert!(
+        reason.contains(&nested) && reason.ends_with("ended: panic: boom"),
+        "{reason}"
+    );
+}
+
+async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
+    // The exit reason is `shutdown`, which is not abnormal.
+    let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
+    let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
+    let top = bench.supervise(outer).await;
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    bench.command("b", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit inner: shutdown"])
+        .await;
+}
+
+async fn failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
+    let top = bench.supervise(two(&bench, Strategy::OneForOne)).await;
+    for _failure in 0..50 {
+        let mark = bench.mark();
+        bench.command("a", Command::Panic("boom"));
+        bench
+            .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
+            .await;
+        bench.sleep(SECOND).await;
+    }
+}
+
+async fn intensity_window_is_sliding(bench: Bench) {
+    // Failures at 0, 0.9, 1.1 and 1.2 s: the last three are within one second.
+    // Buckets of one second, whether they begin at whole seconds or at the first
+    // failure after the last bucket, would see two and two.
+    let spec = two(&bench, Strategy::OneForOne).intensity(2, SECOND);
+    let top = bench.supervise(spec).await;
+    let fail_and_wait = async |tenths: u32| {
+        bench.command("a", Command::Panic("boom"));
+        bench.sleep(SECOND / 10 * tenths).await;
+    };
+    fail_and_wait(9).await;
+    fail_and_wait(2).await;
+    fail_and_wait(1).await;
+    assert_eq!(bench.count(Mark::default(), escalated), 0);
+    bench.command("a", Command::Panic("boom"));
+    let reason = bench.exit_of(top.id()).await;
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.count(Mark::default(), escalated), 1);
+}
+
+async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
+    for strategy in [
+        Strategy::OneForOne,
+        Strategy::OneForAll,
+        Strategy::RestForOne,
+    ] {
+        let spec = SupervisorSpec::new(strategy)
+            .intensity(3, SECOND)
+            .child(bench.worker("a"));
+        let top = bench.supervise(spec).await;
+        let mark = bench.mark();
+        bench.script_starts("a", vec![OnStart::Fail("no"); 3]);
+        bench.command("a", Command::Panic("boom"));
+        let reason = bench.exit_of(top.id()).await;
+        assert_eq!(reason, ExitReason::SHUTDOWN);
+        let reason = top.ended().await.to_string();
+        assert!(reason.ends_with("failed to start: error: no"), "{reason}");
+        let expected = [
+            "exit a: panic: boom",
+            "fail a: error: no",
+            "fail a: error: no",
+            "fail a: error: no",
+        ];
+        bench.assert_log(top.id(), mark, &expected).await;
+        assert_eq!(
+            bench.summary(mark),
+            "!a ~a !a xa ~a !a xa ~a !a xa intensity:a stopping stopped"
+        );
+    }
+    // One fewer, and it comes up.
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(3, SECOND)
+        .child(bench.worker("a"));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.script_starts("a", vec![OnStart::Fail("no"); 2]);
+    bench.command("a", Command::Panic("boom"));
+    let expected = [
+        "exit a: panic: boom",
+        "fail a: error: no",
+        "fail a: error: no",
+        "start a",
+    ];
+    bench.assert_log(top.id(), mark, &expected).await;
+}
+
+async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new().intensity(3, SECOND);
+    let top = bench.supervise_dynamic(spec).await;
+    for tries in [2, 3] {
+        bench.sleep(2 * SECOND).await;
+        let child = bench.worker("a").restart(Restart::Transient);
+        top.start_child(child).await.expect("it starts");
+        bench.script_starts("a", vec![OnStart::Fail("no"); tries]);
+        bench.command("a", Command::Panic("boom"));
+        bench.settle().await;
+        let ended = tries == 3;
+        assert_eq!(bench.node().is_alive(top.id()), !ended);
+        if !ended {
+            // It eventually started; stop it before the next round.
+            bench.command("a", Command::Exit(ExitReason::Normal));
+            bench.settle().await;
+        }
+    }
+    let reason = bench.exit_of(top.id()).await;
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    let reason = top.ended().await.to_string();
+    assert!(reason.ends_with("failed to start: error: no"), "{reason}");
+}
+
+async fn restarting_child_is_counted_but_not_active(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .backoff(LONG_BACKOFF)
+        .child(bench.worker("a"))
+        .child(bench.worker("b"));
+    let top = bench.supervise(spec).await;
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let info = top.which_child("a").await.expect("it is there");
+    assert_eq!(info.status, ChildStatus::Restarting);
+    assert_eq!(info.process, None);
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!((count.specs, count.active), (2, 1));
+    assert_eq!((count.workers, count.supervisors), (2, 0));
+
+    bench.sleep(LONG).await;
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!((count.specs, count.active), (2, 2));
+}

@@ -1,0 +1,267 @@
+//! Stopping children, and the errors reported for unclean stops.
+
+use std::time::Duration;
+
+use steadfast::event::{Event, FailureEvent, SupervisionEvent};
+use steadfast::failure::Severity;
+use steadfast::process::{Context, ExitReason, ProcessId};
+use steadfast::supervision::{
+    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild, Strategy,
+    SupervisorCallError, SupervisorSpec,
+};
+
+use crate::conformance::harness::{
+    Bench, Command, LONG, Mark, OnStop, STOP_LIMIT, cases, cases_on_threads,
+};
+
+cases! {
+    brutal_shutdown_kills_immediately_without_an_error,
+    child_that_ignores_its_stop_is_killed_at_the_timeout,
+    child_that_stops_within_the_timeout_is_not_killed,
+    infinite_shutdown_waits_for_the_child,
+    dynamic_children_stop_concurrently,
+    exit_racing_with_a_stop_is_observed_once,
+    dynamic_exit_racing_with_a_stop_is_observed_once,
+    unclean_dynamic_stop_is_reported_and_siblings_still_stop,
+    child_that_unlinked_itself_is_still_stopped,
+}
+
+cases_on_threads! {
+    exit_racing_with_a_stop_is_observed_once,
+    dynamic_exit_racing_with_a_stop_is_observed_once,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+
+fn supervisor_of(child: ChildSpec) -> SupervisorSpec {
+    SupervisorSpec::new(Strategy::OneForOne).child(child)
+}
+
+/// The errors that were reported since `mark`.
+fn errors(bench: &Bench, mark: Mark) -> usize {
+    bench.count(mark, |event| {
+        let Event::Failure(event) = event else {
+            return false;
+        };
+        matches!(
+            event,
+            FailureEvent::Incident {
+                severity: Severity::Error,
+                ..
+            }
+        )
+    })
+}
+
+/// Counts how often a supervisor observed the exit of a process, expected or not.
+fn times_observed(bench: &Bench, ended: ProcessId) -> usize {
+    bench.count(Mark::default(), |event| {
+        let Event::Supervision(event) = event else {
+            return false;
+        };
+        matches!(event, SupervisionEvent::ChildExited { process, .. } if *process == ended)
+    })
+}
+
+async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
+    let child = bench.scripted("a", OnStop::Ignore);
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Brutal));
+    let top = bench.supervise(spec).await;
+    let (mark, started_at) = (bench.mark(), bench.now());
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    assert!(bench.now().since(started_at) < STEP);
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
+    assert_eq!(errors(&bench, mark), 0);
+    let status = top.which_child("a").await.map(|child| child.status);
+    assert_eq!(status, Ok(ChildStatus::Stopped));
+    assert_eq!(bench.summary(mark), ".a -a");
+    assert_eq!(bench.incidents(mark), []);
+}
+
+async fn child_that_ignores_its_stop_is_killed_at_the_timeout(bench: Bench) {
+    let child = bench.scripted("a", OnStop::Ignore);
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
+    let top = bench.supervise(spec).await;
+    let (mark, started_at) = (bench.mark(), bench.now());
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    let took = bench.now().since(started_at);
+    assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
+    bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
+    assert_eq!(errors(&bench, mark), 1);
+    assert_eq!(bench.summary(mark), ".a ka -a");
+    let (_, what) = bench.incidents(mark).remove(0);
+    assert!(what.contains("did not stop within 3s"), "{what}");
+}
+
+async fn child_that_stops_within_the_timeout_is_not_killed(bench: Bench) {
+    let child = bench.scripted("a", OnStop::ExitAfter(3 * SECOND - STEP));
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
+    assert_eq!(errors(&bench, mark), 0);
+}
+
+async fn infinite_shutdown_waits_for_the_child(bench: Bench) {
+    let child = bench.scripted("a", OnStop::ExitAfter(LONG));
+    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Infinite));
+    let top = bench.supervise(spec).await;
+    let (mark, started_at) = (bench.mark(), bench.now());
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+    let took = bench.now().since(started_at);
+    assert!(took >= LONG && took < LONG + STEP, "{took:?}");
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
+    assert_eq!(errors(&bench, mark), 0);
+    assert_eq!(bench.incidents(mark), []);
+}
+
+async fn dynamic_children_stop_concurrently(bench: Bench) {
+    let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    let names = ["a", "b", "c", "d", "e"];
+    for (name, seconds) in names.into_iter().zip(1..) {
+        let child = bench.scripted(name, OnStop::ExitAfter(seconds * SECOND));
+        let child = child.shutdown(ShutdownPolicy::Timeout(10 * SECOND));
+        top.start_child(child).await.expect("it starts");
+    }
+    // One of each other kind among them.
+    let defiant = bench.scripted("f", OnStop::Ignore);
+    let defiant = defiant.shutdown(ShutdownPolicy::Timeout(2 * SECOND));
+    top.start_child(defiant).await.expect("it starts");
+    let brutal = bench.scripted("g", OnStop::Ignore);
+    let brutal = brutal.shutdown(ShutdownPolicy::Brutal);
+    top.start_child(brutal).await.expect("it starts");
+
+    let (mark, started_at) = (bench.mark(), bench.now());
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+    let took = bench.now().since(started_at);
+    // The longest takes five seconds; one after the other they would take 17.
+    assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
+    assert_eq!(bench.node().process_count(), 0);
+    let summary = bench.summary(mark);
+    assert!(
+        summary.starts_with("stopping .g#7 .f#6 .e#5 .d#4 .c#3 .b#2 .a#1 "),
+        "{summary}"
+    );
+    assert!(
+        summary.contains("kf#6") && summary.ends_with("-e#5 ]e#5 stopped"),
+        "{summary}"
+    );
+    assert_eq!(bench.severities(mark), [Severity::Error]);
+    assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
+}
+
+/// Ways in which a child ends by itself.
+fn own_exits() -> [Command; 3] {
+    [
+        Command::Exit(ExitReason::Normal),
+        Command::Exit(ExitReason::failed("no")),
+        Command::Panic("boom"),
+    ]
+}
+
+async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
+    let top = bench.supervise(spec).await;
+    for command in own_exits() {
+        for restart in [Restart::Permanent, Restart::Temporary] {
+            let child = bench.scripted("a", OnStop::Exit).restart(restart);
+            let started = top.start_child(child).await.expect("it starts");
+            let mark = bench.mark();
+            // The exit and the stop request race; the schedule decides which comes first.
+            bench.command("a", command.clone());
+            let stopped = top.terminate_child("a").await;
+            if restart == Restart::Permanent {
+                assert_eq!(stopped, Ok(()));
+                assert_eq!(top.delete_child("a").await, Ok(()));
+            }
+            let count = top.count_children().await.expect("the supervisor responds");
+            assert_eq!(count.specs, 0);
+            assert_eq!(times_observed(&bench, started.process), 1);
+            assert!(errors(&bench, mark) <= 1);
+            // Discard an unconsumed command so that the next incarnation does not receive
+            // it.
+            bench.clear_commands("a");
+        }
+    }
+}
+
+async fn dynamic_exit_racing_with_a_stop_is_observed_once(bench: Bench) {
+    for command in own_exits() {
+        let spec = DynamicSupervisorSpec::new().intensity(100, LONG);
+        let top = bench.supervise_dynamic(spec).await;
+        let mut processes = Vec::new();
+        for name in ["a", "b", "c"] {
+            let child = bench.scripted(name, OnStop::Exit);
+            processes.push(top.start_child(child).await.expect("it starts").process);
+        }
+        for name in ["a", "b", "c"] {
+            bench.command(name, command.clone());
+        }
+        let stopped = top.stop(STOP_LIMIT).await;
+        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        for process in processes {
+            assert_eq!(times_observed(&bench, process), 1);
+        }
+        for name in ["a", "b", "c"] {
+            bench.clear_commands(name);
+        }
+    }
+}
+
+async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) {
+    let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    let mut processes = Vec::new();
+    for (name, on_stop) in [
+        ("a", OnStop::Exit),
+        ("b", OnStop::ExitWith(ExitReason::failed("no"))),
+        ("c", OnStop::ExitAfter(SECOND)),
+        ("d", OnStop::ExitWith(ExitReason::Panic("boom".into()))),
+    ] {
+        let started = top.start_child(bench.scripted(name, on_stop)).await;
+        let StartedChild { process, .. } = started.expect("it starts");
+        processes.push(process);
+    }
+    let mark = bench.mark();
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(errors(&bench, mark), 2);
+    for process in processes {
+        assert_eq!(times_observed(&bench, process), 1);
+    }
+    let incidents = bench.incidents(mark);
+    for text in ["error: no", "panic: boom"] {
+        assert!(
+            incidents.iter().any(|(_, what)| what.contains(text)),
+            "{incidents:?}"
+        );
+    }
+}
+
+async fn child_that_unlinked_itself_is_still_stopped(bench: Bench) {
+    // Parenthood is not a link here, so there is nothing that a child could cut;
+    // an attempt must not confuse its supervisor.
+    let top_of = bench.clone();
+    let child = ChildSpec::worker("a", move |context: Context| {
+        let bench = top_of.clone();
+        async move {
+            let parent = bench.parent_of(context.id()).expect("it has a parent");
+            context.unlink(parent);
+            context.exit_requested().await
+        }
+    });
+    let top = bench.supervise(supervisor_of(child.trap_exit(true))).await;
+    bench.settle().await;
+    let (mark, started_at) = (bench.mark(), bench.now());
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
+    assert_eq!(errors(&bench, mark), 0);
+}

@@ -1,0 +1,259 @@
+//! Significant children, and supervisors that shut down with them.
+
+use steadfast::event::{Event, SupervisionEvent};
+use steadfast::process::ExitReason;
+use steadfast::supervision::{
+    AutoShutdown, ChildSpec, Restart, Strategy, SupervisorRef, SupervisorSpec,
+};
+
+use crate::conformance::harness::{Bench, Command, LONG, Mark, STOP_LIMIT, cases};
+
+cases! {
+    any_significant_shuts_down_on_a_normal_transient_exit,
+    any_significant_restarts_a_crashed_transient_child,
+    any_significant_shuts_down_on_every_temporary_exit,
+    any_significant_ignores_insignificant_children,
+    all_significant_shuts_down_on_the_last_exit,
+    all_significant_does_not_wait_for_a_terminated_child,
+    terminating_a_significant_child_causes_no_shutdown,
+    group_restart_of_a_significant_child_causes_no_shutdown,
+}
+
+const STRATEGIES: [Strategy; 3] = [
+    Strategy::OneForOne,
+    Strategy::OneForAll,
+    Strategy::RestForOne,
+];
+
+fn significant(bench: &Bench, name: &'static str, restart: Restart) -> ChildSpec {
+    bench.worker(name).restart(restart).significant(true)
+}
+
+/// A permanent child, then two significant ones, then a permanent one.
+fn with_significant_children(
+    bench: &Bench,
+    strategy: Strategy,
+    auto_shutdown: AutoShutdown,
+    restart: Restart,
+) -> SupervisorSpec {
+    SupervisorSpec::new(strategy)
+        .intensity(10, LONG)
+        .auto_shutdown(auto_shutdown)
+        .child(bench.worker("first"))
+        .child(significant(bench, "s1", restart))
+        .child(significant(bench, "s2", restart))
+        .child(bench.worker("last"))
+}
+
+/// Asserts that the supervisor stopped its children and shut down automatically.
+async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, expected: &[&str]) {
+    let reason = bench.exit_of(top.id()).await;
+    assert_eq!(reason, ExitReason::SHUTDOWN);
+    bench.assert_log(top.id(), mark, expected).await;
+    assert_eq!(auto_shutdowns(bench, mark), 1);
+    let summary = bench.summary(mark);
+    let is_ordered = summary.contains("auto:s1 stopping .last -last");
+    assert!(
+        is_ordered && summary.ends_with(".first -first stopped"),
+        "{summary}"
+    );
+    assert_eq!(bench.node().process_count(), 0);
+}
+
+/// How often a supervisor decided to shut down.
+fn auto_shutdowns(bench: &Bench, mark: Mark) -> usize {
+    bench.count(mark, |event| {
+        matches!(
+            event,
+            Event::Supervision(SupervisionEvent::AutoShutdown { .. })
+        )
+    })
+}
+
+/// Returns the exits that do not restart a transient child.
+fn normal_exits() -> [(Command, &'static str); 3] {
+    [
+        (Command::Exit(ExitReason::Normal), "exit s1: normal"),
+        (Command::Exit(ExitReason::SHUTDOWN), "exit s1: shutdown"),
+        (
+            Command::Exit(ExitReason::Shutdown(Some("done".into()))),
+            "exit s1: shutdown: done",
+        ),
+    ]
+}
+
+fn abnormal_exits() -> [(Command, &'static str); 2] {
+    [
+        (
+            Command::Exit(ExitReason::failed("no")),
+            "exit s1: error: no",
+        ),
+        (Command::Panic("boom"), "exit s1: panic: boom"),
+    ]
+}
+
+async fn any_significant_shuts_down_on_a_normal_transient_exit(bench: Bench) {
+    for strategy in STRATEGIES {
+        for (command, exit) in normal_exits() {
+            let spec = with_significant_children(
+                &bench,
+                strategy,
+                AutoShutdown::AnySignificant,
+                Restart::Transient,
+            );
+            let top = bench.supervise(spec).await;
+            let mark = bench.mark();
+            bench.command("s1", command);
+            let expected = [
+                exit,
+                "exit last: shutdown",
+                "exit s2: shutdown",
+                "exit first: shutdown",
+            ];
+            assert_auto_shutdown(&bench, &top, mark, &expected).await;
+        }
+    }
+}
+
+async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
+    let any = AutoShutdown::AnySignificant;
+    let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient);
+    let top = bench.supervise(spec).await;
+    for (command, exit) in abnormal_exits() {
+        let mark = bench.mark();
+        bench.command("s1", command);
+        bench.assert_log(top.id(), mark, &[exit, "start s1"]).await;
+    }
+    let mark = bench.mark();
+    let info = top.which_child("s1").await.expect("it is there");
+    bench.node().kill(info.process.expect("it runs"));
+    bench
+        .assert_log(top.id(), mark, &["exit s1: killed", "start s1"])
+        .await;
+    assert_eq!(auto_shutdowns(&bench, Mark::default()), 0);
+}
+
+async fn any_significant_shuts_down_on_every_temporary_exit(bench: Bench) {
+    for (command, exit) in normal_exits().into_iter().chain(abnormal_exits()) {
+        let any = AutoShutdown::AnySignificant;
+        let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Temporary);
+        let top = bench.supervise(spec).await;
+        let mark = bench.mark();
+        bench.command("s1", command);
+        let expected = [
+            exit,
+            "exit last: shutdown",
+            "exit s2: shutdown",
+            "exit first: shutdown",
+        ];
+        assert_auto_shutdown(&bench, &top, mark, &expected).await;
+    }
+}
+
+async fn any_significant_ignores_insignificant_children(bench: Bench) {
+    let any = AutoShutdown::AnySignificant;
+    let spec = with_significant_children(&bench, Strategy::OneForOne, any, Restart::Transient)
+        .child(bench.worker("x").restart(Restart::Transient))
+        .child(bench.worker("y").restart(Restart::Temporary));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("x", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    bench.command("y", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit x: normal", "exit y: panic: boom"])
+        .await;
+    assert_eq!(auto_shutdowns(&bench, mark), 0);
+}
+
+async fn all_significant_shuts_down_on_the_last_exit(bench: Bench) {
+    for strategy in STRATEGIES {
+        for restart in [Restart::Transient, Restart::Temporary] {
+            let all = AutoShutdown::AllSignificant;
+            let top = bench
+                .supervise(with_significant_children(&bench, strategy, all, restart))
+                .await;
+            let mark = bench.mark();
+            bench.command("s2", Command::Exit(ExitReason::Normal));
+            bench.assert_log(top.id(), mark, &["exit s2: normal"]).await;
+            assert_eq!(auto_shutdowns(&bench, mark), 0);
+            let mark = bench.mark();
+            bench.command("s1", Command::Exit(ExitReason::Normal));
+            let expected = [
+                "exit s1: normal",
+                "exit last: shutdown",
+                "exit first: shutdown",
+            ];
+            assert_auto_shutdown(&bench, &top, mark, &expected).await;
+        }
+    }
+}
+
+async fn all_significant_does_not_wait_for_a_terminated_child(bench: Bench) {
+    for restart in [Restart::Transient, Restart::Temporary] {
+        let all = AutoShutdown::AllSignificant;
+        let spec = with_significant_children(&bench, Strategy::OneForOne, all, restart);
+        let top = bench.supervise(spec).await;
+        let mark = bench.mark();
+        assert_eq!(top.terminate_child("s2").await, Ok(()));
+        bench
+            .assert_log(top.id(), mark, &["exit s2: shutdown"])
+            .await;
+        let mark = bench.mark();
+        bench.command("s1", Command::Exit(ExitReason::Normal));
+        let expected = [
+            "exit s1: normal",
+            "exit last: shutdown",
+            "exit first: shutdown",
+        ];
+        assert_auto_shutdown(&bench, &top, mark, &expected).await;
+    }
+}
+
+async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
+    for strategy in STRATEGIES {
+        for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
+            for restart in [Restart::Transient, Restart::Temporary] {
+                let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
+                let top = bench.supervise(spec).await;
+                let mark = bench.mark();
+                assert_eq!(top.terminate_child("s1").await, Ok(()));
+                assert_eq!(top.terminate_child("s2").await, Ok(()));
+                let expected = ["exit s1: shutdown", "exit s2: shutdown"];
+                bench.assert_log(top.id(), mark, &expected).await;
+                assert_eq!(auto_shutdowns(&bench, mark), 0);
+                let stopped = top.stop(STOP_LIMIT).await;
+                assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+            }
+        }
+    }
+}
+
+async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
+    for strategy in [Strategy::OneForAll, Strategy::RestForOne] {
+        for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
+            for restart in [Restart::Transient, Restart::Temporary] {
+                let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
+                let top = bench.supervise(spec).await;
+                let mark = bench.mark();
+                bench.command("first", Command::Panic("boom"));
+                let mut expected = vec![
+                    "exit first: panic: boom",
+                    "exit last: shutdown",
+                    "exit s2: shutdown",
+                    "exit s1: shutdown",
+                    "start first",
+                ];
+                // A temporary child is not restarted, and its exit does not count.
+                if restart == Restart::Transient {
+                    expected.extend(["start s1", "start s2"]);
+                }
+                expected.push("start last");
+                bench.assert_log(top.id(), mark, &expected).await;
+                assert_eq!(auto_shutdowns(&bench, mark), 0);
+                let stopped = top.stop(STOP_LIMIT).await;
+                assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+            }
+        }
+    }
+}

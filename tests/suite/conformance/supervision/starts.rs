@@ -1,0 +1,334 @@
+//! Starting children: ignored starts, start info, failures, duplicate IDs, and the results
+//! of per-child calls.
+
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason};
+use steadfast::supervision::{
+    ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart, RestartChildError,
+    StartChildError, StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
+    TerminateChildError, WhichChildError,
+};
+
+use crate::conformance::harness::{
+    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog, cases,
+};
+
+cases! {
+    ignored_start_keeps_a_permanent_or_transient_spec,
+    ignored_start_removes_a_temporary_spec,
+    ignored_start_removes_a_dynamic_child,
+    start_info_is_returned_to_the_caller,
+    failed_start_leaves_no_spec,
+    failed_manual_restart_keeps_the_spec,
+    duplicate_child_id_is_rejected,
+    restart_and_delete_errors_reflect_the_child_state,
+    terminate_child_is_idempotent,
+    restarting_dynamic_child_can_be_terminated,
+    call_from_an_awaited_child_fails_with_would_deadlock,
+}
+
+/// Returns the status of a child.
+async fn status(top: &SupervisorRef, child: &str) -> Option<ChildStatus> {
+    match top.which_child(child).await {
+        Ok(info) => {
+            let has_process = matches!(
+                info.status,
+                ChildStatus::Running | ChildStatus::Starting | ChildStatus::Stopping
+            );
+            assert_eq!(info.process.is_some(), has_process, "{info:?}");
+            Some(info.status)
+        }
+        Err(WhichChildError::NotFound) => None,
+        Err(error) => panic!("{error}"),
+    }
+}
+
+/// Returns the number in a child's start info.
+fn number(started: &StartedChild) -> Option<u64> {
+    let info = started.info.as_ref()?;
+    info.downcast::<u64>().map(|number| *number)
+}
+
+fn empty() -> SupervisorSpec {
+    SupervisorSpec::new(Strategy::OneForOne)
+}
+
+async fn ignored_start_keeps_a_permanent_or_transient_spec(bench: Bench) {
+    for name in ["a", "b", "d"] {
+        bench.script_starts(name, [OnStart::Ignore]);
+    }
+    let spec = empty()
+        .child(bench.worker("a"))
+        .child(bench.worker("b").restart(Restart::Transient))
+        .child(bench.worker("c"));
+    let top = bench.supervise(spec).await;
+    bench
+        .assert_log(
+            top.id(),
+            Mark::default(),
+            &["ignore a", "ignore b", "start c"],
+        )
+        .await;
+    assert_eq!(
+        bench.summary(Mark::default()),
+        "supervisor [a [b [c -a oa -b ob +c"
+    );
+    assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
+
+    let rejected = top.start_child(bench.worker("d")).await.err();
+    assert_eq!(rejected, Some(StartChildError::Ignored));
+    assert_eq!(status(&top, "d").await, Some(ChildStatus::Stopped));
+    // A spec that is kept can be started later.
+    let started = top.restart_child("d").await.map(|_| ());
+    assert_eq!(started, Ok(()));
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn ignored_start_removes_a_temporary_spec(bench: Bench) {
+    bench.script_starts("a", [OnStart::Ignore]);
+    bench.script_starts("b", [OnStart::Ignore]);
+    let temporary = |name| bench.worker(name).restart(Restart::Temporary);
+    let top = bench.supervise(empty().child(temporary("a"))).await;
+    assert_eq!(status(&top, "a").await, None);
+    let rejected = top.start_child(temporary("b")).await.err();
+    assert_eq!(rejected, Some(StartChildError::Ignored));
+    assert_eq!(status(&top, "b").await, None);
+    // Their IDs can be reused.
+    let started = top.start_child(temporary("a")).await.map(|_| ());
+    assert_eq!(started, Ok(()));
+}
+
+async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
+    let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    for restart in [Restart::Permanent, Restart::Transient, Restart::Temporary] {
+        bench.script_starts("a", [OnStart::Ignore]);
+        let rejected = top.start_child(bench.worker("a").restart(restart)).await;
+        assert_eq!(rejected.err(), Some(StartChildError::Ignored));
+    }
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.specs, 0);
+    // A later stop is clean.
+    let stopped = top.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn start_info_is_returned_to_the_caller(bench: Bench) {
+    let numbers = [
+        OnStart::ReadyWith(1),
+        OnStart::ReadyWith(2),
+        OnStart::ReadyWith(3),
+    ];
+    bench.script_starts("a", numbers);
+    let top = bench.supervise(empty()).await;
+    let started = top.start_child(bench.worker("a")).await;
+    assert_eq!(started.ok().as_ref().and_then(number), Some(1));
+
+    // The start info does not affect an automatic restart.
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .await;
+
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    let started = top.restart_child("a").await;
+    assert_eq!(started.ok().as_ref().and_then(number), Some(3));
+
+    let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    bench.script_starts("b", [OnStart::ReadyWith(4)]);
+    let started = dynamic.start_child(bench.worker("b")).await;
+    assert_eq!(started.ok().as_ref().and_then(number), Some(4));
+}
+
+async fn failed_start_leaves_no_spec(bench: Bench) {
+    let top = bench.supervise(empty()).await;
+    let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    let late = ExitReason::failed("the start was not acknowledged in time");
+    for (on_start, reason) in [
+        (OnStart::Fail("no"), ExitReason::failed("no")),
+        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
+        (OnStart::Return, ExitReason::Normal),
+        (OnStart::Hang, late),
+    ] {
+        bench.script_starts("a", [on_start.clone(), on_start]);
+        let failed = Some(StartChildError::Failed(reason));
+        let rejected = top.start_child(bench.worker("a")).await.err();
+        assert_eq!(rejected, failed);
+        assert_eq!(status(&top, "a").await, None);
+        let rejected = dynamic.start_child(bench.worker("a")).await.err();
+        assert_eq!(rejected, failed);
+        let count = dynamic
+            .count_children()
+            .await
+            .expect("the supervisor responds");
+        assert_eq!(count.specs, 0);
+    }
+    let started = top.start_child(bench.worker("a")).await.map(|_| ());
+    assert_eq!(started, Ok(()));
+}
+
+async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
+    let top = bench.supervise(empty().child(bench.worker("a"))).await;
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    bench.script_starts("a", [OnStart::Ignore]);
+    let ignored = top.restart_child("a").await.err();
+    assert_eq!(ignored, Some(RestartChildError::Ignored));
+    for (on_start, reason) in [
+        (OnStart::Fail("no"), ExitReason::failed("no")),
+        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
+    ] {
+        bench.script_starts("a", [on_start]);
+        let rejected = top.restart_child("a").await.err();
+        assert_eq!(rejected, Some(RestartChildError::Failed(reason)));
+        assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
+    }
+    // The failed starts were on request, so none of them counted as a restart, of
+    // which the supervisor allows only one.
+    assert_eq!(top.restart_child("a").await.map(|_| ()), Ok(()));
+}
+
+async fn duplicate_child_id_is_rejected(bench: Bench) {
+    let top = bench.supervise(empty().child(bench.worker("a"))).await;
+    let running = top.which_child("a").await.expect("it is there").process;
+    let running = running.expect("it runs");
+    let mark = bench.mark();
+    let rejected = top.start_child(bench.worker("a")).await.err();
+    assert_eq!(rejected, Some(StartChildError::AlreadyStarted(running)));
+    bench.assert_log(top.id(), mark, &[]).await;
+
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    let rejected = top.start_child(bench.worker("a")).await.err();
+    assert_eq!(rejected, Some(StartChildError::AlreadyPresent));
+
+    // Once the spec is deleted the id is free.
+    assert_eq!(top.delete_child("a").await, Ok(()));
+    let started = top.start_child(bench.worker("a")).await.map(|_| ());
+    assert_eq!(started, Ok(()));
+}
+
+async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
+    let spec = empty()
+        .backoff(LONG_BACKOFF)
+        .child(bench.worker("a"))
+        .child(bench.worker("t").restart(Restart::Temporary));
+    let top = bench.supervise(spec).await;
+    let error = |result: Result<StartedChild, RestartChildError>| result.err();
+
+    let running = Some(RestartChildError::Running);
+    assert_eq!(error(top.restart_child("a").await), running);
+    assert_eq!(error(top.restart_child("t").await), running);
+    let unknown = Some(RestartChildError::NotFound);
+    assert_eq!(error(top.restart_child("nobody").await), unknown);
+
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    let restarting = Some(RestartChildError::Restarting);
+    assert_eq!(error(top.restart_child("a").await), restarting);
+
+    // A temporary child leaves no spec behind.
+    bench.command("t", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    assert_eq!(error(top.restart_child("t").await), unknown);
+
+    // Deleting fails for the same reasons.
+    let deleted = top.delete_child("a").await;
+    assert_eq!(deleted, Err(DeleteChildError::Restarting));
+    for child in ["nobody", "t"] {
+        assert_eq!(
+            top.delete_child(child).await,
+            Err(DeleteChildError::NotFound)
+        );
+    }
+    assert_eq!(top.terminate_child("a").await, Ok(()));
+    top.restart_child("a").await.expect("it starts");
+    assert_eq!(top.delete_child("a").await, Err(DeleteChildError::Running));
+}
+
+async fn terminate_child_is_idempotent(bench: Bench) {
+    let spec = empty()
+        .backoff(LONG_BACKOFF)
+        .child(bench.worker("a"))
+        .child(bench.worker("b"))
+        .child(bench.worker("t").restart(Restart::Temporary));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    for _again in 0..2 {
+        assert_eq!(top.terminate_child("a").await, Ok(()));
+        assert_eq!(status(&top, "a").await, Some(ChildStatus::Stopped));
+    }
+    bench
+        .assert_log(top.id(), mark, &["exit a: shutdown"])
+        .await;
+
+    // A child that is terminated while restarting stays stopped.
+    bench.command("b", Command::Panic("boom"));
+    bench.settle().await;
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Restarting));
+    let mark = bench.mark();
+    assert_eq!(top.terminate_child("b").await, Ok(()));
+    assert_eq!(status(&top, "b").await, Some(ChildStatus::Stopped));
+    bench.sleep(LONG).await;
+    bench.assert_log(top.id(), mark, &[]).await;
+
+    assert_eq!(top.terminate_child("t").await, Ok(()));
+    assert_eq!(status(&top, "t").await, None);
+    let unknown = Err(TerminateChildError::NotFound);
+    assert_eq!(top.terminate_child("t").await, unknown);
+}
+
+async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
+    let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
+    let top = bench.supervise_dynamic(spec).await;
+    let a = top.start_child(bench.worker("a")).await.expect("it starts");
+    let b = top.start_child(bench.worker("b")).await.expect("it starts");
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench.settle().await;
+    // It is identified by its previous process.
+    assert_eq!(top.terminate_child(a.process).await, Ok(()));
+    assert_eq!(top.terminate_child(b.process).await, Ok(()));
+    bench.sleep(LONG).await;
+    let expected = ["exit a#1: panic: boom", "exit b#2: shutdown"];
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.summary(mark), "!a#1 ~a#1 ^a#1 ]a#1 .b#2 -b#2 ]b#2");
+    // A terminated dynamic child is removed, so a second call returns `NotFound`, as in
+    // Elixir.
+    let unknown = Err(TerminateChildError::NotFound);
+    assert_eq!(top.terminate_child(a.process).await, unknown);
+    assert_eq!(top.terminate_child(b.process).await, unknown);
+    let count = top.count_children().await.expect("the supervisor responds");
+    assert_eq!(count.specs, 0);
+}
+
+async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
+    let above = Arc::new(OnceLock::<SupervisorRef>::new());
+    let writer = SharedLog::default();
+    let (place, results) = (above.clone(), writer.clone());
+    let asks = ChildSpec::worker("asks", move |context: Context| {
+        let (above, results) = (place.clone(), results.clone());
+        async move {
+            let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
+            if let Some(above) = above.get() {
+                results.write(above.start_child(idle("early")).await.err());
+            }
+            context.ready();
+            context.exit_requested().await;
+            if let Some(above) = above.get() {
+                results.write(above.start_child(idle("late")).await.err());
+            }
+        }
+    });
+    let asks = asks.acknowledged(LONG).trap_exit(true);
+    let top = bench.supervise(empty().child(asks)).await;
+    assert!(above.set(top.clone()).is_ok());
+    let started_at = bench.now();
+    assert_eq!(top.restart_group("asks").await, Ok(()));
+    bench.settle().await;
+    assert!(bench.now().since(started_at) < Duration::from_secs(1));
+    let rejected = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));
+    assert_eq!(writer.take(), [rejected.clone(), rejected]);
+}

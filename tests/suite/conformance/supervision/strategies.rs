@@ -1,0 +1,130 @@
+//! Restart strategies: which siblings restart after a failure, and in which order.
+
+use steadfast::supervision::{Strategy, SupervisorSpec};
+
+use crate::conformance::harness::{Bench, Command, LONG, Mark, OnStart, cases, cases_on_threads};
+
+cases! {
+    one_for_one_restarts_only_the_failed_child,
+    one_for_all_stops_in_reverse_and_starts_in_order,
+    one_for_all_restarts_every_child_after_a_failed_start,
+    rest_for_one_restarts_only_later_children,
+    rest_for_one_keeps_earlier_children_after_a_failed_start,
+}
+
+cases_on_threads! {
+    one_for_one_restarts_only_the_failed_child,
+    one_for_all_stops_in_reverse_and_starts_in_order,
+    one_for_all_restarts_every_child_after_a_failed_start,
+    rest_for_one_keeps_earlier_children_after_a_failed_start,
+}
+
+/// Three children under a supervisor that allows enough restarts for a case.
+fn three(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
+    SupervisorSpec::new(strategy)
+        .intensity(10, LONG)
+        .child(bench.worker("a"))
+        .child(bench.worker("b"))
+        .child(bench.worker("c"))
+}
+
+async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
+    let top = bench.supervise(three(&bench, Strategy::OneForOne)).await;
+    let started_at = ["start a", "start b", "start c"];
+    bench
+        .assert_log(top.id(), Mark::default(), &started_at)
+        .await;
+    let mark = bench.mark();
+    bench.command("b", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit b: panic: boom", "start b"])
+        .await;
+    assert_eq!(bench.summary(mark), "!b ~b +b");
+}
+
+async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
+    let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
+    for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
+        let mark = bench.mark();
+        bench.command(failed, Command::Panic("boom"));
+        let exit = format!("exit {failed}: panic: boom");
+        let [last, first] = others.map(|other| format!("exit {other}: shutdown"));
+        let expected = [&exit, &last, &first, "start a", "start b", "start c"];
+        bench.assert_log(top.id(), mark, &expected).await;
+        let [last, first] = others;
+        let summary = format!("!{failed} ~{failed} .{last} -{last} .{first} -{first} +a +b +c");
+        assert_eq!(bench.summary(mark), summary);
+    }
+}
+
+async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
+    let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
+    let mark = bench.mark();
+    bench.script_starts("b", [OnStart::Fail("no"), OnStart::Panic("no!")]);
+    bench.command("c", Command::Panic("boom"));
+    let expected = [
+        "exit c: panic: boom",
+        "exit b: shutdown",
+        "exit a: shutdown",
+        "start a",
+        "fail b: error: no",
+        // The child that already restarted is stopped, and the group starts again.
+        "exit a: shutdown",
+        "start a",
+        "fail b: panic: no!",
+        "exit a: shutdown",
+        "start a",
+        "start b",
+        "start c",
+    ];
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(
+        bench.summary(mark),
+        "!c ~c .b -b .a -a +a !b xb ~b .a -a +a !b xb ~b .a -a +a +b +c"
+    );
+}
+
+async fn rest_for_one_restarts_only_later_children(bench: Bench) {
+    let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("b", Command::Panic("boom"));
+    let expected = [
+        "exit b: panic: boom",
+        "exit d: shutdown",
+        "exit c: shutdown",
+        "start b",
+        "start c",
+        "start d",
+    ];
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(bench.summary(mark), "!b ~b .d -d .c -c +b +c +d");
+    let mark = bench.mark();
+    bench.command("d", Command::Panic("boom"));
+    bench
+        .assert_log(top.id(), mark, &["exit d: panic: boom", "start d"])
+        .await;
+}
+
+async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) {
+    let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.script_starts("c", [OnStart::Fail("no"), OnStart::Panic("no!")]);
+    bench.command("b", Command::Panic("boom"));
+    let expected = [
+        "exit b: panic: boom",
+        "exit d: shutdown",
+        "exit c: shutdown",
+        "start b",
+        "fail c: error: no",
+        "fail c: panic: no!",
+        "start c",
+        "start d",
+    ];
+    bench.assert_log(top.id(), mark, &expected).await;
+    assert_eq!(
+        bench.summary(mark),
+        "!b ~b .d -d .c -c +b !c xc ~c !c xc ~c +c +d"
+    );
+}

@@ -1,0 +1,401 @@
+//! Termination of whole trees (graceful, forced and automatic), and the operations rejected
+//! during it.
+
+use std::time::Duration;
+
+use steadfast::event::SupervisionEvent;
+use steadfast::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, SpawnError};
+use steadfast::runtime::Clock as _;
+use steadfast::supervision::tasks::{
+    StartTaskError, TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef,
+};
+use steadfast::supervision::{
+    ChildSpec, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartChildError, StopError,
+    Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
+};
+
+use crate::conformance::harness::{
+    Bench, Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog,
+    cases,
+};
+
+cases! {
+    stop_returns_after_all_descendants_exit,
+    terminating_a_nested_supervisor_stops_only_its_subtree,
+    stop_timeout_kills_all_descendants,
+    killing_a_supervisor_kills_all_descendants,
+    killed_subtree_exits_before_it_restarts,
+    stopping_supervisor_rejects_changes,
+    stopping_dynamic_supervisor_rejects_changes,
+    stop_cancels_a_start_in_progress,
+    stopping_task_supervisor_rejects_tasks,
+    stopping_node_rejects_processes,
+    stop_when_all_ended_stops_an_empty_supervisor,
+    stop_when_all_ended_stops_after_the_last_child,
+    stop_when_all_ended_waits_for_a_restarting_child,
+    mailbox_closes_when_its_last_address_is_dropped,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+
+/// Starts a tree with every kind of descendant, each slow to stop.
+async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
+    let slow = OnStop::ExitAfter(SECOND);
+    let deep = SupervisorSpec::new(Strategy::OneForAll).child(bench.scripted("deep", slow.clone()));
+    let inner = SupervisorSpec::new(Strategy::RestForOne)
+        .child(bench.scripted("b", slow.clone()))
+        .child(ChildSpec::supervisor("deeper", deep));
+    let (tasks, started) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .child(bench.scripted("a", slow.clone()))
+        .child(ChildSpec::supervisor("inner", inner))
+        .child(ChildSpec::dynamic_supervisor(
+            "pool",
+            DynamicSupervisorSpec::new(),
+        ))
+        .child(tasks);
+    let top = bench.supervise(spec).await;
+    let pool = top.child_dynamic_supervisor("pool").await.expect("it runs");
+    for name in ["p", "q"] {
+        let child = bench.scripted(name, slow.clone());
+        pool.start_child(child).await.expect("it starts");
+    }
+    let tasks = started.clone();
+    bench
+        .run_process(|context| async move {
+            for _ in 0..3 {
+                let task = started.start_child(&context, "t", |own| async move {
+                    own.trap_exit(true);
+                    let reason = own.exit_requested().await;
+                    own.runtime().sleep(SECOND).await;
+                    reason
+                });
+                task.expect("it starts");
+            }
+        })
+        .await;
+    bench.settle().await;
+    // Five supervisors, five workers, three tasks.
+    assert_eq!(bench.live_processes().len(), 13);
+    (top, tasks)
+}
+
+async fn stop_returns_after_all_descendants_exit(bench: Bench) {
+    let (top, tasks) = start_tree(&bench).await;
+    let mark = bench.mark();
+    let stopped = top.stop(STOP_LIMIT).await;
+    // They are gone as soon as the stop returns.
+    assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(bench.live_processes().len(), 0);
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    let ends = bench.exits(mark);
+    assert_eq!(ends.len(), 13);
+    let last = ends.last().map(|(process, _)| *process);
+    assert_eq!(last, Some(top.id()));
+    let orderly = ends.iter().all(|(_, why)| *why == ExitReason::SHUTDOWN);
+    assert!(orderly, "{ends:?}");
+    assert_eq!(tasks.task_count(), 0);
+}
+
+async fn terminating_a_nested_supervisor_stops_only_its_subtree(bench: Bench) {
+    let (top, _) = start_tree(&bench).await;
+    let inner = top.child_supervisor("inner").await.expect("it runs");
+    let mark = bench.mark();
+    assert_eq!(top.terminate_child("inner").await, Ok(()));
+    let ends = bench.exits(mark);
+    // Itself, `b`, the one below it, and its child.
+    assert_eq!(ends.len(), 4);
+    let last = ends.last().map(|(process, _)| *process);
+    assert_eq!(last, Some(inner.id()));
+    assert_eq!(bench.live_processes().len(), 9);
+}
+
+async fn stop_timeout_kills_all_descendants(bench: Bench) {
+    let defiant = bench.scripted("b", OnStop::Ignore);
+    let inner = SupervisorSpec::new(Strategy::OneForOne)
+        .child(bench.worker("a"))
+        .child(defiant.shutdown(ShutdownPolicy::Infinite));
+    let spec =
+        SupervisorSpec::new(Strategy::OneForOne).child(ChildSpec::supervisor("inner", inner));
+    let top = bench.supervise(spec).await;
+    let started_at = bench.now();
+    let stopped = top.stop(5 * SECOND).await;
+    assert_eq!(bench.node().process_count(), 0);
+    let limit = 5 * SECOND;
+    assert_eq!(stopped, Err(StopError::Killed { limit }));
+    let took = bench.now().since(started_at);
+    assert!(took >= limit && took < limit + STEP, "{took:?}");
+    assert_eq!(top.stop(STOP_LIMIT).await, Err(StopError::Gone));
+}
+
+async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
+    let (top, _) = start_tree(&bench).await;
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.node().kill(top.id());
+    assert_eq!(top.ended().await, ExitReason::Killed);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::Killed);
+    // No descendant outlives it, not even those that are slow to stop.
+    assert_eq!(bench.node().process_count(), 0);
+    assert!(bench.now().since(started_at) < STEP);
+    let ends = bench.exits(mark);
+    assert_eq!(ends.len(), 13);
+    let last = ends.last().map(|(process, _)| *process);
+    assert_eq!(last, Some(top.id()));
+    let killed = ends.iter().all(|(_, why)| *why == ExitReason::Killed);
+    assert!(killed, "{ends:?}");
+    assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
+}
+
+async fn killed_subtree_exits_before_it_restarts(bench: Bench) {
+    let (top, _) = start_tree(&bench).await;
+    let inner = top.child_supervisor("inner").await.expect("it runs");
+    let mark = bench.mark();
+    bench.node().kill(inner.id());
+    bench
+        .assert_log(top.id(), mark, &["exit inner: killed", "start inner"])
+        .await;
+    let ends = bench.exits(mark);
+    assert_eq!(ends.len(), 4);
+    assert_eq!(bench.live_processes().len(), 13);
+    // Every exit precedes the first start.
+    let order = bench.since(mark, |entries| {
+        let ends_and_starts = entries.iter().filter_map(|entry| match entry.exited() {
+            Some(_) => Some("end"),
+            None => is_spawn(entry).then_some("start"),
+        });
+        ends_and_starts.collect::<Vec<_>>()
+    });
+    let expected = [
+        "end", "end", "end", "end", "start", "start", "start", "start",
+    ];
+    assert_eq!(order, expected.to_vec());
+}
+
+fn is_spawn(entry: &JournalEntry) -> bool {
+    use steadfast::event::{Event, ProcessEvent};
+    matches!(entry.event, Event::Process(ProcessEvent::Spawned { .. }))
+}
+
+/// Waits until `supervisor` has begun to stop.
+async fn stopping(bench: &Bench, supervisor: ProcessId) {
+    let started_at = |entry: &JournalEntry| {
+        let Some(SupervisionEvent::SupervisorStopping { supervisor, .. }) = entry.supervision()
+        else {
+            return None;
+        };
+        Some(*supervisor)
+    };
+    let look = |entries: &[JournalEntry]| {
+        let mut started_at = entries.iter().filter_map(started_at);
+        started_at
+            .find(|stopping| *stopping == supervisor)
+            .map(drop)
+    };
+    bench.until("the supervisor stops", look).await;
+}
+
+/// How many processes were started since `mark`.
+fn spawns(bench: &Bench, mark: Mark) -> usize {
+    bench.since(mark, |entries| {
+        entries.iter().filter(|entry| is_spawn(entry)).count()
+    })
+}
+
+async fn stopping_supervisor_rejects_changes(bench: Bench) {
+    let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .child(bench.worker("stopped"))
+        .child(slow);
+    let top = bench.supervise(spec).await;
+    assert_eq!(top.terminate_child("stopped").await, Ok(()));
+    bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
+    stopping(&bench, top.id()).await;
+    let mark = bench.mark();
+
+    let stopping = SupervisorCallError::Stopping;
+    let started = top.start_child(bench.worker("new")).await;
+    assert_eq!(started.err(), Some(stopping.into()));
+    let restarted = top.restart_child("stopped").await;
+    assert_eq!(restarted.err(), Some(stopping.into()));
+    let deleted = top.delete_child("stopped").await;
+    assert_eq!(deleted, Err(stopping.into()));
+    let terminated = top.terminate_child("slow").await;
+    assert_eq!(terminated, Err(stopping.into()));
+    // Read-only calls are served until it exits.
+    let children = top.which_children().await.expect("the supervisor responds");
+    assert_eq!(children.len(), 2);
+
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert_eq!(spawns(&bench, mark), 0);
+    let summary = bench.summary(mark);
+    assert!(!summary.contains('['), "a spec was added: {summary}");
+    let late = top.start_child(bench.worker("late")).await;
+    assert_eq!(late.err(), Some(SupervisorCallError::Gone.into()));
+}
+
+async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
+    let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
+    let slow = top.start_child(slow).await.expect("it starts").process;
+    bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
+    stopping(&bench, top.id()).await;
+    let mark = bench.mark();
+    let started = top.start_child(bench.worker("new")).await;
+    assert_eq!(started.err(), Some(SupervisorCallError::Stopping.into()));
+    let terminated = top.terminate_child(slow).await;
+    assert_eq!(terminated, Err(SupervisorCallError::Stopping.into()));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert_eq!(spawns(&bench, mark), 0);
+}
+
+async fn stop_cancels_a_start_in_progress(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let fixed = bench.supervise(spec).await;
+    let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
+    bench.script_starts("hung", [OnStart::Hang, OnStart::Hang]);
+    let results = SharedLog::<Option<StartChildError>>::default();
+
+    let (top, child, writer) = (fixed.clone(), bench.worker("hung"), results.clone());
+    bench.start(ProcessSpec::new("starter"), |_| async move {
+        writer.write(top.start_child(child).await.err());
+    });
+    let (top, child, writer) = (dynamic.clone(), bench.worker("hung"), results.clone());
+    bench.start(ProcessSpec::new("starter"), |_| async move {
+        writer.write(top.start_child(child).await.err());
+    });
+    bench.spawned(Mark::default(), "top/hung").await;
+    bench.spawned(Mark::default(), "dynamic/hung#1").await;
+    bench.settle().await;
+
+    let started_at = bench.now();
+    let stopped = fixed.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    let stopped = dynamic.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert!(bench.now().since(started_at) < STEP);
+    bench.settle().await;
+    let cancelled = Some(StartChildError::Call(SupervisorCallError::Stopping));
+    assert_eq!(results.take(), [cancelled.clone(), cancelled]);
+    assert_eq!(bench.node().process_count(), 0);
+}
+
+async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
+    let tasks = TaskSupervisor::start(bench.node(), "tasks", TaskSupervisorOptions::default());
+    let tasks = tasks.expect("it starts");
+    let supervisor = tasks.id().expect("it runs");
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let slow = tasks.start_child(&context, "slow", |own| async move {
+                own.trap_exit(true);
+                let reason = own.exit_requested().await;
+                own.runtime().sleep(SECOND).await;
+                reason
+            });
+            slow.expect("it starts");
+            observer.settle().await;
+            context.exit(supervisor, &ExitReason::SHUTDOWN);
+            stopping(&observer, supervisor).await;
+            let mark = observer.mark();
+            let rejected = tasks.start_child(&context, "new", |_| async {});
+            assert_eq!(rejected, Err(StartTaskError::Stopping));
+            let rejected = tasks.spawn_async(&context, "new", |_| async {});
+            assert_eq!(rejected.err(), Some(StartTaskError::Stopping));
+            observer.exit_of(supervisor).await;
+            let rejected = tasks.spawn_async_nolink(&context, "new", |_| async {});
+            assert_eq!(rejected.err(), Some(StartTaskError::NotRunning));
+            assert_eq!(spawns(&observer, mark), 0);
+        })
+        .await;
+}
+
+async fn stopping_node_rejects_processes(bench: Bench) {
+    let results = SharedLog::default();
+    let writer = results.clone();
+    let spec = ProcessSpec::new("last").trap_exit(true);
+    bench.start(spec, |context| async move {
+        context.exit_requested().await;
+        let rejected = context.node().start(ProcessSpec::new("late"), |_| async {});
+        writer.write(rejected.err());
+    });
+    assert!(
+        bench.node().stop(STOP_LIMIT).await,
+        "nothing had to be killed"
+    );
+    assert_eq!(results.take_one(), Some(SpawnError::ParentEnding));
+    let late = bench.node().start(ProcessSpec::new("late"), |_| async {});
+    assert_eq!(late.err(), Some(SpawnError::ParentEnding));
+}
+
+async fn stop_when_all_ended_stops_an_empty_supervisor(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne).stop_when_all_ended();
+    let top = bench.supervise(spec).await;
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    // A supervisor with default settings keeps running.
+    let stays = bench
+        .supervise(SupervisorSpec::new(Strategy::OneForOne))
+        .await;
+    bench.sleep(LONG).await;
+    assert!(bench.node().is_alive(stays.id()));
+}
+
+async fn stop_when_all_ended_stops_after_the_last_child(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .stop_when_all_ended()
+        .child(bench.worker("a").restart(Restart::Transient))
+        .child(bench.worker("b").restart(Restart::Temporary))
+        .child(bench.worker("c"));
+    let top = bench.supervise(spec).await;
+    bench.command("a", Command::Exit(ExitReason::Normal));
+    bench.settle().await;
+    // Terminating a child on request does not count as its own exit.
+    assert_eq!(top.terminate_child("c").await, Ok(()));
+    bench.settle().await;
+    assert!(bench.node().is_alive(top.id()));
+    bench.command("b", Command::Panic("boom"));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+}
+
+async fn stop_when_all_ended_waits_for_a_restarting_child(bench: Bench) {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .stop_when_all_ended()
+        .backoff(LONG_BACKOFF)
+        .child(bench.worker("a").restart(Restart::Transient));
+    let top = bench.supervise(spec).await;
+    let mark = bench.mark();
+    bench.command("a", Command::Panic("boom"));
+    bench.sleep(LONG / 2).await;
+    assert!(bench.node().is_alive(top.id()));
+    bench.sleep(LONG).await;
+    bench
+        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
+        .await;
+    bench.command("a", Command::Exit(ExitReason::Normal));
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+}
+
+async fn mailbox_closes_when_its_last_address_is_dropped(bench: Bench) {
+    let addresses = SharedLog::default();
+    let writer = addresses.clone();
+    let receiver = bench.start(ProcessSpec::new("receiver"), |context| async move {
+        let (address, mut mailbox) = context.mailbox::<u32>(4, FullPolicy::Reject);
+        writer.write(address);
+        let mut received = Vec::new();
+        while let Some(message) = mailbox.receive().await {
+            received.push(message);
+        }
+        assert_eq!(received, [1, 2]);
+    });
+    bench.settle().await;
+    let first = addresses.take_one();
+    let second = first.clone();
+    first.try_send(1).expect("there is room");
+    drop(first);
+    bench.settle().await;
+    assert!(bench.node().is_alive(receiver));
+    second.try_send(2).expect("there is room");
+    drop(second);
+    assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
+}

@@ -1,0 +1,277 @@
+//! Tasks: ownership, failure propagation and termination.
+
+use std::time::Duration;
+
+use steadfast::failure::Severity;
+use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
+use steadfast::runtime::Clock as _;
+use steadfast::supervision::tasks::{
+    StreamOptions, TaskError, TaskSupervisor, TaskSupervisorOptions,
+};
+use steadfast::supervision::{Strategy, SupervisorSpec};
+
+use super::{forever, task_supervisor};
+use crate::conformance::harness::{
+    Bench, LONG, Mark, STOP_LIMIT, SharedLog, cases, cases_on_threads,
+};
+
+cases! {
+    task_runs_under_its_supervisor_and_returns_its_value,
+    task_is_linked_to_its_caller_until_ignored,
+    linked_task_panic_fails_its_caller,
+    linked_task_panic_signals_a_caller_that_traps_exits,
+    unlinked_task_panic_is_returned_only_to_its_caller,
+    task_sees_its_chain_of_callers,
+    killed_supervisor_kills_all_its_tasks,
+    stopped_supervisor_stops_all_its_tasks,
+}
+
+cases_on_threads! {
+    task_runs_under_its_supervisor_and_returns_its_value,
+    linked_task_panic_fails_its_caller,
+    unlinked_task_panic_is_returned_only_to_its_caller,
+    task_sees_its_chain_of_callers,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+
+fn boom() -> ExitReason {
+    ExitReason::Panic("boom".into())
+}
+
+async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let journal = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let task = tasks.spawn_async(&context, "answer", |own| async move {
+                own.runtime().sleep(SECOND).await;
+                own.id()
+            });
+            let task = task.expect("it starts");
+            let (process, name) = (task.id(), task.name().to_string());
+            assert_eq!(name, "answer");
+            assert_eq!(journal.parent_of(process), tasks.id());
+            assert_eq!(tasks.tasks(), [(process, "answer#1".into())]);
+            let path = context.node().path(process).map(|path| path.to_string());
+            assert_eq!(path.as_deref(), Some("tasks/answer#1"));
+            assert_eq!(task.wait(LONG).await, Ok(process));
+            // The value is returned only after the task's process has exited.
+            assert!(!context.node().is_alive(process));
+        })
+        .await;
+}
+
+async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let (processes, started) = (SharedLog::default(), tasks.clone());
+    let writer = processes.clone();
+    let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
+        let linked = started.spawn_async(&context, "linked", |_| forever());
+        let linked = linked.expect("it starts");
+        writer.write(linked.id());
+        linked.ignore();
+        let linked = started.spawn_async(&context, "linked", |_| forever());
+        let linked = linked.expect("it starts");
+        writer.write(linked.id());
+        forever().await;
+        drop(linked);
+    });
+    bench.settle().await;
+    let processes: Vec<ProcessId> = processes.take();
+    let mark = bench.mark();
+    bench.node().exit(caller, &ExitReason::failed("no"));
+    bench.settle().await;
+    // The task that was handed over to the supervisor is no longer linked.
+    let ended: Vec<_> = bench.exits(mark);
+    assert!(ended.contains(&(caller, ExitReason::failed("no"))));
+    let task = ended.iter().find(|(process, _)| *process == processes[1]);
+    assert!(task.is_some(), "{ended:?}");
+    assert_eq!(ended.len(), 2);
+    assert_eq!(tasks.task_count(), 1);
+}
+
+async fn linked_task_panic_fails_its_caller(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let mark = bench.mark();
+    let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
+        let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
+        let _never: Result<(), _> = task.expect("it starts").wait(LONG).await;
+    });
+    assert_eq!(bench.exit_of(caller).await, boom());
+    bench.settle().await;
+    // The link delivered the failure, so no incident is reported.
+    assert_eq!(bench.exits(mark).len(), 2);
+    assert_eq!(bench.incidents(mark), []);
+}
+
+async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    bench
+        .run_process(|context| async move {
+            context.trap_exit(true);
+            let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
+            let task = task.expect("it starts");
+            let process = task.id();
+            let result: Result<(), _> = task.wait(LONG).await;
+            assert!(
+                matches!(result, Err(TaskError::Exited { .. })),
+                "{result:?}"
+            );
+            let signal = Signal::Exit {
+                from: Some(process),
+                reason: boom(),
+                linked: true,
+            };
+            assert_eq!(context.try_signal(), Some(signal));
+            assert_eq!(context.try_signal(), None);
+        })
+        .await;
+}
+
+async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let mark = bench.mark();
+    bench
+        .run_process(|context| async move {
+            let bystander = tasks.spawn_async_nolink(&context, "good", |own| async move {
+                own.runtime().sleep(SECOND).await;
+                7
+            });
+            let bystander = bystander.expect("it starts");
+            let bad = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
+            let bad = bad.expect("it starts");
+            let expected = TaskError::Exited {
+                name: "bad".into(),
+                process: bad.id(),
+                reason: boom(),
+            };
+            let result: Result<(), _> = bad.wait(LONG).await;
+            assert_eq!(result, Err(expected));
+            assert_eq!(context.try_signal(), None);
+            assert_eq!(bystander.wait(LONG).await, Ok(7));
+        })
+        .await;
+    assert_eq!(bench.incidents(mark), []);
+
+    // Without a waiter, the supervisor reports the failure.
+    let tasks = task_supervisor(&bench);
+    let mark = bench.mark();
+    bench
+        .run_process(|context| async move {
+            let started = tasks.start_child(&context, "bad", |_| async {
+                Err::<(), _>(ExitReason::failed("no"))
+            });
+            started.expect("it starts");
+        })
+        .await;
+    bench.settle().await;
+    let reported = bench.incidents(mark);
+    assert_eq!(reported.len(), 1);
+    assert_eq!(reported[0].0, Severity::Error);
+    assert!(reported[0].1.contains("error: no"), "{reported:?}");
+}
+
+/// What a task sees of its callers, nearest first.
+fn ancestry(own: &Context) -> Vec<ProcessId> {
+    own.callers().to_vec()
+}
+
+async fn task_sees_its_chain_of_callers(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    bench
+        .run_process(|context| async move {
+            assert!(context.callers().is_empty());
+            let caller = context.id();
+            let inner = tasks.clone();
+            let task = tasks.spawn_async(&context, "outer", |own| async move {
+                let below = inner.spawn_async(&own, "inner", |own| async move { ancestry(&own) });
+                let below = below.expect("it starts").wait(LONG).await;
+                (own.id(), ancestry(&own), below)
+            });
+            let result = task.expect("it starts").wait(LONG).await;
+            let (process, outer, below) = result.expect("the supervisor responds");
+            assert_eq!(outer, [caller]);
+            assert_eq!(below, Ok(vec![process, caller]));
+
+            // So do children and the tasks of a stream.
+            let seen = SharedLog::default();
+            let writer = seen.clone();
+            let child = tasks.start_child(&context, "child", |own| async move {
+                writer.write(ancestry(&own));
+            });
+            context.node().exited(child.expect("it starts")).await;
+            let options = StreamOptions::new(2);
+            let work = |own: Context, _: u32| async move { ancestry(&own) };
+            let mut stream = tasks
+                .stream(&context, 0..3, options, work)
+                .expect("the options are valid");
+            while let Some(item) = stream.next().await {
+                seen.write(item.expect("the supervisor responds"));
+            }
+            assert_eq!(seen.take(), vec![vec![caller]; 4]);
+        })
+        .await;
+}
+
+async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let supervisor = tasks.id().expect("it runs");
+    let (started, results) = (tasks.clone(), SharedLog::default());
+    let writer = results.clone();
+    let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
+        for _ in 0..5 {
+            // Tasks that would not stop by themselves.
+            let deaf = started.start_child(&context, "deaf", |own| async move {
+                own.trap_exit(true);
+                forever().await;
+            });
+            deaf.expect("it starts");
+        }
+        let task = started.spawn_async_nolink(&context, "task", |_| forever());
+        let task = task.expect("it starts");
+        let (name, process) = (task.name().clone(), task.id());
+        let result = task.wait(LONG).await;
+        assert_eq!(result, Err(TaskError::SupervisorEnded { name, process }));
+        writer.write(context.runtime().now());
+    });
+    bench.settle().await;
+    assert_eq!(tasks.task_count(), 6);
+    let (mark, started_at) = (bench.mark(), bench.now());
+    bench.node().kill(supervisor);
+    assert_eq!(bench.exit_of(supervisor).await, ExitReason::Killed);
+    // The waiting caller is notified, and no task outlives its supervisor.
+    assert_eq!(bench.exit_of(waiting).await, ExitReason::Normal);
+    assert!(results.take_one().since(started_at) < STEP);
+    assert_eq!(bench.node().process_count(), 0);
+    let ends = bench.exits(mark);
+    let order = ends.iter().position(|(process, _)| *process == supervisor);
+    assert!(order >= Some(6), "{ends:?}");
+    assert_eq!(tasks.task_count(), 0);
+}
+
+async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
+    let options = TaskSupervisorOptions::default();
+    let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
+    let top = bench
+        .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
+        .await;
+    let started = tasks.clone();
+    bench
+        .run_process(|context| async move {
+            for _ in 0..5 {
+                let task = started.start_child(&context, "task", |_| forever());
+                task.expect("it starts");
+            }
+        })
+        .await;
+    assert_eq!(tasks.task_count(), 5);
+    let mark = bench.mark();
+    let stopped = top.stop(STOP_LIMIT).await;
+    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(bench.node().process_count(), 0);
+    assert_eq!(bench.exits(mark).len(), 7);
+    assert_eq!(bench.incidents(Mark::default()), []);
+}

@@ -1,0 +1,394 @@
+//! Waiting for tasks: timeouts, late results, stops, and waiting for several tasks.
+
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason, ProcessSpec};
+use steadfast::runtime::{AnyRuntime, Clock as _};
+use steadfast::supervision::ShutdownPolicy;
+use steadfast::supervision::tasks::{
+    LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
+};
+
+use super::{forever, task_supervisor};
+use crate::conformance::harness::{Bench, LONG, Mark, SharedLog, cases};
+
+cases! {
+    timed_out_wait_stops_the_task_silently,
+    late_result_is_discarded,
+    zero_timeout_returns_an_available_result,
+    empty_poll_keeps_the_result_for_later,
+    poll_of_an_exited_task_returns_its_result_or_failure,
+    shutdown_returns_an_available_result,
+    shutdown_without_a_result_returns_none,
+    shutdown_of_a_failed_task_returns_its_failure,
+    shutdown_timeout_kills_the_task,
+    task_handle_can_be_moved_but_not_cloned,
+    wait_many_returns_once_the_count_is_reached,
+    late_tasks_are_kept_ignored_or_killed_by_policy,
+}
+
+const SECOND: Duration = Duration::from_secs(1);
+/// Tolerance for the simulated time that polling takes.
+const STEP: Duration = Duration::from_millis(1);
+
+/// Spawns a task that returns `number` after that many seconds.
+fn after(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<AnyRuntime, u32> {
+    let task = tasks.spawn_async(caller, "slow", move |own| async move {
+        own.runtime().sleep(number * SECOND).await;
+        number
+    });
+    task.expect("it starts")
+}
+
+async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let task = after(&tasks, &context, 60);
+            let process = task.id();
+            let (mark, started_at) = (observer.mark(), observer.now());
+            let late = TaskError::TimedOut {
+                name: "slow".into(),
+                process,
+                limit: 5 * SECOND,
+            };
+            assert_eq!(task.wait(5 * SECOND).await, Err(late));
+            let took = observer.now().since(started_at);
+            assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
+            observer.settle().await;
+            // The task was stopped silently.
+            assert_eq!(observer.exits(mark), [(process, ExitReason::SHUTDOWN)]);
+            assert_eq!(tasks.task_count(), 0);
+            assert_eq!(context.try_signal(), None);
+            observer.sleep(LONG).await;
+            assert_eq!(context.try_signal(), None);
+        })
+        .await;
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn late_result_is_discarded(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            // This task returns a result despite the stop request.
+            let task = tasks.spawn_async(&context, "deaf", |own| async move {
+                own.trap_exit(true);
+                own.runtime().sleep(3 * SECOND).await;
+                7
+            });
+            let task = task.expect("it starts");
+            let process = task.id();
+            let result = task.wait(SECOND).await;
+            assert!(
+                matches!(result, Err(TaskError::TimedOut { .. })),
+                "{result:?}"
+            );
+            assert_eq!(observer.exit_of(process).await, ExitReason::Normal);
+            observer.settle().await;
+            assert_eq!(context.try_signal(), None);
+            assert_eq!(tasks.task_count(), 0);
+        })
+        .await;
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn zero_timeout_returns_an_available_result(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
+            let task = task.expect("it starts");
+            observer.settle().await;
+            assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
+        })
+        .await;
+}
+
+async fn empty_poll_keeps_the_result_for_later(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    bench
+        .run_process(|context| async move {
+            let mut task = after(&tasks, &context, 3);
+            let process = task.id();
+            assert_eq!(task.poll_for(Duration::ZERO).await, None);
+            assert_eq!(task.poll_for(SECOND).await, None);
+            assert!(context.node().is_alive(process));
+            assert_eq!(task.poll_for(LONG).await, Some(Ok(3)));
+            // The result can be taken only once.
+            let again = task.poll_for(LONG).await;
+            let taken = TaskError::AnswerTaken {
+                name: "slow".into(),
+                process,
+            };
+            assert_eq!(again, Some(Err(taken.clone())));
+            assert_eq!(task.wait(LONG).await, Err(taken));
+        })
+        .await;
+}
+
+async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let mut task = tasks
+                .spawn_async(&context, "quick", |_| async { 7 })
+                .expect("it starts");
+            let monitor = context.monitor(task.id());
+            observer.exit_of(task.id()).await;
+            observer.settle().await;
+            assert_eq!(task.poll_for(Duration::ZERO).await, Some(Ok(7)));
+            context.demonitor(monitor);
+            assert_eq!(context.try_signal(), None);
+
+            let mut bad = tasks
+                .spawn_async_nolink(&context, "bad", |_| async { panic!("boom") })
+                .expect("it starts");
+            observer.exit_of(bad.id()).await;
+            observer.settle().await;
+            let result: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
+            assert!(
+                matches!(result, Some(Err(TaskError::Exited { .. }))),
+                "{result:?}"
+            );
+        })
+        .await;
+}
+
+async fn shutdown_returns_an_available_result(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            for policy in [
+                ShutdownPolicy::Brutal,
+                ShutdownPolicy::Timeout(SECOND),
+                ShutdownPolicy::Infinite,
+            ] {
+                let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
+                let task = task.expect("it starts");
+                observer.settle().await;
+                assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
+            }
+            // A result returned during the stop is also delivered.
+            let task = tasks.spawn_async(&context, "obliging", |own| async move {
+                own.trap_exit(true);
+                own.exit_requested().await;
+                8
+            });
+            let task = task.expect("it starts");
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
+            assert_eq!(result, Ok(Some(8)));
+        })
+        .await;
+}
+
+async fn shutdown_without_a_result_returns_none(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            for (policy, reason) in [
+                (ShutdownPolicy::Brutal, ExitReason::Killed),
+                (ShutdownPolicy::Timeout(SECOND), ExitReason::SHUTDOWN),
+                (ShutdownPolicy::Infinite, ExitReason::SHUTDOWN),
+            ] {
+                let task = tasks.spawn_async(&context, "idle", |_| forever());
+                let task = task.expect("it starts");
+                let process = task.id();
+                observer.settle().await;
+                assert_eq!(task.shutdown(policy).await, Ok(None));
+                // It is gone when the stop returns, and the link sent no signal.
+                assert!(!context.node().is_alive(process));
+                assert_eq!(observer.exit_of(process).await, reason);
+                assert_eq!(context.try_signal(), None);
+            }
+        })
+        .await;
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
+            let task: Task<AnyRuntime, ()> = task.expect("it starts");
+            let (name, process) = (task.name().clone(), task.id());
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Infinite).await;
+            let reason = ExitReason::Panic("boom".into());
+            let failed = TaskError::Exited {
+                name,
+                process,
+                reason,
+            };
+            assert_eq!(result, Err(failed));
+            // The same holds for a task that fails during the stop.
+            let task = tasks.spawn_async(&context, "rude", |own| async move {
+                own.trap_exit(true);
+                let reason = own.exit_requested().await;
+                assert!(reason.is_abnormal(), "not now");
+            });
+            let task = task.expect("it starts");
+            let (name, process) = (task.name().clone(), task.id());
+            observer.settle().await;
+            let result = task.shutdown(ShutdownPolicy::Infinite).await;
+            let reason = ExitReason::Panic("not now".into());
+            let failed = TaskError::Exited {
+                name,
+                process,
+                reason,
+            };
+            assert_eq!(result, Err(failed));
+            assert_eq!(context.try_signal(), None);
+        })
+        .await;
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
+
+async fn shutdown_timeout_kills_the_task(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let task = tasks.spawn_async(&context, "deaf", |own| async move {
+                own.trap_exit(true);
+                forever().await;
+            });
+            let task = task.expect("it starts");
+            let (name, process) = (task.name().clone(), task.id());
+            observer.settle().await;
+            let started_at = observer.now();
+            let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
+            let took = observer.now().since(started_at);
+            assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
+            // As in Elixir, a task that had to be killed exits with `Killed`.
+            let reason = ExitReason::Killed;
+            let failed = TaskError::Exited {
+                name,
+                process,
+                reason,
+            };
+            assert_eq!(result, Err(failed));
+            assert_eq!(context.try_signal(), None);
+        })
+        .await;
+}
+
+/// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners
+/// wait for one result.
+trait Single<A> {
+    const PROVED: () = ();
+}
+
+struct Cloneable;
+
+impl<T> Single<()> for T {}
+impl<T: Clone> Single<Cloneable> for T {}
+
+async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
+    // Ambiguous, and so an error, if a task could be cloned.
+    let () = <Task<AnyRuntime, u32> as Single<_>>::PROVED;
+    let tasks = task_supervisor(&bench);
+    let (results, handles) = (SharedLog::default(), SharedLog::default());
+    let (result, writer) = (results.clone(), handles.clone());
+    let first = bench.start(ProcessSpec::new("first"), |context| async move {
+        writer.write(after(&tasks, &context, 3));
+        forever().await;
+    });
+    bench.settle().await;
+    let task: Task<AnyRuntime, u32> = handles.take_one();
+    // The holder of the handle owns the task, and waiting consumes the handle.
+    let second = bench.start(ProcessSpec::new("second"), |_| async move {
+        result.write(task.wait(LONG).await);
+    });
+    assert_eq!(bench.exit_of(second).await, ExitReason::Normal);
+    assert_eq!(results.take_one(), Ok(3));
+    assert!(bench.node().is_alive(first));
+}
+
+/// Returns a short description of each task's outcome.
+fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
+    let words = waited.iter().map(|waited| match waited {
+        Waited::Done(Ok(number)) => number.to_string(),
+        Waited::Done(Err(error)) => error.to_string(),
+        Waited::Pending(_) => "pending".to_owned(),
+        Waited::Ignored => "ignored".to_owned(),
+        Waited::Killed(TaskError::TimedOut { .. }) => "killed".to_owned(),
+        Waited::Killed(error) => format!("killed: {error}"),
+    });
+    words.collect()
+}
+
+async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            let started = [5, 1, 9, 3, 7].map(|number| after(&tasks, &context, number));
+            let started_at = observer.now();
+            let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
+            let waited = wait_many(started.into(), options).await;
+            let took = observer.now().since(started_at);
+            assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
+            assert_eq!(words(&waited), ["5", "1", "pending", "3", "pending"]);
+            // Pending tasks keep running and can be awaited again.
+            let left = waited.into_iter().filter_map(|waited| match waited {
+                Waited::Pending(task) => Some(task),
+                Waited::Done(_) | Waited::Ignored | Waited::Killed(_) => None,
+            });
+            let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
+            assert_eq!(words(&waited), ["9", "7"]);
+            let took = observer.now().since(started_at);
+            assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
+            assert!(
+                wait_many::<AnyRuntime, u32>(Vec::new(), options)
+                    .await
+                    .is_empty()
+            );
+        })
+        .await;
+}
+
+async fn late_tasks_are_kept_ignored_or_killed_by_policy(bench: Bench) {
+    let tasks = task_supervisor(&bench);
+    let observer = bench.clone();
+    bench
+        .run_process(|context| async move {
+            for (late, word, left) in [
+                (LateTasks::Keep, "pending", 2),
+                (LateTasks::Ignore, "ignored", 2),
+                (LateTasks::Kill, "killed", 0),
+            ] {
+                let started = [1, 50, 2, 60].map(|number| after(&tasks, &context, number));
+                let processes = started.each_ref().map(Task::id);
+                let started_at = observer.now();
+                let options = WaitMany::new(10 * SECOND).late(late);
+                let waited = wait_many(started.into(), options).await;
+                let took = observer.now().since(started_at);
+                assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
+                assert_eq!(words(&waited), ["1", word, "2", word]);
+                assert_eq!(tasks.task_count(), left, "{late:?}");
+                // Ignored tasks run to completion; dropped tasks are stopped.
+                drop(waited);
+                observer.sleep(LONG).await;
+                assert_eq!(tasks.task_count(), 0);
+                let reason = match late {
+                    LateTasks::Keep => ExitReason::SHUTDOWN,
+                    LateTasks::Ignore => ExitReason::Normal,
+                    LateTasks::Kill => ExitReason::Killed,
+                };
+                assert_eq!(observer.exit_of(processes[3]).await, reason);
+                assert_eq!(context.try_signal(), None);
+            }
+        })
+        .await;
+    assert_eq!(bench.incidents(Mark::default()), []);
+}
