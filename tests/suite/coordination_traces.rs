@@ -67,12 +67,12 @@ where
         async move {
             context.runtime().sleep(READY).await;
             let number = context.id().node.0;
-            let boot = participant(Participant {
+            let body = participant(Participant {
                 context,
                 coordinator,
                 number,
             });
-            match boot.await {
+            match body.await {
                 Ok(participant) => participant.context.exit_requested().await,
                 Err(error) => ExitReason::failed(error.to_string()),
             }
@@ -93,7 +93,7 @@ fn traced(name: &'static str, safety: Duration) -> steadfast_sim::Test {
         .shows([Domain::Coordination, Domain::Run, Domain::Fault])
 }
 
-/// The first two stand for election, the third one watches.
+/// The first two participants campaign, and the third observes.
 async fn campaign_or_observe(participant: Participant) -> Result<Participant, TestError> {
     participant.sleep(u64::from(participant.number) * 20).await;
     let session = participant.session().await?;

@@ -30,8 +30,8 @@ static TRACE: LazyLock<(Vec<Record>, String)> = LazyLock::new(|| {
 /// Cuts, changes and repeats parts of a file.
 fn damaged(mut bytes: Vec<u8>, damage: &[(Index, Index, u8)]) -> Vec<u8> {
     for (from, to, byte) in damage {
-        let places = [from, to].map(|place| place.index(bytes.len() + 1));
-        let [from, to] = [places[0].min(places[1]), places[0].max(places[1])];
+        let offsets = [from, to].map(|index| index.index(bytes.len() + 1));
+        let [from, to] = [offsets[0].min(offsets[1]), offsets[0].max(offsets[1])];
         match byte % 4 {
             0 => bytes.truncate(to),
             1 => drop(bytes.drain(from..to.min(from + 40))),

@@ -7,7 +7,7 @@
 
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "syn knows many items that these crates have none of"
+    reason = "these crates use few of the kinds of items"
 )]
 
 use std::cmp::Reverse;
@@ -100,9 +100,9 @@ fn is_test(attributes: &[Attribute]) -> bool {
 }
 
 /// Returns the attributes that restrict an item's use.
-fn marks(attributes: &[Attribute]) -> String {
-    let marks = ["deprecated", "non_exhaustive"].into_iter();
-    marks
+fn restrictions(attributes: &[Attribute]) -> String {
+    let restrictions = ["deprecated", "non_exhaustive"].into_iter();
+    restrictions
         .filter(|mark| has(attributes, mark))
         .map(|mark| format!("#[{mark}] "))
         .collect()
@@ -254,7 +254,7 @@ impl Source {
         self.modules.entry(module).or_default().extend(names);
     }
 
-    /// The modules that a path leads to, one at most, and what it names there.
+    /// Returns the definitions that `path` refers to, each with its module and name.
     fn resolve(&self, from: &[String], path: &[String]) -> Vec<(Module, String, &Named)> {
         let (first, rest) = path.split_first().expect("a path has a segment");
         let module = match first.as_str() {
@@ -330,15 +330,15 @@ impl Source {
         let mut exports = Exports::default();
         self.export(name, &Module::new(), &mut exports);
         lines.append(&mut exports.lines);
-        for (place, (item, paths)) in exports.items {
+        for (definition, (item, paths)) in exports.items {
             // The path closest to the definition is the canonical one.
-            let likeness = |path: &&String| {
-                let parts = path.split("::").skip(1).zip(&place.0);
+            let similarity = |path: &&String| {
+                let parts = path.split("::").skip(1).zip(&definition.0);
                 let same = parts.take_while(|(part, module)| part == module).count();
                 (same, !path.contains("::prelude::"), Reverse(path.len()))
             };
-            let path = paths.iter().max_by_key(likeness).expect("it has a path");
-            self.list_item(path, item, &place, lines);
+            let path = paths.iter().max_by_key(similarity).expect("it has a path");
+            self.list_item(path, item, &definition, lines);
             for other in paths.iter().filter(|other| *other != path) {
                 lines.insert(format!("use {other} = {path}"));
             }
@@ -349,21 +349,30 @@ impl Source {
         &self,
         path: &str,
         item: &Item,
-        place: &(Module, String),
+        definition: &(Module, String),
         lines: &mut BTreeSet<String>,
     ) {
         let line = match item {
-            Item::Const(item) => format!("{}const {path}: {}", marks(&item.attrs), text(&item.ty)),
-            Item::Fn(item) => marks(&item.attrs) + &signature(path, &item.sig),
+            Item::Const(item) => format!(
+                "{}const {path}: {}",
+                restrictions(&item.attrs),
+                text(&item.ty)
+            ),
+            Item::Fn(item) => restrictions(&item.attrs) + &signature(path, &item.sig),
             Item::Type(item) => {
-                let (marks, (params, clause)) = (marks(&item.attrs), generics(&item.generics));
-                format!("{marks}type {path}{params} = {}{clause}", text(&item.ty))
+                let (restrictions, (params, clause)) =
+                    (restrictions(&item.attrs), generics(&item.generics));
+                format!(
+                    "{restrictions}type {path}{params} = {}{clause}",
+                    text(&item.ty)
+                )
             }
             Item::Struct(item) => {
                 fields(path, &item.fields, false, lines);
-                let (marks, (params, clause)) = (marks(&item.attrs), generics(&item.generics));
+                let (restrictions, (params, clause)) =
+                    (restrictions(&item.attrs), generics(&item.generics));
                 format!(
-                    "{marks}struct {path}{params}{clause}{}",
+                    "{restrictions}struct {path}{params}{clause}{}",
                     derives(&item.attrs)
                 )
             }
@@ -371,29 +380,34 @@ impl Source {
                 for variant in &item.variants {
                     let path = format!("{path}::{}", variant.ident);
                     fields(&path, &variant.fields, true, lines);
-                    lines.insert(format!("{}variant {path}", marks(&variant.attrs)));
+                    lines.insert(format!("{}variant {path}", restrictions(&variant.attrs)));
                 }
-                let (marks, (params, clause)) = (marks(&item.attrs), generics(&item.generics));
-                format!("{marks}enum {path}{params}{clause}{}", derives(&item.attrs))
+                let (restrictions, (params, clause)) =
+                    (restrictions(&item.attrs), generics(&item.generics));
+                format!(
+                    "{restrictions}enum {path}{params}{clause}{}",
+                    derives(&item.attrs)
+                )
             }
             Item::Trait(item) => {
                 for part in &item.items {
                     lines.extend(trait_item(path, part));
                 }
                 let above = text(&item.supertraits);
-                let (marks, (params, clause)) = (marks(&item.attrs), generics(&item.generics));
-                format!("{marks}trait {path}{params}: {above}{clause}")
+                let (restrictions, (params, clause)) =
+                    (restrictions(&item.attrs), generics(&item.generics));
+                format!("{restrictions}trait {path}{params}: {above}{clause}")
             }
             _ => return,
         };
         lines.insert(line);
-        for index in self.impls_of.get(place).into_iter().flatten() {
+        for index in self.impls_of.get(definition).into_iter().flatten() {
             list_impl(path, &self.impls[*index].1, lines);
         }
     }
 }
 
-/// The names that a `use` brings in.
+/// Collects the names that a `use` imports.
 fn uses(tree: &UseTree, path: &mut Vec<String>, public: bool, names: &mut Vec<Named>) {
     let (segment, name) = match tree {
         UseTree::Path(below) => {
@@ -450,7 +464,7 @@ fn trait_item(path: &str, item: &TraitItem) -> Option<String> {
                 ""
             };
             let path = format!("{path}::{}", item.sig.ident);
-            Some(marks(&item.attrs) + &signature(&path, &item.sig) + provided)
+            Some(restrictions(&item.attrs) + &signature(&path, &item.sig) + provided)
         }
         TraitItem::Type(item) => Some(format!(
             "type {path}::{}: {}",
@@ -471,11 +485,11 @@ fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
         match part {
             ImplItem::Fn(item) if matches!(item.vis, Visibility::Public(_)) => {
                 let path = format!("{path}::{}", item.sig.ident);
-                lines.insert(marks(&item.attrs) + &signature(&path, &item.sig));
+                lines.insert(restrictions(&item.attrs) + &signature(&path, &item.sig));
             }
             ImplItem::Const(item) if matches!(item.vis, Visibility::Public(_)) => {
-                let (marks, ty) = (marks(&item.attrs), text(&item.ty));
-                lines.insert(format!("{marks}const {path}::{}: {ty}", item.ident));
+                let (restrictions, ty) = (restrictions(&item.attrs), text(&item.ty));
+                lines.insert(format!("{restrictions}const {path}::{}: {ty}", item.ident));
             }
             _ => {}
         }
@@ -483,7 +497,7 @@ fn list_impl(path: &str, item: &ItemImpl, lines: &mut BTreeSet<String>) {
 }
 
 #[test]
-fn public_items_are_those_that_are_listed() {
+fn public_items_match_the_list() {
     let mut lines = BTreeSet::new();
     for (name, folder) in CRATES {
         Source::read(folder).list(name, &mut lines);
@@ -501,7 +515,7 @@ fn public_items_are_those_that_are_listed() {
     let changes: String = removed.chain(added).collect();
     assert!(
         changes.is_empty(),
-        "\n{changes}\nPrograms of users must go on to compile. If they do, renew the list:\n  \
+        "\n{changes}\nExisting programs must still compile. If they do, update the list:\n  \
          {UPDATE}=1 cargo test -p steadfast-tests --test suite public_items\n"
     );
 }

@@ -20,7 +20,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// The registry that a node created, shared with the test.
 type SharedRegistry = std::sync::Mutex<Option<Registry<SimRuntime>>>;
 
-async fn local(node: &Node<SimRuntime>) -> Result<Registry<SimRuntime>, TestError> {
+async fn local_registry(node: &Node<SimRuntime>) -> Result<Registry<SimRuntime>, TestError> {
     let config = RegistryConfig::new()
         .backend(BackendConfig::memory())
         .scope("agents", Keys::Unique);
@@ -43,8 +43,8 @@ async fn register_at(
     at: Duration,
 ) -> ExitReason {
     context.runtime().sleep(at).await;
-    let wanted = Registration::new("agents", "planner", context.id());
-    match registry.register(wanted).await {
+    let registration = Registration::new("agents", "planner", context.id());
+    match registry.register(registration).await {
         Ok(_) => context.runtime().note("one has the name"),
         Err(error) => context.runtime().note(error.to_string()),
     }
@@ -58,7 +58,7 @@ fn one_of_three_concurrent_registrations_wins() {
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Run, Domain::Process])
         .boot(|node| async move {
-            let registry = local(&node).await?;
+            let registry = local_registry(&node).await?;
             let racers = ["one", "two", "three"];
             let spec = racers.into_iter().fold(spec(), |spec, racer| {
                 let registry = registry.clone();
@@ -71,13 +71,13 @@ fn one_of_three_concurrent_registrations_wins() {
     assert_trace_snapshot!(trace);
 }
 
-/// Takes the name, and panics after a while; its successor lives.
+/// Registers the name. The first instance then panics, and its successor keeps running.
 async fn crashes_once(context: Context<SimRuntime>, registry: Registry<SimRuntime>) -> ExitReason {
     let before = registry.whereis("agents", "planner");
     let first = before == Ok(None) && context.id().local == 2;
-    let about = Metadata::new().with("first", first);
-    let wanted = Registration::new("agents", "planner", context.id()).metadata(about);
-    if let Err(error) = registry.register(wanted).await {
+    let metadata = Metadata::new().with("first", first);
+    let registration = Registration::new("agents", "planner", context.id()).metadata(metadata);
+    if let Err(error) = registry.register(registration).await {
         context.runtime().note(error.to_string());
     }
     if first {
@@ -94,7 +94,7 @@ fn restarted_process_finds_its_name_free() {
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Process, Domain::Supervision])
         .boot(|node| async move {
-            let registry = local(&node).await?;
+            let registry = local_registry(&node).await?;
             let body = move |context| crashes_once(context, registry.clone());
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
@@ -109,16 +109,16 @@ fn backend_switch_keeps_the_holder() {
         .plan(|plan| plan.limits.safety = SECOND)
         .shows([Domain::Registry, Domain::Run])
         .boot(|node| async move {
-            let registry = local(&node).await?;
+            let registry = local_registry(&node).await?;
             let slot = node.runtime().shared_state::<SharedRegistry>();
-            *slot.lock().expect("nobody panicked") = Some(registry.clone());
+            *slot.lock().expect("the lock is not poisoned") = Some(registry.clone());
             let body = move |context| register_at(context, registry.clone(), SECOND / 4);
             start(node, spec().child(ChildSpec::worker("planner", body))).await
         })
         .trace(1, |world| async move {
             world.sleep(SECOND / 2).await;
             let slot = world.shared_state::<SharedRegistry>();
-            let registry = slot.lock().expect("nobody panicked").clone();
+            let registry = slot.lock().expect("the lock is not poisoned").clone();
             let registry = registry.ok_or("the node has started")?;
             let partitioned = BackendSpec::new(|node: &Node<SimRuntime>, host| {
                 Local::partitioned(host, node.runtime(), MemoryOptions::new(), 4)
@@ -136,14 +136,14 @@ fn backend_switch_keeps_the_holder() {
 }
 
 /// Starts a replicated registry and a process that registers the name during a partition.
-async fn shared(node: Node<SimRuntime>) -> Result<(), TestError> {
+async fn boot_replicated(node: Node<SimRuntime>) -> Result<(), TestError> {
     let runtime = node.runtime();
     let config = MembershipConfig::fast("traces").seeds([NodeId(1), NodeId(2)]);
     let membership = Membership::new(runtime, config)?;
     let mut driver = None;
     let registry = Registry::with_backend(&node, "names", |host| {
         let config = ReplicatedConfig::default();
-        let backend = Replicated::new(host, runtime, config).expect("the default makes sense");
+        let backend = Replicated::new(host, runtime, config).expect("the default is valid");
         let members = membership.clone();
         driver = Some(backend.child_spec("replication", move || members.subscribe()));
         backend
@@ -176,7 +176,7 @@ fn healed_partition_leaves_one_holder() {
                 duration: Some(SECOND * 5),
             }]
         })
-        .boot(shared)
+        .boot(boot_replicated)
         .event_log(1);
     assert_trace_snapshot!(trace);
 }

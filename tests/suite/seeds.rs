@@ -10,12 +10,12 @@ use steadfast_sim::{Outcome, Plan, run_plan};
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct Seeds {
-    run: Vec<Found>,
+    run: Vec<Regression>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
-struct Found {
+struct Regression {
     scenario: String,
     plan: PathBuf,
     found: String,
@@ -25,19 +25,24 @@ struct Found {
 fn runs_that_once_found_a_bug_pass() {
     let folder = Path::new(env!("CARGO_MANIFEST_DIR"));
     let text = fs::read_to_string(folder.join("seeds.toml")).expect("the list can be read");
-    let seeds: Seeds = toml::from_str(&text).expect("the list is as its head says");
+    let seeds: Seeds = toml::from_str(&text).expect("the list is valid");
     assert!(!seeds.run.is_empty());
-    for found in seeds.run {
-        let text = fs::read_to_string(folder.join(&found.plan)).expect("the plan is there");
+    for regression in seeds.run {
+        let text = fs::read_to_string(folder.join(&regression.plan)).expect("the plan is there");
         let plan: Plan = serde_json::from_str(&text).expect("the plan can be read");
-        assert_eq!(plan.scenario, *found.scenario, "{}", found.plan.display());
+        assert_eq!(
+            plan.scenario,
+            *regression.scenario,
+            "{}",
+            regression.plan.display()
+        );
         plan.validate().expect("the plan can be run");
         let catalogue = steadfast_scenarios::catalogue();
         let scenario = catalogue
             .into_iter()
-            .find(|scenario| scenario.name() == found.scenario);
+            .find(|scenario| scenario.name() == regression.scenario);
         let scenario = scenario.expect("the scenario is in the catalogue");
-        // A fresh thread, as every run needs.
+        // Every run needs a fresh thread.
         #[expect(clippy::disallowed_methods, reason = "a run has a thread of its own")]
         let run = std::thread::spawn(move || run_plan(&*scenario, &plan, Capture::Nothing));
         let report = run.join().expect("a run does not panic").report;
@@ -45,8 +50,8 @@ fn runs_that_once_found_a_bug_pass() {
             report.outcome,
             Outcome::Passed,
             "{}: {}",
-            found.plan.display(),
-            found.found
+            regression.plan.display(),
+            regression.found
         );
     }
 }

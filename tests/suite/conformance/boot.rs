@@ -21,9 +21,9 @@ fn service(
     bench: &Bench,
     name: &'static str,
     phase: &'static str,
-    needs: &[&'static str],
+    dependencies: &[&'static str],
 ) -> ServiceSpec {
-    ServiceSpec::new(phase, bench.worker(name)).depends_on(needs.iter().copied())
+    ServiceSpec::new(phase, bench.worker(name)).depends_on(dependencies.iter().copied())
 }
 
 /// Declares the services out of order, so that only their dependencies can order them.
@@ -43,7 +43,7 @@ fn shop(bench: &Bench) -> BootSpec {
 const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", "web"];
 
 /// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
-fn script(bench: &Bench, mark: Mark) -> Vec<String> {
+fn boot_log(bench: &Bench, mark: Mark) -> Vec<String> {
     bench.since(mark, |entries| {
         let words = entries.iter().filter_map(|entry| {
             let Event::Boot(event) = &entry.event else {
@@ -123,22 +123,22 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
         let boot = boot.expect("it starts");
         assert_eq!(boot.plan().order(), ORDER);
         let started = "+mail +disk +store +clock +orders +search +web";
-        assert_eq!(script(&bench, mark), words(started));
+        assert_eq!(boot_log(&bench, mark), words(started));
 
         let mark = bench.mark();
         let stopped = boot.stop(STOP_LIMIT).await;
         assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
         let stopped = "-web -search -orders -clock -store -disk -mail";
-        assert_eq!(script(&bench, mark), words(stopped));
+        assert_eq!(boot_log(&bench, mark), words(stopped));
         assert_eq!(bench.node().process_count(), 0);
     }
 }
 
 async fn independent_services_start_in_declaration_order(bench: Bench) {
     let names = ["z", "b", "y", "a", "x", "c"];
-    for turn in 0..names.len() {
+    for rotation in 0..names.len() {
         let mut declared = names;
-        declared.rotate_left(turn);
+        declared.rotate_left(rotation);
         let empty = BootSpec::new(["base"]);
         let spec = declared.iter().fold(empty, |spec, name| {
             spec.service(service(&bench, name, "base", &[]))
@@ -147,12 +147,12 @@ async fn independent_services_start_in_declaration_order(bench: Bench) {
         let boot = Boot::start(bench.node(), "flat", spec).await;
         let boot = boot.expect("it starts");
         let started = declared.map(|name| format!("+{name}")).to_vec();
-        assert_eq!(script(&bench, mark), started);
+        assert_eq!(boot_log(&bench, mark), started);
         let mark = bench.mark();
         boot.stop(STOP_LIMIT).await.expect("it stops");
         declared.reverse();
         let stopped = declared.map(|name| format!("-{name}")).to_vec();
-        assert_eq!(script(&bench, mark), stopped);
+        assert_eq!(boot_log(&bench, mark), stopped);
     }
 }
 
@@ -165,7 +165,7 @@ async fn failed_service_start_stops_earlier_services_in_reverse(bench: Bench) {
     };
     assert_eq!(result.err(), Some(expected));
     let expected_log = "+mail +disk +store +clock -clock -store -disk -mail";
-    assert_eq!(script(&bench, Mark::default()), words(expected_log));
+    assert_eq!(boot_log(&bench, Mark::default()), words(expected_log));
     assert_eq!(bench.node().process_count(), 0);
 }
 
@@ -176,6 +176,6 @@ async fn crashed_service_restarts_only_with_its_dependents(bench: Bench) {
     bench.command("store", Command::Panic("boom"));
     bench.settle().await;
     let expected = "-store -web -search -orders +store +orders +search +web";
-    assert_eq!(script(&bench, mark), words(expected));
+    assert_eq!(boot_log(&bench, mark), words(expected));
     boot.stop(STOP_LIMIT).await.expect("it stops");
 }

@@ -42,7 +42,9 @@ async fn dropped_lock_request_does_not_block_other_sessions(fixture: Fixture) {
         held.release().await.expect("it is held");
         let next = Mutex::new(&c, "x");
         let next = fixture.within(TTL / 4, next.lock(LONG)).await;
-        let next = next.expect("somebody is in the way").expect("it is free");
+        let next = next
+            .expect("a cancelled request blocks the queue")
+            .expect("it is free");
         next.release().await.expect("it is held");
     }
     fixture.assert_no_keys().await;
@@ -65,8 +67,8 @@ async fn unpolled_lock_request_expires_with_its_session(fixture: Fixture) {
         // The request is neither polled nor dropped, so only its session limits its
         // lifetime.
         stalled.orphan();
-        let had = Mutex::new(&next, "x").lock(TTL * 2).await;
-        assert!(had.is_ok(), "after {steps} steps: {had:?}");
+        let acquired = Mutex::new(&next, "x").lock(TTL * 2).await;
+        assert!(acquired.is_ok(), "after {steps} steps: {acquired:?}");
         drop(request);
     }
     fixture.assert_no_keys().await;
@@ -95,7 +97,7 @@ async fn dropped_candidate_is_never_elected(fixture: Fixture) {
         let next = Election::new(&c, "x");
         let next = fixture.within(TTL / 4, next.campaign("c", LONG)).await;
         let next = next
-            .expect("somebody is in the way")
+            .expect("a cancelled request blocks the queue")
             .expect("there is no leader");
         let leader = Election::new(&a, "x").leader().await.expect("one leads");
         assert_eq!(leader.value, "c".into(), "after {steps} steps");

@@ -59,7 +59,7 @@ async fn restarted_candidate_waits_for_its_old_lease_to_expire(fixture: Fixture)
         "{early:?}"
     );
     let second = election.campaign("me", TTL * 2).await;
-    let second = second.expect("the time of the former has run out");
+    let second = second.expect("the old lease has expired");
     assert!(second.term() > first.term() && !first.is_leading());
 }
 
@@ -74,10 +74,10 @@ async fn take_turns(
         candidates.push(fixture.spawn(async move {
             let mut terms = Vec::new();
             for _ in 0..rounds {
-                let leads = Election::new(&session, "x").campaign("turn", LONG).await;
-                let leads = leads.expect("its turn comes");
-                terms.push(leads.term());
-                leads.resign().await.expect("it leads");
+                let leadership = Election::new(&session, "x").campaign("turn", LONG).await;
+                let leadership = leadership.expect("its turn comes");
+                terms.push(leadership.term());
+                leadership.resign().await.expect("it leads");
             }
             terms
         }));
@@ -107,12 +107,12 @@ async fn candidate_is_elected_when_predecessors_close_concurrently(fixture: Fixt
         // A candidate joins while the sessions ahead of it close.
         let election = Election::new(&last, "x");
         let waiting = fixture.spawn(async move { election.campaign("last", LONG).await });
-        let ends =
+        let closed =
             [a, b].map(|session| fixture.spawn(async move { session.close().await.is_ok() }));
-        assert_eq!(fixture.join_all(ends).await, [true, true]);
-        let leads = fixture.within(TTL / 2, fixture.join_all([waiting])).await;
-        let leads = leads.expect("nobody woke it").remove(0);
-        leads
+        assert_eq!(fixture.join_all(closed).await, [true, true]);
+        let leadership = fixture.within(TTL / 2, fixture.join_all([waiting])).await;
+        let leadership = leadership.expect("the candidate was not woken").remove(0);
+        leadership
             .expect("there is no leader")
             .resign()
             .await
@@ -173,7 +173,7 @@ async fn election_events_never_show_two_leaders(fixture: Fixture) {
             CoordinationEvent::Election(ElectionEvent::Elected { session, term, .. }) => {
                 elected += 1;
                 assert_eq!(leading.insert(session, term), None, "elected twice");
-                assert_eq!(leading.len(), 1, "two lead");
+                assert_eq!(leading.len(), 1, "two leaders");
             }
             CoordinationEvent::Election(
                 ElectionEvent::Resigned { session, term, .. }
@@ -202,10 +202,10 @@ async fn terms_increase_across_store_restarts(fixture: Fixture) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let session = fixture.session().await;
-        let leads = Election::new(&session, "x").campaign("me", LONG).await;
-        let leads = leads.expect("there is no leader");
-        terms.push(leads.term());
-        leads.resign().await.expect("it leads");
+        let leadership = Election::new(&session, "x").campaign("me", LONG).await;
+        let leadership = leadership.expect("there is no leader");
+        terms.push(leadership.term());
+        leadership.resign().await.expect("it leads");
         fixture
             .supervisor
             .terminate_child("store")

@@ -189,11 +189,11 @@ async fn concurrent_first_participants_share_a_generation(fixture: Fixture) {
 }
 
 async fn timed_out_participant_is_not_counted(fixture: Fixture) {
-    let impatient = DoubleBarrier::new(&fixture.session().await, "x", 3);
+    let timing_out = DoubleBarrier::new(&fixture.session().await, "x", 3);
     let waiting = spawn_enter(&fixture, 3).await;
     fixture.settle().await;
     let within = Duration::from_millis(100);
-    let gave_up = impatient.enter(within).await;
+    let timed_out = timing_out.enter(within).await;
     // It does not count itself.
     let (arrived, expected) = (1, 3);
     let incomplete = BarrierError::Incomplete {
@@ -202,7 +202,7 @@ async fn timed_out_participant_is_not_counted(fixture: Fixture) {
         arrived,
         expected,
     };
-    assert_eq!(gave_up.err(), Some(incomplete));
+    assert_eq!(timed_out.err(), Some(incomplete));
     let third = spawn_enter(&fixture, 3).await;
     fixture.sleep(TTL).await;
     assert!(!waiting.is_done() && !third.is_done());

@@ -32,7 +32,7 @@ async fn one_candidate_is_elected_and_all_sessions_agree(fixture: Fixture) {
         .filter_map(super::fixture::JoinHandle::take)
         .collect();
     assert_eq!(elected.len(), 1);
-    let leads = elected
+    let leadership = elected
         .into_iter()
         .next()
         .expect("one")
@@ -44,7 +44,7 @@ async fn one_candidate_is_elected_and_all_sessions_agree(fixture: Fixture) {
             .expect("one leads");
         assert_eq!(
             (leader.term, leader.session),
-            (leads.term(), Some(leads.session().id()))
+            (leadership.term(), Some(leadership.session().id()))
         );
     }
 }
@@ -57,7 +57,9 @@ async fn leader_that_campaigns_again_updates_its_value_in_the_same_term(fixture:
         .await
         .expect("there is no leader");
     let again = fixture.within(TTL, election.campaign("b", LONG)).await;
-    let again = again.expect("it waits for itself").expect("it leads");
+    let again = again
+        .expect("the leader waits for itself")
+        .expect("it leads");
     assert_eq!(again.term(), first.term());
     let leader = election.leader().await.expect("one leads");
     assert_eq!(leader.value, "b".into());
@@ -80,7 +82,7 @@ async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
     let record = first.record().expect("it leads");
     a.orphan();
     let resumed = Election::new(&b, "x").resume(&record, "b").await;
-    let resumed = resumed.expect("the time of the first has not run out");
+    let resumed = resumed.expect("the old lease has not expired");
     assert_eq!(resumed.term(), first.term());
     drop(first);
     fixture.sleep(TTL * 2).await;
@@ -113,11 +115,11 @@ async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixt
         .campaign("b", LONG)
         .await
         .expect("there is no leader");
-    let events = |term: FencingToken, value: &str| (term, value.to_owned());
+    let observation = |term: FencingToken, value: &str| (term, value.to_owned());
     let expected = [
-        events(first.term(), "a"),
-        events(first.term(), "still a"),
-        events(second.term(), "b"),
+        observation(first.term(), "a"),
+        observation(first.term(), "still a"),
+        observation(second.term(), "b"),
     ];
     for (mut observer, skipped) in [(early, 0), (late, 1)] {
         let mut seen = Vec::new();
@@ -136,11 +138,11 @@ async fn leader_query_without_a_leader_fails(fixture: Fixture) {
         matches!(none, Err(ElectionError::NoLeader { .. })),
         "{none:?}"
     );
-    let leads = election
+    let leadership = election
         .campaign("a", LONG)
         .await
         .expect("there is no leader");
-    leads.resign().await.expect("it leads");
+    leadership.resign().await.expect("it leads");
     let none = election.leader().await;
     assert!(
         matches!(none, Err(ElectionError::NoLeader { .. })),
@@ -171,10 +173,10 @@ async fn elections_with_a_common_name_prefix_are_independent(fixture: Fixture) {
     let mut leaders = Vec::new();
     for (session, name) in [(&a, "x"), (&b, "x/"), (&b, "x/1"), (&a, "xy")] {
         let election = Election::new(session, name);
-        let leads = fixture.within(TTL, election.campaign(name, LONG)).await;
+        let leadership = fixture.within(TTL, election.campaign(name, LONG)).await;
         leaders.push(
-            leads
-                .expect("another election is in the way")
+            leadership
+                .expect("another election blocks this one")
                 .expect("there is no leader"),
         );
         let leader = election.leader().await.expect("one leads");

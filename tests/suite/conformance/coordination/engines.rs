@@ -12,7 +12,7 @@ use super::fixture::Fixture;
 pub(super) use crate::conformance::harness::Bench;
 use crate::conformance::harness::{Case, boxed};
 
-/// An engine of the store.
+/// A store engine under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Engine {
     Local,
@@ -33,7 +33,7 @@ impl Engine {
         })
     }
 
-    /// A store on the node of a bench, as a child of a supervisor.
+    /// Returns a store on the node of `bench`, and the child that runs it.
     pub(super) fn store(self, bench: &Bench) -> (ChildSpec, Store) {
         let runtime = bench.node().runtime();
         match self {
@@ -53,10 +53,11 @@ const RESPONSES: Port = Port(2_378);
 
 /// Returns a simulated etcd member with its backing store, and a client store.
 fn over_etcd(runtime: &AnyRuntime) -> (ChildSpec, Store) {
-    let (behind, held) = LocalStore::child_spec(runtime, "held", LocalOptions::default());
-    let member = Member::child_spec(runtime, "member", held, MEMBER);
+    let (backing_spec, backing_store) =
+        LocalStore::child_spec(runtime, "held", LocalOptions::default());
+    let member = Member::child_spec(runtime, "member", backing_store, MEMBER);
     let both = SupervisorSpec::new(Strategy::RestForOne)
-        .child(behind)
+        .child(backing_spec)
         .child(member);
     let wire = MemberWire::open(runtime, [runtime.node()], MEMBER, RESPONSES);
     let wire = Arc::new(wire.expect("the response port is free"));

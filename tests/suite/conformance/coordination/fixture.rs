@@ -16,7 +16,7 @@ use super::engines::{Bench, Engine};
 /// The session TTL.
 pub(super) const TTL: Duration = Duration::from_secs(2);
 
-/// Longer than anything takes here.
+/// A timeout that no operation is expected to reach.
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
 /// A bench with a store, whose engine is under test, and a coordinator over it. Cheap to
@@ -75,7 +75,7 @@ impl Fixture {
         }
         sessions
             .try_into()
-            .unwrap_or_else(|_| unreachable!("so many were made"))
+            .unwrap_or_else(|_| unreachable!("the length is N"))
     }
 
     /// Lets time pass.
@@ -98,7 +98,7 @@ impl Fixture {
         timeout(self.bench.node().runtime(), time, work).await
     }
 
-    /// The keys of the recipes, without those of the sessions themselves.
+    /// Returns all coordination keys except those of sessions.
     pub(super) async fn keys(&self) -> Vec<String> {
         let all = self
             .store
@@ -123,11 +123,11 @@ impl Fixture {
         F: Future<Output = T> + Send + 'static,
     {
         let handle = JoinHandle(Arc::new(Mutex::new(None)));
-        let left = handle.0.clone();
+        let slot = handle.0.clone();
         self.bench
             .start(ProcessSpec::new("beside"), |_| async move {
                 let outcome = work.await;
-                *left.lock().expect("no holder panics") = Some(outcome);
+                *slot.lock().expect("no holder panics") = Some(outcome);
             });
         handle
     }

@@ -60,8 +60,8 @@ async fn try_lock_on_a_held_lock_fails_and_leaves_no_key(fixture: Fixture) {
     assert!(locked, "{rejected:?}");
     assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.expect("it is held");
-    let had = Mutex::new(&b, "x").try_lock().await;
-    assert!(had.is_ok(), "{had:?}");
+    let acquired = Mutex::new(&b, "x").try_lock().await;
+    assert!(acquired.is_ok(), "{acquired:?}");
 }
 
 async fn reentrant_lock_fails_with_would_deadlock(fixture: Fixture) {
@@ -139,7 +139,7 @@ async fn late_release_does_not_affect_the_next_holder(fixture: Fixture) {
     // The holder detects the loss before the lock is free.
     assert!(Mutex::new(&b, "x").try_lock().await.is_err());
     let next = Mutex::new(&b, "x").lock(LONG).await;
-    let next = next.expect("the time of the first has run out");
+    let next = next.expect("the old lease has expired");
     assert!(next.token() > held.token());
     assert_eq!(held.release().await, Err(ReleaseError::Lost { cause }));
     fixture.settle().await;
@@ -213,8 +213,8 @@ async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {
     let early = fixture.within(TTL, held.revocation_requested()).await;
     assert!(early.is_err());
     assert_eq!(other.request_revocation().await, Ok(1));
-    let asked = fixture.within(TTL, held.revocation_requested()).await;
-    assert!(asked.is_ok() && held.is_held());
+    let requested = fixture.within(TTL, held.revocation_requested()).await;
+    assert!(requested.is_ok() && held.is_held());
     held.release().await.expect("it is held");
     fixture.assert_no_keys().await;
     // The request does not carry over to the next holder.

@@ -1,6 +1,6 @@
 //! Coordination cases, run on every store engine, on tokio and in simulation.
 //!
-//! A case is written once, against the recipes.
+//! A case is written once, against the coordination primitives.
 
 mod agreements;
 mod barriers;

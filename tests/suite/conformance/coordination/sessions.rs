@@ -1,4 +1,4 @@
-//! Sessions, under which everything is held.
+//! Sessions: renewal, expiry and release of their keys.
 
 use steadfast::coordination::{Mutex, SessionEnd, SessionOptions};
 use steadfast::event::{CoordinationEvent, SessionEvent};
@@ -56,8 +56,8 @@ async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
     assert!(!held.is_held());
     let early = other.try_lock().await;
     assert!(early.is_err(), "{early:?}");
-    let had = other.lock(TTL * 2).await;
-    assert!(had.is_ok(), "{had:?}");
+    let acquired = other.lock(TTL * 2).await;
+    assert!(acquired.is_ok(), "{acquired:?}");
 }
 
 async fn session_closes_when_its_last_handle_is_dropped(fixture: Fixture) {

@@ -108,9 +108,9 @@ async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
     fixture.settle().await;
     assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.expect("it is held");
-    let had = all.lock(LONG).await.expect("all are free");
+    let acquired = all.lock(LONG).await.expect("all are free");
     assert_eq!(fixture.keys().await.len(), 3);
     assert!(Mutex::new(&a, "x").try_lock().await.is_err());
-    had.release().await.expect("they are held");
+    acquired.release().await.expect("they are held");
     fixture.assert_no_keys().await;
 }

@@ -15,7 +15,7 @@ cluster_cases! {
     healed_partition_converges_on_one_holder: partitioned(3),
     restarted_loser_finds_the_name_taken: partitioned(3),
     exit_of_the_loser_does_not_affect_the_winner: partitioned(3).notify_losers(),
-    panicking_resolver_falls_back_to_the_default_rule: partitioned(3).resolver(broken()),
+    panicking_resolver_falls_back_to_the_default_rule: partitioned(3).resolver(panicking_resolver()),
     removal_of_the_loser_reaches_third_nodes: partitioned(3),
     winner_exit_during_a_merge_leaves_no_stale_entry: partitioned(3),
     three_way_partition_converges_on_one_holder: fully_partitioned(),
@@ -23,8 +23,8 @@ cluster_cases! {
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn partitioned(nodes_: u32) -> Setup {
-    nodes(nodes_).split(&[1], &[2, 3], 15)
+fn partitioned(count: u32) -> Setup {
+    nodes(count).split(&[1], &[2, 3], 15)
 }
 
 fn fully_partitioned() -> Setup {
@@ -32,7 +32,7 @@ fn fully_partitioned() -> Setup {
     one.split(&[2], &[3], 18)
 }
 
-fn broken() -> Resolver {
+fn panicking_resolver() -> Resolver {
     Resolver::new(|_| panic!("no idea"))
 }
 
@@ -73,8 +73,8 @@ async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
     assert!(both.contains(&winner));
     let loser = both.into_iter().find(|it| *it != winner).expect("two");
     let gone = fixture.node(loser.node.0).exited(loser).await;
-    let received = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));
-    assert!(received || gone == ExitReason::NoProcess, "{gone:?}");
+    let has_lost = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));
+    assert!(has_lost || gone == ExitReason::NoProcess, "{gone:?}");
 }
 
 async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
@@ -109,7 +109,7 @@ async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
     fixture.converge_on("k", Some(winner)).await;
     assert!(
         fixture.node(2).is_alive(top.id()),
-        "one restart and no more"
+        "the loser restarts only once"
     );
     assert!(winner == first || winner.node.0 == 2);
 }
@@ -148,21 +148,21 @@ async fn removal_of_the_loser_reaches_third_nodes(fixture: Fixture) {
 
 async fn winner_exit_during_a_merge_leaves_no_stale_entry(fixture: Fixture) {
     let both = both_register(&fixture).await;
-    let met = || {
+    let is_replicated = || {
         both.iter()
             .any(|it| fixture.holder(3, "k") == Some(*it) && it.node.0 == 1)
     };
     fixture
         .world
         .until(20 * SECOND, || {
-            met() || fixture.common_holder("k").is_some_and(|it| it.is_some())
+            is_replicated() || fixture.common_holder("k").is_some_and(|it| it.is_some())
         })
         .await;
     let winner = both[0];
     fixture.node(1).kill(winner);
-    let other_lives = || fixture.node(2).is_alive(both[1]);
+    let is_other_alive = || fixture.node(2).is_alive(both[1]);
     fixture.sleep_secs(10).await;
-    let left = other_lives().then_some(both[1]);
+    let left = is_other_alive().then_some(both[1]);
     fixture.converge_on("k", left).await;
 }
 

@@ -31,7 +31,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     config.answer_limit = SECOND;
     let mut made = None;
     let registry = Registry::with_backend(&node, "names", |host| {
-        let backend = Consistent::new(host, runtime, config).expect("the limits make sense");
+        let backend = Consistent::new(host, runtime, config).expect("the limits are valid");
         made.insert(backend).clone()
     });
     let registry = registry.with_limit(LIMIT);
@@ -82,13 +82,13 @@ fn minority_times_out_while_the_majority_stays_available() {
         .run(|world| async move {
             let before = register(&world, 3, "before").await?;
             world.sleep_until(SECOND * 4).await;
-            let asked = world.time();
+            let start = world.time();
             let rejected = register(&world, 3, "k").await;
             assert!(
                 matches!(rejected, Err(RegistryError::Unavailable { .. })),
                 "{rejected:?}"
             );
-            assert!(world.time() <= asked + LIMIT);
+            assert!(world.time() <= start + LIMIT);
             // A leader in the minority has to be replaced first.
             let mut holder = register(&world, 1, "k").await;
             while holder.is_err() && world.time() < SECOND * 7 {
@@ -115,12 +115,12 @@ fn minority_times_out_while_the_majority_stays_available() {
 fn name_histories_are_linearizable() {
     for seed in 0..2 {
         let catalogue = steadfast_scenarios::catalogue();
-        let mut stories = catalogue.into_iter();
-        let expected = stories.find(|expected| expected.name() == "registry_consistent");
-        let expected = expected.expect("the catalogue has it");
-        let plan = expected.plan(seed);
+        let mut scenarios = catalogue.into_iter();
+        let scenario = scenarios.find(|scenario| scenario.name() == "registry_consistent");
+        let scenario = scenario.expect("the catalogue has it");
+        let plan = scenario.plan(seed);
         let outcome = std::thread::scope(|scope| {
-            let run = scope.spawn(|| run_plan(&*expected, &plan, Capture::Nothing));
+            let run = scope.spawn(|| run_plan(&*scenario, &plan, Capture::Nothing));
             run.join().expect("a run never panics").report.outcome
         });
         assert_eq!(outcome, Outcome::Passed, "seed {seed}");

@@ -47,7 +47,7 @@ pub(super) struct Setup {
     notify_losers: bool,
 }
 
-/// Returns a setting with this many nodes.
+/// Returns a setup with this many nodes.
 pub(super) fn nodes(nodes: u32) -> Setup {
     Setup {
         nodes,

@@ -27,21 +27,21 @@ fn rolling() -> Setup {
     nodes(3).crash(1, 3).crash(2, 3).crash(3, 3)
 }
 
-/// One node loses its links a hundred times.
+/// Isolates the nodes in turn, a hundred times in total.
 fn flapping() -> Setup {
     let cut = Fault::Cut { in_flight: true };
-    let lonely = |setup: Setup, time: u32| {
+    let isolate = |setup: Setup, time: u32| {
         let (target, start) = (Target::Node(NodeId(1 + time % 3)), time * 400);
         setup.at(start.into(), cut, target, 300)
     };
-    (20..120).fold(nodes(3), lonely)
+    (20..120).fold(nodes(3), isolate)
 }
 
 fn third_isolated() -> Setup {
     nodes(3).split(&[1, 2], &[3], 20)
 }
 
-/// 2 and 3 do not reach each other; 1 reaches both.
+/// Partitions 2 from 3, while 1 reaches both.
 fn overlapping() -> Setup {
     nodes(3).split(&[2], &[3], 20)
 }
@@ -90,7 +90,7 @@ async fn flapping_links_lose_no_entries(fixture: Fixture) {
         let name = format!("k{node}");
         held.push((fixture.register(node, &name).await.expect("free"), name));
     }
-    // Meanwhile links come and go.
+    // The links flap during these rounds.
     for round in 0..100_u32 {
         let node = 1 + round % 3;
         let name = format!("extra{round}");
@@ -122,23 +122,23 @@ async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
 async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
     for node in 1..=3_u32 {
         let mut held = Vec::new();
-        for living in (1..=3).filter(|living| *living != node) {
-            let name = format!("k{living}.{node}");
-            let process = fixture.register(living, &name).await.expect("free");
+        for survivor in (1..=3).filter(|survivor| *survivor != node) {
+            let name = format!("k{survivor}.{node}");
+            let process = fixture.register(survivor, &name).await.expect("free");
             fixture.converge_on(&name, Some(process)).await;
-            held.push((living, name, process));
+            held.push((survivor, name, process));
         }
         fixture.world.note(format!("crash {node}"));
         for _ in 0..1_000 {
             fixture.world.sleep(Duration::from_millis(10)).await;
-            for (living, name, process) in &held {
+            for (survivor, name, process) in &held {
                 let others = (1..=3).filter(|other| *other != node);
                 let seen = others.map(|other| fixture.holder(other, name));
                 let missing = seen.filter(|holder| *holder != Some(*process));
                 assert_eq!(
                     missing.count(),
                     0,
-                    "{name} of n{living} while n{node} restarts"
+                    "{name} of n{survivor} while n{node} restarts"
                 );
             }
         }

@@ -57,11 +57,14 @@ impl TestNode {
     }
 
     /// Waits until a condition holds.
-    async fn until(&self, what: &str, so: impl Fn() -> bool) {
+    async fn until(&self, description: &str, condition: impl Fn() -> bool) {
         let clock = self.node.runtime();
         let started_at = clock.now();
-        while !so() {
-            assert!(clock.now().since(started_at) < LIMIT, "waited for {what}");
+        while !condition() {
+            assert!(
+                clock.now().since(started_at) < LIMIT,
+                "waited for {description}"
+            );
             clock.sleep(Duration::from_millis(10)).await;
         }
     }
@@ -75,7 +78,10 @@ async fn finish(test_nodes: [TestNode; 2]) {
     for test_node in test_nodes {
         let problems = test_node.registry.audit();
         assert!(problems.is_empty(), "{problems:?}");
-        assert!(test_node.node.stop(LIMIT).await, "the node had to kill");
+        assert!(
+            test_node.node.stop(LIMIT).await,
+            "the node did not stop gracefully"
+        );
     }
 }
 
@@ -112,7 +118,9 @@ fn registration_is_replicated_once_with_its_metadata() {
             Err(RegistryError::AlreadyRegistered { key, holder })
         );
         one.node.kill(process);
-        other.until("its end", || other.holder("k").is_none()).await;
+        other
+            .until("the removal", || other.holder("k").is_none())
+            .await;
         finish([one, other]).await;
     });
 }
@@ -145,7 +153,7 @@ fn registrations_before_first_contact_converge_on_one_holder() {
         );
         let both = [one.register("k").await, other.register("k").await];
         let [Ok(first), Ok(second)] = both else {
-            panic!("{both:?}: they had not met");
+            panic!("{both:?}: the nodes had not synchronized yet");
         };
         let agreed = || one.holder("k").is_some() && one.holder("k") == other.holder("k");
         // Each node sees its own holder until they synchronize; then one holder loses.
@@ -157,7 +165,7 @@ fn registrations_before_first_contact_converge_on_one_holder() {
         };
         assert!([first, second].contains(&winner));
         home.node.exited(loser).await;
-        assert_eq!(one.holder("k"), Some(winner), "and it stays");
+        assert_eq!(one.holder("k"), Some(winner), "the winner keeps the name");
         finish([one, other]).await;
     });
 }
@@ -214,7 +222,9 @@ fn closed_scope_and_empty_group_are_removed_on_peers() {
         let size = || other.registry.members(GROUPS, "g").map(|all| all.len());
         other.until("the group", || size() == Ok(1)).await;
         assert_eq!(one.registry.close_scope(NAMES).await, Ok(1));
-        other.until("its end", || other.holder("k").is_none()).await;
+        other
+            .until("the removal", || other.holder("k").is_none())
+            .await;
         assert_eq!(size(), Ok(1), "other scopes stay");
         one.node.kill(process);
         other.until("no member", || size() == Ok(0)).await;
@@ -238,7 +248,7 @@ fn registry_values_and_their_deletion_are_replicated() {
             .until("the value", || other.registry.meta("f") == value)
             .await;
         assert_eq!(other.registry.delete_meta("f").await, Ok(value));
-        one.until("its end", || one.registry.meta("f").is_none())
+        one.until("the removal", || one.registry.meta("f").is_none())
             .await;
         finish([one, other]).await;
     });

@@ -35,13 +35,13 @@ async fn address_of_a_remote_holder_fails_with_not_local(fixture: Fixture) {
 }
 
 async fn dispatch_reports_remote_members(fixture: Fixture) {
-    let far = fixture.process(2);
+    let remote = fixture.process(2);
     let joined = fixture
-        .register_with(2, Registration::new(GROUPS, "g", far))
+        .register_with(2, Registration::new(GROUPS, "g", remote))
         .await;
     assert!(joined.is_ok(), "{joined:?}");
-    let heard = Arc::new(AtomicU32::new(0));
-    let (registry, ear) = (fixture.handles(1).registry, heard.clone());
+    let last_message = Arc::new(AtomicU32::new(0));
+    let (registry, writer) = (fixture.handles(1).registry, last_message.clone());
     let started = fixture
         .node(1)
         .start(ProcessSpec::new("member"), move |context| async move {
@@ -49,10 +49,10 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
             let registration = Registration::new(GROUPS, "g", context.id()).address(&address);
             assert!(registry.register(registration).await.is_ok());
             while let Some(message) = mailbox.receive().await {
-                ear.store(message, Ordering::Release);
+                writer.store(message, Ordering::Release);
             }
         });
-    let near = started.expect("the node is running");
+    let local = started.expect("the node is running");
     let registry = fixture.handles(1).registry;
     let both = || {
         registry
@@ -69,17 +69,17 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
         .collect();
     assert_eq!(
         received,
-        [(near, Outcome::Delivered), (far, Outcome::Elsewhere)]
+        [(local, Outcome::Delivered), (remote, Outcome::Elsewhere)]
     );
-    let received = || heard.load(Ordering::Acquire) == 7;
+    let received = || last_message.load(Ordering::Acquire) == 7;
     assert!(fixture.world.until(Duration::from_secs(1), received).await);
-    let acted = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
-    let acted: Vec<_> = acted
+    let results = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
+    let results: Vec<_> = results
         .expect("the scope is open")
         .into_iter()
         .map(|it| it.done)
         .collect();
-    assert_eq!(acted, [Ok(near)], "nothing is called for those elsewhere");
+    assert_eq!(results, [Ok(local)], "remote members are skipped");
 }
 
 /// Asserts that indexed queries by tier match a full scan on every node.
@@ -90,10 +90,10 @@ fn assert_index_matches_scan(fixture: &Fixture) {
             .select(NAMES, &Query::all())
             .expect("the scope is open");
         for tier in 0..4_i64 {
-            let registration = Some(&tier.into());
+            let expected = Some(&tier.into());
             let scanned = all
                 .iter()
-                .filter(|entry| entry.metadata.get("tier") == registration);
+                .filter(|entry| entry.metadata.get("tier") == expected);
             let scanned: Vec<_> = scanned.cloned().collect();
             let query = Query::all().is("tier", tier);
             assert_eq!(

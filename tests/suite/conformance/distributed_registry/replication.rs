@@ -50,22 +50,22 @@ fn congested() -> Setup {
 
 /// Subscribes to later changes of the name scope on a node.
 fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
-    let watched = fixture.handles(node).registry.watch(NAMES, Query::all());
-    let mut watched = watched.expect("the scope is open");
-    let first = watched.try_next();
+    let subscription = fixture.handles(node).registry.watch(NAMES, Query::all());
+    let mut subscription = subscription.expect("the scope is open");
+    let first = subscription.try_next();
     assert!(matches!(first, Some(Notice::Snapshot(_))), "{first:?}");
-    watched
+    subscription
 }
 
 /// Waits for `count` changes and returns them as strings.
 async fn next_changes(
     fixture: &Fixture,
-    watched: &mut RegistrySubscription,
+    subscription: &mut RegistrySubscription,
     count: usize,
 ) -> Vec<&'static str> {
     let mut words = Vec::new();
     let enough = fixture.world.until(Duration::from_secs(30), || {
-        while let Some(notice) = watched.try_next() {
+        while let Some(notice) = subscription.try_next() {
             let Notice::Changes(changes) = notice else {
                 panic!("{notice:?}");
             };
@@ -82,20 +82,20 @@ async fn next_changes(
 }
 
 async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
-    let mut watched = watch(&fixture, 2);
+    let mut subscription = watch(&fixture, 2);
     let process = fixture.process(1);
     let metadata = Metadata::new().with("tier", 2);
     let registration = Registration::new(NAMES, "k", process).metadata(metadata.clone());
     fixture.register_with(1, registration).await.expect("free");
     assert_eq!(
-        next_changes(&fixture, &mut watched, 1).await,
+        next_changes(&fixture, &mut subscription, 1).await,
         ["registered"]
     );
     let seen = fixture.handles(2).registry.lookup(NAMES, "k");
     let seen = seen.expect("the scope is open").expect("it was delivered");
     assert_eq!((seen.process, seen.metadata.clone()), (process, metadata));
     fixture.sleep_secs(5).await;
-    assert_eq!(watched.try_next(), None, "nothing is delivered twice");
+    assert_eq!(subscription.try_next(), None, "nothing is delivered twice");
 }
 
 async fn one_way_partition_loses_no_entries(fixture: Fixture) {
@@ -112,7 +112,7 @@ async fn one_way_partition_loses_no_entries(fixture: Fixture) {
 }
 
 async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
-    let mut watched = watch(&fixture, 2);
+    let mut subscription = watch(&fixture, 2);
     for _ in 0..10 {
         fixture.register(1, "k").await.expect("free");
         let metadata = Metadata::new().with("v", 1);
@@ -120,7 +120,7 @@ async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
         let updated = fixture.handles(1).registry.update(update).await;
         assert!(updated.is_ok(), "{updated:?}");
         fixture.unregister(1, "k").await;
-        let words = next_changes(&fixture, &mut watched, 3).await;
+        let words = next_changes(&fixture, &mut subscription, 3).await;
         assert_eq!(words, ["registered", "updated", "unregistered"]);
     }
 }
@@ -133,7 +133,7 @@ async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
             .await
             .expect("free");
     }
-    // The other node comes back in the midst of this, and fetches a snapshot.
+    // The other node restarts during this loop, and fetches a snapshot.
     for number in 0..200_u32 {
         fixture.unregister(1, &format!("k{number}")).await;
         fixture
@@ -167,12 +167,12 @@ async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
 async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
-    let mut watched = watch(&fixture, 2);
+    let mut subscription = watch(&fixture, 2);
     let registry = fixture.handles(1).registry;
     assert_eq!(registry.close_scope(NAMES).await, Ok(1));
     assert_eq!(registry.open_scope(NAMES, Keys::Unique).await, Ok(()));
     let again = fixture.register(1, "k").await.expect("free again");
-    let words = next_changes(&fixture, &mut watched, 2).await;
+    let words = next_changes(&fixture, &mut subscription, 2).await;
     assert_eq!(words, ["unregistered", "registered"]);
     fixture.converge_on("k", Some(again)).await;
 }
@@ -244,21 +244,21 @@ async fn registry_values_and_their_deletion_are_replicated(fixture: Fixture) {
 async fn redundant_or_unreachable_joins_change_nothing(fixture: Fixture) {
     let process = fixture.register(1, "k").await.expect("free");
     fixture.converge_on("k", Some(process)).await;
-    let mut watched = watch(&fixture, 2);
+    let mut subscription = watch(&fixture, 2);
     for node in [1, 1, 2, 9] {
         let joined = fixture.handles(2).membership.join(NodeId(node));
         assert!(joined.is_ok(), "{joined:?}");
         fixture.sleep_secs(2).await;
     }
     fixture.converge_on("k", Some(process)).await;
-    assert_eq!(watched.try_next(), None);
+    assert_eq!(subscription.try_next(), None);
 }
 
 async fn malformed_and_incompatible_messages_are_counted_and_ignored(fixture: Fixture) {
     let port = ReplicatedConfig::default().port;
     let node = fixture.node(1);
-    let strange = [vec![], vec![1; 5], vec![9; 100], vec![1; 4_000]];
-    for payload in strange.iter().cycle().take(40) {
+    let garbage = [vec![], vec![1; 5], vec![9; 100], vec![1; 4_000]];
+    for payload in garbage.iter().cycle().take(40) {
         let sent = node.runtime().send(NodeId(2), port, payload.clone());
         assert!(sent.is_ok(), "{sent:?}");
     }

@@ -91,53 +91,56 @@ impl Bench {
         self.journal.event_count()
     }
 
-    /// Calls `look` with the events since `mark`.
-    pub(crate) fn since<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
-        self.journal.read(mark, look)
+    /// Calls `find` with the events since `mark`.
+    pub(crate) fn since<T>(&self, mark: Mark, find: impl FnOnce(&[JournalEntry]) -> T) -> T {
+        self.journal.read(mark, find)
     }
 
-    /// Calls `look` with the events before `mark`.
-    pub(crate) fn before<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
-        self.journal.read_before(mark, look)
+    /// Calls `find` with the events before `mark`.
+    pub(crate) fn before<T>(&self, mark: Mark, find: impl FnOnce(&[JournalEntry]) -> T) -> T {
+        self.journal.read_before(mark, find)
     }
 
     /// Counts the matching events since `mark`.
-    pub(crate) fn count(&self, mark: Mark, such: impl Fn(&Event) -> bool) -> usize {
+    pub(crate) fn count(&self, mark: Mark, predicate: impl Fn(&Event) -> bool) -> usize {
         self.since(mark, |entries| {
-            entries.iter().filter(|entry| such(&entry.event)).count()
+            entries
+                .iter()
+                .filter(|entry| predicate(&entry.event))
+                .count()
         })
     }
 
-    /// Waits until `look` returns a value for all events.
+    /// Waits until `find` returns a value for all events.
     pub(crate) async fn until<T>(
         &self,
-        what: &str,
-        look: impl Fn(&[JournalEntry]) -> Option<T>,
+        description: &str,
+        find: impl Fn(&[JournalEntry]) -> Option<T>,
     ) -> T {
-        self.until_since(Mark::default(), what, look).await
+        self.until_since(Mark::default(), description, find).await
     }
 
-    /// Waits until `look` returns a value for the events since `mark`.
+    /// Waits until `find` returns a value for the events since `mark`.
     pub(crate) async fn until_since<T>(
         &self,
         mark: Mark,
-        what: &str,
-        look: impl Fn(&[JournalEntry]) -> Option<T>,
+        description: &str,
+        find: impl Fn(&[JournalEntry]) -> Option<T>,
     ) -> T {
-        match self.wait_for(mark, look).await {
+        match self.wait_for(mark, find).await {
             Some(found) => found,
-            None => panic!("waited for {what}\n{}", self.journal),
+            None => panic!("waited for {description}\n{}", self.journal),
         }
     }
 
-    /// Waits until `look` returns a value for the events since `mark`. Returns `None` on
+    /// Waits until `find` returns a value for the events since `mark`. Returns `None` on
     /// timeout.
     pub(crate) async fn wait_for<T>(
         &self,
         mark: Mark,
-        look: impl Fn(&[JournalEntry]) -> Option<T>,
+        find: impl Fn(&[JournalEntry]) -> Option<T>,
     ) -> Option<T> {
-        let found = std::future::poll_fn(|context| self.journal.poll_for(mark, &look, context));
+        let found = std::future::poll_fn(|context| self.journal.poll_for(mark, &find, context));
         timeout(self.node.runtime(), self.wait_limit, found)
             .await
             .ok()
@@ -145,9 +148,9 @@ impl Bench {
 
     /// Waits for a process to exit.
     pub(crate) async fn exit_of(&self, process: ProcessId) -> ExitReason {
-        self.until(&format!("the end of {process}"), |entries| {
+        self.until(&format!("the exit of {process}"), |entries| {
             let mut exits = entries.iter().filter_map(JournalEntry::exited);
-            let exit = exits.find(|(ended, _)| *ended == process);
+            let exit = exits.find(|(exited, _)| *exited == process);
             exit.map(|(_, reason)| reason.clone())
         })
         .await
@@ -156,17 +159,21 @@ impl Bench {
     /// Returns the exit time of a process, if it has exited.
     pub(crate) fn exit_time(&self, process: ProcessId) -> Option<Timestamp> {
         self.since(Mark::default(), |entries| {
-            let ended =
-                |entry: &&JournalEntry| entry.exited().is_some_and(|(ended, _)| ended == process);
-            entries.iter().find(ended).map(|entry| entry.at)
+            let exited =
+                |entry: &&JournalEntry| entry.exited().is_some_and(|(exited, _)| exited == process);
+            entries.iter().find(exited).map(|entry| entry.at)
         })
     }
 
     /// Stops the node gracefully and returns the full trace.
     pub(crate) async fn finish(&self) -> Vec<Record> {
         let stopping = self.mark();
-        let orderly = self.node.stop(self.wait_limit).await;
-        assert!(orderly, "the node had to kill\n{}", self.journal);
+        let is_graceful = self.node.stop(self.wait_limit).await;
+        assert!(
+            is_graceful,
+            "the node did not stop gracefully\n{}",
+            self.journal
+        );
         assert_eq!(self.node.process_count(), 0, "\n{}", self.journal);
         self.journal.records(stopping)
     }

@@ -87,8 +87,8 @@ impl Journal {
             return;
         }
         let mut state = self.lock();
-        let place = state.entries.len();
-        state.tasks.push((place, at, event));
+        let index = state.entries.len();
+        state.tasks.push((index, at, event));
     }
 
     /// Records an event.
@@ -110,30 +110,30 @@ impl Journal {
         Mark(self.lock().entries.len())
     }
 
-    /// Calls `look` with the events before `mark`.
-    pub(crate) fn read_before<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
-        look(&self.lock().entries[..mark.0])
+    /// Calls `find` with the events before `mark`.
+    pub(crate) fn read_before<T>(&self, mark: Mark, find: impl FnOnce(&[JournalEntry]) -> T) -> T {
+        find(&self.lock().entries[..mark.0])
     }
 
-    /// Calls `look` with the events since `mark`.
-    pub(crate) fn read<T>(&self, mark: Mark, look: impl FnOnce(&[JournalEntry]) -> T) -> T {
-        look(&self.lock().entries[mark.0..])
+    /// Calls `find` with the events since `mark`.
+    pub(crate) fn read<T>(&self, mark: Mark, find: impl FnOnce(&[JournalEntry]) -> T) -> T {
+        find(&self.lock().entries[mark.0..])
     }
 
-    /// Returns `Ready` if `look` finds a value in the events since `mark`. Otherwise wakes
+    /// Returns `Ready` if `find` finds a value in the events since `mark`. Otherwise wakes
     /// the task at the next event.
     pub(crate) fn poll_for<T>(
         &self,
         mark: Mark,
-        look: impl FnOnce(&[JournalEntry]) -> Option<T>,
+        find: impl FnOnce(&[JournalEntry]) -> Option<T>,
         context: &Context<'_>,
     ) -> Poll<T> {
         let mut state = self.lock();
-        if let Some(found) = look(&state.entries[mark.0..]) {
+        if let Some(found) = find(&state.entries[mark.0..]) {
             return Poll::Ready(found);
         }
-        let known = |reader: &Waker| reader.will_wake(context.waker());
-        if !state.readers.iter().any(known) {
+        let is_current = |reader: &Waker| reader.will_wake(context.waker());
+        if !state.readers.iter().any(is_current) {
             state.readers.push(context.waker().clone());
         }
         Poll::Pending
@@ -154,16 +154,16 @@ impl Journal {
             Timestamp::ZERO,
             TraceEvent::Node(NodeEvent::Started { incarnation }),
         )];
-        for place in 0..=state.entries.len() {
-            if place == stopping.0 {
+        for index in 0..=state.entries.len() {
+            if index == stopping.0 {
                 let now = events.last().map_or(last, |(at, _)| *at);
                 let stopping = NodeEvent::Stopping { incarnation };
                 events.push((now, TraceEvent::Node(stopping)));
             }
-            while let Some((_, at, task)) = tasks.next_if(|(before, ..)| *before <= place) {
+            while let Some((_, at, task)) = tasks.next_if(|(before, ..)| *before <= index) {
                 events.push((*at, TraceEvent::Task(task.clone())));
             }
-            if let Some(entry) = state.entries.get(place) {
+            if let Some(entry) = state.entries.get(index) {
                 events.push((entry.at, TraceEvent::Core(entry.event.clone())));
             }
         }

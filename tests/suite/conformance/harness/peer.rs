@@ -1,4 +1,4 @@
-//! Two nodes that reach each other, one of which can be lost.
+//! Two connected nodes, one of which a case can crash.
 
 use std::time::Duration;
 
@@ -46,27 +46,27 @@ pub(crate) use cases_with_a_peer;
 
 /// The other node.
 pub(crate) struct Peer {
-    /// Its processes.
+    /// The node, on which a case can start processes.
     pub(crate) node: Node,
-    lose: BoxFuture<'static, ()>,
+    crash: BoxFuture<'static, ()>,
 }
 
 impl Peer {
-    /// Its name.
+    /// Returns the ID of the node.
     pub(crate) fn id(&self) -> NodeId {
         self.node.runtime().node()
     }
 
-    /// Takes the node down with all of its processes.
-    pub(crate) async fn lose(self) {
-        self.lose.await;
+    /// Crashes the node.
+    pub(crate) async fn crash(self) {
+        self.crash.await;
     }
 }
 
-const NEAR: NodeId = NodeId(1);
-const FAR: NodeId = NodeId(2);
+const LOCAL: NodeId = NodeId(1);
+const REMOTE: NodeId = NodeId(2);
 /// The note at which the other node crashes.
-const LOSE: &str = "lose the peer";
+const CRASH_NOTE: &str = "lose the peer";
 
 /// Runs a case on two nodes of one tokio executor with paused time.
 pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
@@ -77,17 +77,17 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
             let built = TokioRuntime::builder(node).local_network(&network).build();
             built.expect("a runtime without storage can be made")
         };
-        let (near, far) = (runtime(NEAR), runtime(FAR));
-        let near = RecordingRuntime::wrap(near, journal.clone());
-        let bench = Bench::new(near, journal.clone(), WAIT_LIMIT);
-        let node = Node::new(RecordingRuntime::wrap(far.clone(), Journal::default()));
+        let (local, remote) = (runtime(LOCAL), runtime(REMOTE));
+        let local = RecordingRuntime::wrap(local, journal.clone());
+        let bench = Bench::new(local, journal.clone(), WAIT_LIMIT);
+        let node = Node::new(RecordingRuntime::wrap(remote.clone(), Journal::default()));
         let lost = node.clone();
-        let lose = Box::pin(async move {
-            far.close().await;
+        let crash = Box::pin(async move {
+            remote.close().await;
             // Its processes die without notifying the other node.
             lost.stop(Duration::ZERO).await;
         });
-        case((bench.clone(), Peer { node, lose })).await;
+        case((bench.clone(), Peer { node, crash })).await;
         bench.finish().await
     });
     check_trace(&records);
@@ -97,9 +97,9 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
 pub(crate) fn in_simulation_with_a_peer(case: &Case<(Bench, Peer)>) {
     let crash = Episode {
         fault: Fault::Crash { wipe_disk: false },
-        target: Target::Node(FAR),
+        target: Target::Node(REMOTE),
         start: Start::On {
-            event: Trigger::Note(LOSE.into()),
+            event: Trigger::Note(CRASH_NOTE.into()),
             count: 1,
         },
         duration: None,
@@ -116,12 +116,12 @@ pub(crate) fn in_simulation_with_a_peer(case: &Case<(Bench, Peer)>) {
 }
 
 fn simulated_peer(world: World) -> Peer {
-    let far = world.node(FAR).expect("the peer is up");
+    let remote = world.node(REMOTE).expect("the peer is up");
     Peer {
         node: Node::new(RecordingRuntime::wrap(
-            far.runtime().clone(),
+            remote.runtime().clone(),
             Journal::default(),
         )),
-        lose: Box::pin(async move { world.note(LOSE) }),
+        crash: Box::pin(async move { world.note(CRASH_NOTE) }),
     }
 }

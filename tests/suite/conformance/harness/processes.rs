@@ -70,7 +70,7 @@ impl Bench {
         started.expect("the supervisor starts")
     }
 
-    /// The parent that a process was started by.
+    /// Returns the parent of a process.
     pub(crate) fn parent_of(&self, child: ProcessId) -> Option<ProcessId> {
         self.since(Mark::default(), |entries| {
             entries.iter().find_map(|entry| {
@@ -134,16 +134,16 @@ impl Bench {
     /// Returns the processes that are alive according to the journal.
     pub(crate) fn live_processes(&self) -> BTreeSet<ProcessId> {
         self.since(Mark::default(), |entries| {
-            let mut living = BTreeSet::new();
+            let mut live = BTreeSet::new();
             for entry in entries {
                 if let Event::Process(ProcessEvent::Spawned { process, .. }) = &entry.event {
-                    living.insert(*process);
+                    live.insert(*process);
                 }
                 if let Some((process, _)) = entry.exited() {
-                    living.remove(&process);
+                    live.remove(&process);
                 }
             }
-            living
+            live
         })
     }
 
@@ -151,11 +151,13 @@ impl Bench {
     pub(crate) fn exits(&self, mark: Mark) -> Vec<(ProcessId, ExitReason)> {
         self.since(mark, |entries| {
             let exits = entries.iter().filter_map(JournalEntry::exited);
-            exits.map(|(process, why)| (process, why.clone())).collect()
+            exits
+                .map(|(process, reason)| (process, reason.clone()))
+                .collect()
         })
     }
 
-    /// The incidents that were reported since `mark`.
+    /// Returns the incidents reported since `mark`.
     pub(crate) fn incidents(&self, mark: Mark) -> Vec<(Severity, String)> {
         self.since(mark, |entries| {
             let incidents = entries.iter().filter_map(|entry| {
@@ -170,7 +172,7 @@ impl Bench {
     }
 
     /// Returns the supervisors that observed a process's exit, with the reasons they saw.
-    pub(crate) fn observed_exits(&self, ended: ProcessId) -> Vec<(ProcessId, ExitReason)> {
+    pub(crate) fn observed_exits(&self, exited: ProcessId) -> Vec<(ProcessId, ExitReason)> {
         self.since(Mark::default(), |entries| {
             let supervision = entries.iter().filter_map(JournalEntry::supervision);
             let seen = supervision.filter_map(|event| {
@@ -183,7 +185,7 @@ impl Bench {
                 else {
                     return None;
                 };
-                (*process == ended).then(|| (*supervisor, reason.clone()))
+                (*process == exited).then(|| (*supervisor, reason.clone()))
             });
             seen.collect()
         })

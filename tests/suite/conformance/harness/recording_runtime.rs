@@ -1,4 +1,4 @@
-//! A runtime that writes down what core announces and hands everything on.
+//! A runtime wrapper that records events and tasks in a journal.
 
 use std::future::Future;
 use std::panic::Location;
@@ -14,9 +14,9 @@ use steadfast::runtime::{
 };
 
 use super::journal::Journal;
-use super::task::WatchedTask;
+use super::task::InstrumentedTask;
 
-/// The runtime of a world, with a journal beside it.
+/// A runtime that forwards every call, and records events and tasks.
 #[derive(Clone)]
 pub(crate) struct RecordingRuntime<R> {
     runtime: R,
@@ -62,10 +62,10 @@ impl<R: Runtime> Spawner for RecordingRuntime<R> {
         F: Future<Output = ()> + Send + 'static,
     {
         let (runtime, journal) = (self.runtime.clone(), self.journal.clone());
-        let place = Location::caller();
-        let mut task = WatchedTask::new(runtime, journal, name.clone(), place, task);
-        let watched = std::future::poll_fn(move |context| task.poll(context));
-        self.runtime.spawn(name, watched)
+        let location = Location::caller();
+        let mut task = InstrumentedTask::new(runtime, journal, name.clone(), location, task);
+        let instrumented = std::future::poll_fn(move |context| task.poll(context));
+        self.runtime.spawn(name, instrumented)
     }
 }
 

@@ -6,27 +6,27 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 pub(crate) struct SharedLog<T>(Arc<Mutex<Vec<T>>>);
 
 impl<T> SharedLog<T> {
-    /// Adds a line.
-    pub(crate) fn write(&self, line: T) {
-        self.lock().push(line);
+    /// Appends an entry.
+    pub(crate) fn write(&self, entry: T) {
+        self.lock().push(entry);
     }
 
-    /// How many lines there are.
+    /// Returns the number of entries.
     pub(crate) fn len(&self) -> usize {
         self.lock().len()
     }
 
-    /// Takes all lines out.
+    /// Removes and returns all entries.
     pub(crate) fn take(&self) -> Vec<T> {
         std::mem::take(&mut *self.lock())
     }
 
-    /// Takes the only line out.
+    /// Removes and returns the only entry.
     #[track_caller]
     pub(crate) fn take_one(&self) -> T {
-        let mut lines = self.take();
-        assert_eq!(lines.len(), 1, "one line was expected");
-        lines.remove(0)
+        let mut entries = self.take();
+        assert_eq!(entries.len(), 1, "expected exactly one entry");
+        entries.remove(0)
     }
 
     fn lock(&self) -> MutexGuard<'_, Vec<T>> {

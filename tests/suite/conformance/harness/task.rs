@@ -22,27 +22,27 @@ pub(crate) struct Tasks {
 }
 
 impl Tasks {
-    /// How often a task was polled so far.
+    /// Returns the number of task polls so far.
     pub(crate) fn polls(&self) -> u64 {
         self.polls.load(Ordering::Relaxed)
     }
 }
 
 /// An instrumented task.
-pub(crate) struct WatchedTask<R: Clock, F> {
+pub(crate) struct InstrumentedTask<R: Clock, F> {
     runtime: R,
     journal: Journal,
     id: TaskId,
     task: Option<Pin<Box<F>>>,
 }
 
-impl<R: Clock + Identity, F: Future<Output = ()>> WatchedTask<R, F> {
-    /// Watches a task that is about to be spawned.
+impl<R: Clock + Identity, F: Future<Output = ()>> InstrumentedTask<R, F> {
+    /// Wraps a task that is about to be spawned.
     pub(crate) fn new(
         runtime: R,
         journal: Journal,
         name: Label,
-        place: &Location<'_>,
+        location: &Location<'_>,
         task: F,
     ) -> Self {
         let tasks = journal.tasks();
@@ -57,7 +57,7 @@ impl<R: Clock + Identity, F: Future<Output = ()>> WatchedTask<R, F> {
             task: new,
             owner: (owner != 0).then(|| id(owner)),
             name,
-            place: format!("{}:{}", place.file(), place.line()).into(),
+            place: format!("{}:{}", location.file(), location.line()).into(),
         };
         journal.write_task(runtime.now(), spawned);
         Self {
@@ -69,7 +69,7 @@ impl<R: Clock + Identity, F: Future<Output = ()>> WatchedTask<R, F> {
     }
 }
 
-impl<R: Clock, F: Future<Output = ()>> WatchedTask<R, F> {
+impl<R: Clock, F: Future<Output = ()>> InstrumentedTask<R, F> {
     /// Polls the task.
     pub(crate) fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
         let Some(task) = &mut self.task else {
@@ -82,14 +82,14 @@ impl<R: Clock, F: Future<Output = ()>> WatchedTask<R, F> {
         let polled = task.as_mut().poll(context);
         tasks.polled.store(outer, Ordering::Relaxed);
         if polled.is_ready() {
-            self.over("returned");
+            self.record_exit("returned");
         }
         polled
     }
 }
 
-impl<R: Clock, F> WatchedTask<R, F> {
-    fn over(&mut self, end: &str) {
+impl<R: Clock, F> InstrumentedTask<R, F> {
+    fn record_exit(&mut self, end: &str) {
         if self.task.take().is_some() {
             let (task, end) = (self.id, end.into());
             let ended = TaskEvent::Ended { task, end };
@@ -98,8 +98,8 @@ impl<R: Clock, F> WatchedTask<R, F> {
     }
 }
 
-impl<R: Clock, F> Drop for WatchedTask<R, F> {
+impl<R: Clock, F> Drop for InstrumentedTask<R, F> {
     fn drop(&mut self) {
-        self.over("aborted");
+        self.record_exit("aborted");
     }
 }

@@ -145,7 +145,7 @@ impl History {
 }
 
 /// Waits until these nodes agree that they are the cluster.
-pub(super) async fn convergence(
+pub(super) async fn converge(
     world: &World,
     nodes: &[u32],
     limit: Duration,

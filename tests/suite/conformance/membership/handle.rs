@@ -11,7 +11,7 @@ use steadfast_sim::World;
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::TraceEvent;
 
-use super::fixture::{DRIVER, History, Views, converged, convergence};
+use super::fixture::{DRIVER, History, Views, converge, converged};
 use crate::conformance::harness::Cluster;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -51,7 +51,7 @@ fn driver_crash_loses_no_member_or_subscriber() {
         .length(20 * SECOND)
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
-            convergence(&world, &all, 2 * SECOND).await?;
+            converge(&world, &all, 2 * SECOND).await?;
             let membership = world.shared_state::<Views>().of(3).membership;
             let mut changes = membership.subscribe();
             let before = membership.members();
@@ -61,7 +61,7 @@ fn driver_crash_loses_no_member_or_subscriber() {
                     return Err("members were lost".to_owned());
                 }
                 world.sleep(2 * SECOND).await;
-                convergence(&world, &all, MILLISECOND).await?;
+                converge(&world, &all, MILLISECOND).await?;
             }
             let first = changes.try_next();
             if !matches!(first, Some(MemberChange::Snapshot { resync: false, .. })) {
@@ -106,7 +106,7 @@ fn driver_crash_does_not_undo_a_leave() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
@@ -114,9 +114,9 @@ fn driver_crash_does_not_undo_a_leave() {
                 .map_err(|error| error.to_string())?;
             kill_driver(&world, 3).await?;
             world.sleep(3 * SECOND).await;
-            convergence(&world, &[1, 2], MILLISECOND).await?;
+            converge(&world, &[1, 2], MILLISECOND).await?;
             leaver.join(NodeId(1)).map_err(|error| error.to_string())?;
-            convergence(&world, &[1, 2, 3], SECOND).await.map(drop)
+            converge(&world, &[1, 2, 3], SECOND).await.map(drop)
         });
     for seed in 0..10 {
         cluster.run(seed);
@@ -128,7 +128,7 @@ fn failed_leave_is_not_retried_by_the_next_driver() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             let view = world.shared_state::<Views>().of(3);
             let child = view.supervisor.which_child(DRIVER).await;
             let driver = child.ok().and_then(|child| child.process);
@@ -136,9 +136,9 @@ fn failed_leave_is_not_retried_by_the_next_driver() {
             let node = world.node(NodeId(3)).ok_or("the node is down")?;
             // Request a leave and kill the driver before it receives the request.
             let mut leaving = std::pin::pin!(view.membership.leave(SECOND));
-            let asked = std::future::poll_fn(|task| Poll::Ready(leaving.as_mut().poll(task)));
-            if asked.await.is_ready() {
-                return Err("nobody can have left yet".to_owned());
+            let first_poll = std::future::poll_fn(|task| Poll::Ready(leaving.as_mut().poll(task)));
+            if first_poll.await.is_ready() {
+                return Err("the leave completed too early".to_owned());
             }
             node.kill(driver);
             match leaving.await {
@@ -146,7 +146,7 @@ fn failed_leave_is_not_retried_by_the_next_driver() {
                 other => return Err(format!("{other:?}")),
             }
             world.sleep(3 * SECOND).await;
-            convergence(&world, &[1, 2, 3], MILLISECOND).await.map(drop)
+            converge(&world, &[1, 2, 3], MILLISECOND).await.map(drop)
         });
     for seed in 0..10 {
         cluster.run(seed);
@@ -164,7 +164,7 @@ fn unacknowledged_leave_returns_an_error() {
         )
         .length(10 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             world.sleep_until(3 * SECOND + MILLISECOND).await;
             let leaver = world.shared_state::<Views>().of(3).membership;
             match leaver.leave(100 * MILLISECOND).await {
@@ -192,7 +192,7 @@ fn lagging_subscriber_receives_a_new_snapshot() {
         )
         .length(10 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
             let membership = world.shared_state::<Views>().of(1).membership;
             let mut slow = membership.subscribe_with(2);
             let mut quick = membership.subscribe();
@@ -229,8 +229,8 @@ fn foreign_cluster_is_rejected_and_reported_once() {
         .length(10 * SECOND)
         .drive(|world| async move {
             world.sleep_until(5 * SECOND).await;
-            convergence(&world, &[1, 2, 3], MILLISECOND).await?;
-            convergence(&world, &[4], MILLISECOND).await?;
+            converge(&world, &[1, 2, 3], MILLISECOND).await?;
+            converge(&world, &[4], MILLISECOND).await?;
             let rejected = world
                 .shared_state::<Views>()
                 .of(1)
@@ -239,7 +239,7 @@ fn foreign_cluster_is_rejected_and_reported_once() {
                 .foreign;
             (rejected > 5)
                 .then_some(())
-                .ok_or(format!("{rejected} refused"))
+                .ok_or(format!("only {rejected} were rejected"))
         });
     for seed in 0..5 {
         let history = cluster.run(seed);
@@ -256,23 +256,23 @@ fn malformed_messages_are_counted_and_ignored() {
     let cluster = Cluster::membership(3)
         .length(10 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             let port = world.shared_state::<Views>().of(1).membership.config().port;
-            let stranger = world.node(NodeId(2)).ok_or("n2 is down")?;
+            let sender = world.node(NodeId(2)).ok_or("n2 is down")?;
             for len in 0..200_usize {
                 for first in [1, 2, 77] {
                     let mut garbage = vec![len as u8; len];
                     if let Some(byte) = garbage.first_mut() {
                         *byte = first;
                     }
-                    let sent = stranger.runtime().send(NodeId(1), port, garbage);
+                    let sent = sender.runtime().send(NodeId(1), port, garbage);
                     sent.map_err(|error| error.to_string())?;
                 }
-                stranger.runtime().sleep(MILLISECOND).await;
+                sender.runtime().sleep(MILLISECOND).await;
             }
             world.sleep(SECOND).await;
             let counts = world.shared_state::<Views>().of(1).membership.counts();
-            // Version 1 is ours. What is shorter than an envelope has no version at all.
+            // The current version is 1. A message shorter than the envelope has no version.
             let envelope = 13;
             let expected = (3 * envelope + 200 - envelope, 2 * (200 - envelope));
             if (counts.garbage, counts.other_version) != expected {
@@ -283,7 +283,7 @@ fn malformed_messages_are_counted_and_ignored() {
                 .ok_or_else(|| "the view has changed".to_owned())
         });
     let history = cluster.run(1);
-    // Two other versions, but each peer is reported only once until it uses ours.
+    // Two other versions, but each peer is reported only once until it uses the current one.
     assert!(incidents(&history, "n2 uses unsupported version") >= 1);
     let downs = history
         .observations()
@@ -319,13 +319,13 @@ fn graceful_shutdown_is_seen_as_a_leave() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             let supervisor = world.shared_state::<Views>().of(3).supervisor;
             supervisor
                 .stop(5 * SECOND)
                 .await
                 .map_err(|error| error.to_string())?;
-            convergence(&world, &[1, 2], SECOND).await.map(drop)
+            converge(&world, &[1, 2], SECOND).await.map(drop)
         });
     for seed in 0..10 {
         let observations = cluster.run(seed).observations();

@@ -24,7 +24,7 @@ struct TestNode {
 impl TestNode {
     async fn start(builder: TokioBuilder, incarnation: u32, config: MembershipConfig) -> Self {
         let incidents = Arc::<Mutex<Vec<String>>>::default();
-        let noted = incidents.clone();
+        let recorded = incidents.clone();
         let builder = builder.incarnation(Incarnation(incarnation));
         let builder = builder.observer(move |event| {
             let what = if let Event::Failure(FailureEvent::Incident { what, .. }) = event {
@@ -34,7 +34,7 @@ impl TestNode {
             } else {
                 return;
             };
-            noted.lock().expect("no holder panics").push(what);
+            recorded.lock().expect("no holder panics").push(what);
         });
         let node = Node::new(builder.build().expect("a runtime without storage"));
         let membership = Membership::new(node.runtime(), config).expect("it is valid");
@@ -48,8 +48,8 @@ impl TestNode {
         }
     }
 
-    /// Waits until it sees this incarnation of a node, or none.
-    async fn sees(&self, node: u32, incarnation: Option<u32>) {
+    /// Waits until this node sees the given incarnation of `node`, or none.
+    async fn wait_for_member(&self, node: u32, incarnation: Option<u32>) {
         let clock = self.node.runtime();
         let started_at = clock.now();
         let expected = incarnation.map(Incarnation);
@@ -64,7 +64,7 @@ impl TestNode {
     }
 
     /// Asserts that no process exited and few incidents were reported, then stops the node.
-    async fn end(self) {
+    async fn finish(self) {
         assert_eq!(self.reported("has ended"), Vec::<String>::new());
         assert!(self.reported("").len() <= 4, "{:#?}", self.reported(""));
         self.node.stop(LIMIT).await;
@@ -79,7 +79,7 @@ impl TestNode {
     }
 }
 
-/// A node of two comes back under a lower number, after it has left or crashed.
+/// Restarts one of two nodes with a lower incarnation, after it left or crashed.
 fn rejoins_with_lower_incarnation(leaves: bool) {
     paused_executor().block_on(async {
         let network = LocalNetwork::new();
@@ -90,13 +90,13 @@ fn rejoins_with_lower_incarnation(leaves: bool) {
         };
         let one = start(1, 500).await;
         let two = start(2, 100_000).await;
-        one.sees(2, Some(100_000)).await;
-        two.sees(1, Some(500)).await;
+        one.wait_for_member(2, Some(100_000)).await;
+        two.wait_for_member(1, Some(500)).await;
         assert!(two.node.stop(LIMIT).await);
         drop(two);
         let again = start(2, 85_600).await;
-        one.sees(2, Some(85_600)).await;
-        again.sees(1, Some(500)).await;
+        one.wait_for_member(2, Some(85_600)).await;
+        again.wait_for_member(1, Some(500)).await;
         one.node.runtime().sleep(LIMIT).await;
         assert!(one.membership.is_up(NodeId(2)) && again.membership.is_up(NodeId(1)));
         // Both nodes report it, with both numbers and the remedy.
@@ -113,8 +113,8 @@ fn rejoins_with_lower_incarnation(leaves: bool) {
         assert!(again.node.stop(LIMIT).await);
         drop(again);
         let later = start(2, 100_001).await;
-        one.sees(2, Some(100_001)).await;
-        later.sees(1, Some(500)).await;
+        one.wait_for_member(2, Some(100_001)).await;
+        later.wait_for_member(1, Some(500)).await;
         assert_eq!(one.reported(warning).len(), 1, "{:#?}", one.reported(""));
     });
 }
@@ -129,13 +129,13 @@ fn crashed_node_rejoins_with_a_lower_incarnation() {
     rejoins_with_lower_incarnation(false);
 }
 
-fn over_tcp<F: Future<Output = ()>>(expected: impl FnOnce() -> F) {
+fn over_tcp<F: Future<Output = ()>>(test: impl FnOnce() -> F) {
     let executor = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
         .expect("an executor");
-    executor.block_on(expected());
+    executor.block_on(test());
 }
 
 async fn bind() -> TcpNetwork {
@@ -143,7 +143,7 @@ async fn bind() -> TcpNetwork {
     TcpNetwork::bind(any).await.expect("a free port")
 }
 
-/// Starts a node that reaches these by their addresses.
+/// Starts a node that connects to `peers` over TCP.
 async fn start(
     node: u32,
     network: TcpNetwork,
@@ -175,14 +175,14 @@ fn duplicate_node_id_does_not_displace_a_live_member() {
         let three = start(3, third, 30, peers).await;
         for test_node in [&one, &real, &three] {
             for (node, incarnation) in [(1, 10), (2, 20), (3, 30)] {
-                test_node.sees(node, Some(incarnation)).await;
+                test_node.wait_for_member(node, Some(incarnation)).await;
             }
         }
         // A later incarnation would replace an earlier one only if that were gone.
         let duplicate = start(2, fourth, 21, peers).await;
         one.node.runtime().sleep(Duration::from_secs(3)).await;
         for test_node in [&one, &three] {
-            test_node.sees(2, Some(20)).await;
+            test_node.wait_for_member(2, Some(20)).await;
             assert_eq!(test_node.reported("replaced"), Vec::<String>::new());
         }
         assert_eq!(real.reported("replaced"), Vec::<String>::new());
@@ -190,7 +190,7 @@ fn duplicate_node_id_does_not_displace_a_live_member() {
             assert_eq!(duplicate.membership.incarnation_of(NodeId(node)), None);
         }
         for test_node in [one, real, three, duplicate] {
-            test_node.end().await;
+            test_node.finish().await;
         }
     });
 }

@@ -8,7 +8,7 @@ use steadfast::membership::MemberChange;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
-use super::fixture::{Observation, Views, convergence};
+use super::fixture::{Observation, Views, converge};
 use crate::conformance::harness::Cluster;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -41,7 +41,7 @@ fn observations_of(
     let mut events: BTreeMap<NodeId, Vec<String>> = BTreeMap::new();
     for observation in observations
         .iter()
-        .filter(|events| (from..until).contains(&events.at))
+        .filter(|it| (from..until).contains(&it.at))
     {
         if let Some((word, about, incarnation)) = about(&observation.event)
             && about == NodeId(node)
@@ -58,7 +58,7 @@ fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
         .iter()
         .filter(|observation| observation.at < until);
     let words = early.filter_map(|observation| about(&observation.event));
-    words.filter(|(events, _, _)| *events == word).count()
+    words.filter(|(kind, _, _)| *kind == word).count()
 }
 
 #[test]
@@ -73,9 +73,9 @@ fn live_suspect_refutes_before_it_is_declared_down() {
         )
         .length(end)
         .drive(|world| async move {
-            convergence(&world, &ALL, 2 * SECOND).await?;
+            converge(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(6 * SECOND).await;
-            convergence(&world, &ALL, MILLISECOND).await.map(drop)
+            converge(&world, &ALL, MILLISECOND).await.map(drop)
         });
     let mut suspected = 0;
     for seed in 0..SEEDS {
@@ -102,11 +102,11 @@ fn member_falsely_declared_down_rejoins_automatically() {
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(5 * SECOND))
         .length(20 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &ALL, 2 * SECOND).await?;
+            converge(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(7 * SECOND).await;
-            convergence(&world, &[1, 2, 4, 5], MILLISECOND).await?;
+            converge(&world, &[1, 2, 4, 5], MILLISECOND).await?;
             world.sleep_until(8 * SECOND).await;
-            convergence(&world, &ALL, 5 * SECOND).await.map(drop)
+            converge(&world, &ALL, 5 * SECOND).await.map(drop)
         });
     for seed in 0..SEEDS {
         let observations = cluster.run(seed).observations();
@@ -122,7 +122,7 @@ fn member_falsely_declared_down_rejoins_automatically() {
         for observer in [1, 2, 4, 5] {
             let events: Vec<_> = events[&NodeId(observer)]
                 .iter()
-                .filter(|events| !events.starts_with("suspected") && !events.starts_with("refuted"))
+                .filter(|it| !it.starts_with("suspected") && !it.starts_with("refuted"))
                 .collect();
             // Its incarnation is the same: it never restarted.
             assert_eq!(
@@ -143,9 +143,9 @@ fn restarted_member_replaces_its_old_incarnation() {
             .fault(crash, Target::Node(NodeId(3)), 3 * SECOND, Some(outage))
             .length(20 * SECOND)
             .drive(move |world| async move {
-                convergence(&world, &ALL, 2 * SECOND).await?;
+                converge(&world, &ALL, 2 * SECOND).await?;
                 world.sleep_until(back + MILLISECOND).await;
-                convergence(&world, &ALL, SECOND).await.map(drop)
+                converge(&world, &ALL, SECOND).await.map(drop)
             });
         for seed in 0..SEEDS {
             let observations = cluster.run(seed).observations();
@@ -153,7 +153,7 @@ fn restarted_member_replaces_its_old_incarnation() {
             for observer in [1, 2, 4, 5] {
                 let events: Vec<_> = events[&NodeId(observer)]
                     .iter()
-                    .filter(|events| *events != "suspected 1" && *events != "refuted 1")
+                    .filter(|it| *it != "suspected 1" && *it != "refuted 1")
                     .collect();
                 assert_eq!(
                     events,
@@ -170,16 +170,16 @@ fn graceful_leave_is_seen_without_suspicion() {
     let cluster = Cluster::membership(5)
         .length(12 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &ALL, 2 * SECOND).await?;
+            converge(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(3 * SECOND).await;
             let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
                 .map_err(|error| error.to_string())?;
-            convergence(&world, &[1, 2, 4, 5], SECOND).await?;
+            converge(&world, &[1, 2, 4, 5], SECOND).await?;
             if !leaver.members().is_empty() || leaver.is_up(NodeId(3)) {
-                return Err("who has left is not out".to_owned());
+                return Err("the node that left is still a member".to_owned());
             }
             Ok(())
         });
@@ -197,17 +197,17 @@ fn member_can_rejoin_after_leaving() {
     let cluster = Cluster::membership(3)
         .length(8 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             let leaver = world.shared_state::<Views>().of(3).membership;
             leaver
                 .leave(SECOND)
                 .await
                 .map_err(|error| error.to_string())?;
-            convergence(&world, &[1, 2], SECOND).await?;
+            converge(&world, &[1, 2], SECOND).await?;
             world.sleep(2 * SECOND).await;
-            convergence(&world, &[1, 2], MILLISECOND).await?;
+            converge(&world, &[1, 2], MILLISECOND).await?;
             leaver.join(NodeId(2)).map_err(|error| error.to_string())?;
-            convergence(&world, &[1, 2, 3], SECOND).await.map(drop)
+            converge(&world, &[1, 2, 3], SECOND).await.map(drop)
         });
     for seed in 0..SEEDS {
         cluster.run(seed);
@@ -220,7 +220,7 @@ fn member_changes_are_delivered_in_order() {
         .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(4 * SECOND))
         .length(12 * SECOND)
         .drive(|world| async move {
-            convergence(&world, &[1, 2, 3], 2 * SECOND).await?;
+            converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             let membership = world.shared_state::<Views>().of(1).membership;
             let mut changes = membership.subscribe();
             world.sleep_until(11 * SECOND).await;
@@ -245,7 +245,7 @@ fn member_changes_are_delivered_in_order() {
             else {
                 return Err(format!("{rest:?}"));
             };
-            let orderly = suspicions.iter().enumerate().all(|(index, change)| {
+            let alternate = suspicions.iter().enumerate().all(|(index, change)| {
                 *change
                     == if index % 2 == 0 {
                         MemberChange::Suspected(member)
@@ -253,7 +253,7 @@ fn member_changes_are_delivered_in_order() {
                         MemberChange::Refuted(member)
                     }
             });
-            if (*down, *up, orderly) == (member, member, true) {
+            if (*down, *up, alternate) == (member, member, true) {
                 Ok(())
             } else {
                 Err(format!("{rest:?}"))

@@ -1,5 +1,5 @@
-//! Cases of membership that need no fault of the network, on tokio: three nodes on one
-//! executor, with time that moves only when nothing can run.
+//! Membership cases without network faults, on tokio: three nodes on one executor with
+//! paused time.
 
 use std::time::Duration;
 
@@ -44,8 +44,8 @@ impl TestNode {
         }
     }
 
-    /// Waits until it sees this incarnation of a node, or none.
-    async fn sees(&self, node: u32, incarnation: Option<u32>) -> Duration {
+    /// Waits until this node sees the given incarnation of `node`, or none.
+    async fn wait_for_member(&self, node: u32, incarnation: Option<u32>) -> Duration {
         let clock = self.node.runtime();
         let started_at = clock.now();
         let expected = incarnation.map(Incarnation);
@@ -68,7 +68,7 @@ async fn trio(network: &LocalNetwork) -> [TestNode; 3] {
     ];
     for test_node in &test_nodes {
         for node in 1..=3 {
-            test_node.sees(node, Some(1)).await;
+            test_node.wait_for_member(node, Some(1)).await;
         }
     }
     test_nodes
@@ -100,9 +100,9 @@ fn restarted_member_replaces_its_old_incarnation() {
         assert!(three.node.stop(LIMIT).await);
         drop(three);
         let again = TestNode::start(&network, 3, 2).await;
-        one.sees(3, Some(2)).await;
-        two.sees(3, Some(2)).await;
-        again.sees(1, Some(1)).await;
+        one.wait_for_member(3, Some(2)).await;
+        two.wait_for_member(3, Some(2)).await;
+        again.wait_for_member(1, Some(1)).await;
         // Late gossip about the old incarnation has no effect.
         one.node.runtime().sleep(SECOND * 10).await;
         let mut changes = received(&mut changes);
@@ -118,13 +118,13 @@ fn graceful_leave_is_seen_without_suspicion() {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         three.membership.leave(SECOND).await.expect("it is heard");
-        assert!(one.sees(3, None).await < SECOND);
-        assert!(two.sees(3, None).await < SECOND);
+        assert!(one.wait_for_member(3, None).await < SECOND);
+        assert!(two.wait_for_member(3, None).await < SECOND);
         one.node.runtime().sleep(SECOND * 5).await;
         assert_eq!(received(&mut changes), [MemberChange::Left(third(1))]);
         // It can join again.
         three.membership.join(NodeId(1)).expect("it has left");
-        one.sees(3, Some(1)).await;
+        one.wait_for_member(3, Some(1)).await;
     });
 }
 
@@ -135,10 +135,10 @@ fn member_changes_are_delivered_in_order() {
         let mut changes = one.membership.subscribe();
         let stopped = three.top.terminate_child(DRIVER).await;
         stopped.expect("it runs");
-        one.sees(3, None).await;
+        one.wait_for_member(3, None).await;
         let started = three.top.restart_child(DRIVER).await;
         started.expect("it may");
-        one.sees(3, Some(1)).await;
+        one.wait_for_member(3, Some(1)).await;
         let expected = [
             MemberChange::Suspected(third(1)),
             MemberChange::Down(third(1)),

@@ -8,7 +8,7 @@ use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{Fault, Target};
 
-use super::fixture::{Observation, convergence};
+use super::fixture::{Observation, converge};
 use crate::conformance::harness::Cluster;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -42,11 +42,11 @@ fn indirect_probes_bridge_a_cut_link() {
             .length(end)
             .drive(move |world| async move {
                 let all: Vec<_> = (1..=size).collect();
-                convergence(&world, &all, 2 * SECOND).await.map(drop)
+                converge(&world, &all, 2 * SECOND).await.map(drop)
             });
         for seed in 0..20 {
             let observations = cluster.run(seed).observations();
-            let doubted = observations.iter().filter(|observation| {
+            let suspicions = observations.iter().filter(|observation| {
                 let event = &observation.event;
                 observation.at < end
                     && (matches!(event, MembershipEvent::MemberSuspected { .. })
@@ -54,7 +54,7 @@ fn indirect_probes_bridge_a_cut_link() {
             });
             // Two nodes have no third node for an indirect probe.
             assert_eq!(
-                doubted.count() > 0,
+                suspicions.count() > 0,
                 size == 2,
                 "seed {seed}: {observations:#?}"
             );
@@ -71,7 +71,7 @@ fn members_reconnect_after_a_long_partition() {
     ];
     for (left, right) in splits {
         let size = (left.len() + right.len()) as u32;
-        let apart = Target::Between {
+        let partition = Target::Between {
             left: left.clone(),
             right: right.clone(),
         };
@@ -80,22 +80,22 @@ fn members_reconnect_after_a_long_partition() {
                 // `n1` is the only seed node, and has no seed itself.
                 MembershipConfig::fast("test").seeds((node.0 > 1).then_some(NodeId(1)))
             })
-            .fault(CUT, apart, 3 * SECOND, Some(120 * SECOND))
+            .fault(CUT, partition, 3 * SECOND, Some(120 * SECOND))
             .length(140 * SECOND)
             .drive(move |world| {
                 let numbers = |nodes: &[NodeId]| nodes.iter().map(|node| node.0).collect();
                 let sides: [Vec<u32>; 2] = [numbers(&left), numbers(&right)];
                 async move {
                     let all: Vec<_> = (1..=size).collect();
-                    convergence(&world, &all, 2 * SECOND).await?;
+                    converge(&world, &all, 2 * SECOND).await?;
                     world.sleep_until(60 * SECOND).await;
                     for side in &sides {
-                        convergence(&world, side, MILLISECOND).await?;
+                        converge(&world, side, MILLISECOND).await?;
                     }
                     world.sleep_until(123 * SECOND).await;
-                    convergence(&world, &all, 10 * SECOND).await?;
+                    converge(&world, &all, 10 * SECOND).await?;
                     world.sleep_until(139 * SECOND).await;
-                    convergence(&world, &all, MILLISECOND).await.map(drop)
+                    converge(&world, &all, MILLISECOND).await.map(drop)
                 }
             });
         for seed in 0..10 {
@@ -106,18 +106,18 @@ fn members_reconnect_after_a_long_partition() {
 
 #[test]
 fn members_reconnect_after_a_one_way_partition() {
-    let deaf = Target::OneWay {
+    let one_way = Target::OneWay {
         from: nodes(1..=2),
         to: nodes(3..=5),
     };
     let cluster = Cluster::membership(5)
-        .fault(CUT, deaf, 3 * SECOND, Some(20 * SECOND))
+        .fault(CUT, one_way, 3 * SECOND, Some(20 * SECOND))
         .length(40 * SECOND)
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
-            convergence(&world, &all, 2 * SECOND).await?;
+            converge(&world, &all, 2 * SECOND).await?;
             world.sleep_until(23 * SECOND).await;
-            convergence(&world, &all, 10 * SECOND).await.map(drop)
+            converge(&world, &all, 10 * SECOND).await.map(drop)
         });
     for seed in 0..20 {
         cluster.run(seed);
@@ -127,7 +127,7 @@ fn members_reconnect_after_a_one_way_partition() {
 #[test]
 fn lossy_network_detects_a_crash_without_false_positives() {
     for (size, seeds) in [(10, 5), (40, 2), (100, 1)] {
-        let dies = 30 * SECOND;
+        let crash_time = 30 * SECOND;
         let cluster = Cluster::membership(size)
             .fault(
                 Fault::Drop { probability: 0.05 },
@@ -138,13 +138,17 @@ fn lossy_network_detects_a_crash_without_false_positives() {
             .fault(
                 Fault::Crash { wipe_disk: false },
                 Target::Node(NodeId(2)),
-                dies,
+                crash_time,
                 None,
             )
             .length(45 * SECOND);
         for seed in 0..seeds {
             let observations = cluster.run(seed).observations();
-            assert_eq!(downs(&observations, dies), 0, "{size} nodes, seed {seed}");
+            assert_eq!(
+                downs(&observations, crash_time),
+                0,
+                "{size} nodes, seed {seed}"
+            );
             let mut seen = BTreeMap::new();
             for observation in observations
                 .iter()
@@ -152,7 +156,7 @@ fn lossy_network_detects_a_crash_without_false_positives() {
             {
                 if let MembershipEvent::MemberDown { member } = observation.event {
                     assert_eq!(member.node, NodeId(2), "seed {seed}: {observation:?}");
-                    seen.insert(observation.observer, observation.at - dies);
+                    seen.insert(observation.observer, observation.at - crash_time);
                 }
             }
             assert_eq!(seen.len(), size as usize - 1, "{size} nodes, seed {seed}");
@@ -196,7 +200,7 @@ fn false_positives_are_rare_under_message_loss() {
     let [(suspected, dead), (often_suspected, often_dead)] = counts;
     assert!(
         suspected > 20 && often_suspected > 200,
-        "the network was good"
+        "message loss caused too few suspicions"
     );
     assert!(dead == 0 && often_dead <= 4, "{counts:?}");
 }

@@ -8,12 +8,12 @@ use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{NetEvent, TraceEvent};
 
-use super::fixture::{History, convergence};
+use super::fixture::{History, converge};
 use crate::conformance::harness::Cluster;
 
 const SECOND: Duration = Duration::from_secs(1);
 
-/// How many messages each node sent in each second.
+/// Counts the messages that each node sent in each second.
 fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
     let mut sends = BTreeMap::new();
     for record in history.trace() {
@@ -32,14 +32,14 @@ fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
 fn idle_message_rate_is_independent_of_cluster_size() {
     let config = MembershipConfig::fast("test");
     // Per period: a probe and its ack, and a member request and its response.
-    let at_rest =
+    let idle_rate =
         2.0 / config.probe_period.as_secs_f64() + 2.0 / config.announce_period.as_secs_f64();
     for size in [10, 20, 40, 100] {
         let history = Cluster::membership(size)
             .length(35 * SECOND)
             .drive(move |world| async move {
                 let all: Vec<_> = (1..=size).collect();
-                convergence(&world, &all, 10 * SECOND).await.map(drop)
+                converge(&world, &all, 10 * SECOND).await.map(drop)
             })
             .run(u64::from(size));
         let sends = sends(&history);
@@ -59,10 +59,10 @@ fn idle_message_rate_is_independent_of_cluster_size() {
         let burst = all.iter().flatten().max().copied().unwrap_or(0);
         let start = sends.values().max().copied().unwrap_or(0);
         assert!(
-            (0.9 * at_rest..1.1 * at_rest).contains(&mean),
-            "{mean} of {at_rest}"
+            (0.9 * idle_rate..1.1 * idle_rate).contains(&mean),
+            "{mean} of {idle_rate}"
         );
-        assert!(busiest < 1.5 * at_rest, "{busiest} of {at_rest}");
+        assert!(busiest < 1.5 * idle_rate, "{busiest} of {idle_rate}");
         assert!(burst < 30, "{burst}");
         // Even startup stays within one second's rate limit plus the burst allowance.
         assert!(
@@ -89,7 +89,7 @@ fn cluster_converges_within_a_tight_rate_limit() {
         .length(40 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=10).collect();
-            convergence(&world, &all, 20 * SECOND).await.map(drop)
+            converge(&world, &all, 20 * SECOND).await.map(drop)
         })
         .run(1);
     for ((node, second), sends) in sends(&history).into_iter().filter(|((_, at), _)| *at < 39) {
@@ -108,7 +108,7 @@ fn cluster_converges_within_the_message_size_limit() {
         .length(30 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=40).collect();
-            convergence(&world, &all, 20 * SECOND).await.map(drop)
+            converge(&world, &all, 20 * SECOND).await.map(drop)
         })
         .run(1);
     let mut longest = 0;

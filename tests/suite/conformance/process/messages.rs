@@ -34,9 +34,9 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// A message for the process under test.
-enum Order {
+enum Request {
     Work(u32),
-    Ask(Reply<u32>),
+    Call(Reply<u32>),
 }
 
 /// Works for a second, then records every message and signal.
@@ -73,8 +73,8 @@ async fn record_inputs(
     }
 }
 
-/// A process that is busy for a second and by then has messages, notices and a
-/// request to stop, in this order of arrival.
+/// Starts a process that is busy for a second, and queues messages, signals and an exit
+/// request for it, in this order.
 async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address<u32>>) {
     let target = bench.start(ProcessSpec::new("target"), |context| {
         bench
@@ -129,7 +129,7 @@ async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
     let started_at = bench.now();
     bench.node().kill(receiver);
     assert_eq!(bench.exit_of(receiver).await, ExitReason::Killed);
-    // Neither the work at hand nor anything queued holds it up.
+    // Neither the current work nor the queue delays the kill.
     assert!(bench.now().since(started_at) < STEP);
     assert_eq!(seen.len(), 0);
 }
@@ -151,10 +151,10 @@ async fn exit_request_does_not_interrupt_current_work(bench: Bench) {
     assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
 }
 
-/// Handles one order per second until it receives an exit request, then drains its mailbox.
+/// Handles one request per second until it receives an exit request, then drains its mailbox.
 async fn drain(
     context: Context,
-    addresses: SharedLog<Address<Order>>,
+    addresses: SharedLog<Address<Request>>,
     handled: SharedLog<u32>,
 ) -> ExitReason {
     let (address, mut mailbox) = context.mailbox(3, FullPolicy::Wait);
@@ -162,13 +162,15 @@ async fn drain(
     let mut reason = ExitReason::Normal;
     loop {
         match context.next(&mut mailbox).await {
-            Next::Message(Order::Work(number)) => {
+            Next::Message(Request::Work(number)) => {
                 context.runtime().sleep(SECOND).await;
                 handled.write(number);
             }
-            Next::Message(Order::Ask(reply)) => reply.answer(7),
-            Next::Signal(Signal::Exit { reason: asked, .. }) => {
-                reason = asked;
+            Next::Message(Request::Call(reply)) => reply.answer(7),
+            Next::Signal(Signal::Exit {
+                reason: requested, ..
+            }) => {
+                reason = requested;
                 mailbox.close();
             }
             Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
@@ -188,37 +190,40 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
     bench.settle().await;
-    let address: Address<Order> = addresses.take_one();
+    let address: Address<Request> = addresses.take_one();
     let limit = 5 * SECOND;
     let result = address
-        .call(bench.node().runtime(), limit, Order::Ask)
+        .call(bench.node().runtime(), limit, Request::Call)
         .await;
     assert!(matches!(result, Ok(7)), "{result:?}");
 
     // One is being handled, three are queued, and one waits for room.
     for number in 1..=4 {
-        address.send(Order::Work(number)).await.expect("it is open");
+        address
+            .send(Request::Work(number))
+            .await
+            .expect("it is open");
     }
     let (waiting, rejected) = (address.clone(), SharedLog::default());
     let writer = rejected.clone();
     let sender = bench.start(ProcessSpec::new("sender"), |_| async move {
-        writer.write(waiting.send(Order::Work(5)).await);
+        writer.write(waiting.send(Request::Work(5)).await);
     });
     bench.sleep(SECOND / 2).await;
     let mark = bench.mark();
     assert_eq!(rejected.len(), 0);
     bench.node().exit(child_of(&bench), &ExitReason::SHUTDOWN);
 
-    // The request is seen when the work at hand is done.
+    // The child sees the exit request after its current message.
     bench.exit_of(sender).await;
     let sent = rejected.take_one();
-    assert!(matches!(sent, Err(DeliveryError::Closed(Order::Work(5)))));
-    let late = address.try_send(Order::Work(6));
-    assert!(matches!(late, Err(DeliveryError::Closed(Order::Work(6)))));
+    assert!(matches!(sent, Err(DeliveryError::Closed(Request::Work(5)))));
+    let late = address.try_send(Request::Work(6));
+    assert!(matches!(late, Err(DeliveryError::Closed(Request::Work(6)))));
     let late = address
-        .call(bench.node().runtime(), limit, Order::Ask)
+        .call(bench.node().runtime(), limit, Request::Call)
         .await;
-    assert!(matches!(late, Err(CallError::Closed(Order::Ask(_)))));
+    assert!(matches!(late, Err(CallError::Closed(Request::Call(_)))));
     assert!(address.is_closed());
     assert_eq!(handled.take(), [1]);
     bench
@@ -227,7 +232,7 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     assert_eq!(handled.take(), [2, 3, 4]);
 }
 
-/// The process of the only child that runs.
+/// Returns the process of the child `a`.
 fn child_of(bench: &Bench) -> ProcessId {
     let living = bench.live_processes();
     let child = living.into_iter().find(|process| {
@@ -239,17 +244,17 @@ fn child_of(bench: &Bench) -> ProcessId {
 
 /// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
 /// it forever.
-fn handler(orders: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -> ChildSpec {
-    let (orders, handled) = (Arc::new(orders), handled.clone());
+fn handler(messages: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>) -> ChildSpec {
+    let (messages, handled) = (Arc::new(messages), handled.clone());
     ChildSpec::worker("a", move |context: Context| {
-        let (orders, handled) = (orders.clone(), handled.clone());
+        let (messages, handled) = (messages.clone(), handled.clone());
         async move {
-            let mut mailbox = orders.lend(&context)?;
-            while let Some(order) = mailbox.receive().await {
-                match order {
+            let mut mailbox = messages.lend(&context)?;
+            while let Some(message) = mailbox.receive().await {
+                match message {
                     13 => panic!("poison"),
                     100 => std::future::pending().await,
-                    order => handled.write((context.id(), order)),
+                    message => handled.write((context.id(), message)),
                 }
             }
             Ok::<_, ExitReason>(())
@@ -264,25 +269,25 @@ async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Ben
         Strategy::RestForOne,
     ] {
         let handled = SharedLog::default();
-        let orders = DurableMailbox::new(16, FullPolicy::Reject);
-        let address = orders.address();
+        let messages = DurableMailbox::new(16, FullPolicy::Reject);
+        let address = messages.address();
         let spec = SupervisorSpec::new(strategy)
             .intensity(100, LONG)
-            .child(handler(orders, &handled))
+            .child(handler(messages, &handled))
             .child(bench.worker("b"));
         let top = bench.supervise(spec).await;
         bench.settle().await;
         let first = child_of(&bench);
-        for order in [1, 2, 13, 4, 13, 6] {
-            address.try_send(order).expect("there is room");
+        for message in [1, 2, 13, 4, 13, 6] {
+            address.try_send(message).expect("there is room");
         }
         bench.settle().await;
         address.try_send(7).expect("there is room");
         bench.settle().await;
         let lines = handled.take();
-        let orders: Vec<_> = lines.iter().map(|(_, order)| *order).collect();
-        assert_eq!(orders, [1, 2, 4, 6, 7]);
-        // Three incarnations: each poisonous message ended one.
+        let messages: Vec<_> = lines.iter().map(|(_, message)| *message).collect();
+        assert_eq!(messages, [1, 2, 4, 6, 7]);
+        // Each poison message crashed one of the three processes.
         let (second, third) = (lines[2].0, lines[3].0);
         let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
         assert_eq!(by, [first, first, second, third, third]);
@@ -293,12 +298,12 @@ async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Ben
 
 async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: Bench) {
     let handled = SharedLog::default();
-    let orders = DurableMailbox::new(16, FullPolicy::Reject);
-    let address = orders.address();
+    let messages = DurableMailbox::new(16, FullPolicy::Reject);
+    let address = messages.address();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
         .backoff(LONG_BACKOFF)
-        .child(handler(orders, &handled));
+        .child(handler(messages, &handled));
     let top = bench.supervise(spec).await;
     bench.settle().await;
     let first = child_of(&bench);
@@ -325,11 +330,11 @@ fn durable(undelivered: &SharedLog<Vec<u32>>) -> DurableMailbox<u32> {
 
 async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench: Bench) {
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
-    let orders = durable(&undelivered);
-    let address = orders.address();
+    let messages = durable(&undelivered);
+    let address = messages.address();
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1, LONG)
-        .child(handler(orders, &handled));
+        .child(handler(messages, &handled));
     let top = bench.supervise(spec).await;
     address.try_send(13).expect("there is room");
     address.try_send(1).expect("there is room");
@@ -338,8 +343,8 @@ async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench:
     assert_eq!(handled.take().len(), 1);
     assert_eq!(undelivered.len(), 0);
 
-    for order in [13, 2, 3] {
-        address.try_send(order).expect("there is room");
+    for message in [13, 2, 3] {
+        address.try_send(message).expect("there is room");
     }
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
@@ -354,18 +359,18 @@ async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench:
 
 async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench: Bench) {
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
-    let orders = durable(&undelivered);
-    let address = orders.address();
+    let messages = durable(&undelivered);
+    let address = messages.address();
     let limit = RestartLimit {
         intensity: 0,
         period: LONG,
     };
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)
-        .child(handler(orders, &handled).limit(limit));
+        .child(handler(messages, &handled).limit(limit));
     let top = bench.supervise(spec).await;
-    for order in [13, 1, 13, 2] {
-        address.try_send(order).expect("there is room");
+    for message in [13, 1, 13, 2] {
+        address.try_send(message).expect("there is room");
     }
     bench.settle().await;
     // It can still be restarted, so no messages are discarded.
@@ -383,13 +388,13 @@ async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench
 
 async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: Bench) {
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
-    let orders = durable(&undelivered);
-    let address = orders.address();
-    let child = handler(orders, &handled).restart(Restart::Temporary);
+    let messages = durable(&undelivered);
+    let address = messages.address();
+    let child = handler(messages, &handled).restart(Restart::Temporary);
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
     let top = bench.supervise(spec).await;
-    for order in [1, 13, 2] {
-        address.try_send(order).expect("there is room");
+    for message in [1, 13, 2] {
+        address.try_send(message).expect("there is room");
     }
     bench
         .assert_log(

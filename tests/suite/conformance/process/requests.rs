@@ -23,9 +23,9 @@ const RESPONSES: Port = Port(1);
 const REQUESTS: Port = Port(2);
 
 /// Starts a process on the peer that records requests and never responds.
-fn silent(peer: &Peer) -> SharedLog<Vec<u8>> {
-    let taken = SharedLog::default();
-    let writer = taken.clone();
+fn start_silent_responder(peer: &Peer) -> SharedLog<Vec<u8>> {
+    let requests = SharedLog::default();
+    let writer = requests.clone();
     let started = peer
         .node
         .start(ProcessSpec::new("silent"), |context| async move {
@@ -39,7 +39,7 @@ fn silent(peer: &Peer) -> SharedLog<Vec<u8>> {
             }
         });
     started.expect("the peer takes processes");
-    taken
+    requests
 }
 
 fn limits() -> RequestLimits {
@@ -57,7 +57,11 @@ fn assert_detected(result: &Response, expected: RequestError, lost: Timestamp) {
 }
 
 async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Peer) {
-    let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
+    let (requests, results, id) = (
+        start_silent_responder(&peer),
+        SharedLog::<Response>::default(),
+        peer.id(),
+    );
     bench.settle().await;
     let writer = results.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
@@ -65,14 +69,14 @@ async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Pee
         let requester = Requester::open(runtime, RESPONSES, limits()).expect("the port is free");
         let request = requester.request(id, REQUESTS, b"are you there?".to_vec(), LONG);
         writer.write((request.await, runtime.now()));
-        // It has left nothing behind.
+        // The request is no longer pending.
         assert_eq!(requester.in_flight(), 0);
     });
     bench.sleep(5 * SECOND / 2).await;
-    assert_eq!(taken.take_one(), b"are you there?".to_vec());
+    assert_eq!(requests.take_one(), b"are you there?".to_vec());
     assert!(bench.node().is_alive(caller), "it waits");
     let lost = bench.now();
-    peer.lose().await;
+    peer.crash().await;
     let reason = bench.exit_of(caller).await;
     assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
@@ -80,7 +84,11 @@ async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Pee
 }
 
 async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Peer) {
-    let (taken, results, id) = (silent(&peer), SharedLog::<Response>::default(), peer.id());
+    let (requests, results, id) = (
+        start_silent_responder(&peer),
+        SharedLog::<Response>::default(),
+        peer.id(),
+    );
     bench.settle().await;
     let (tasks, writer) = (task_supervisor(&bench), results.clone());
     let counted = tasks.clone();
@@ -97,9 +105,9 @@ async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Pee
         writer.write((result, context.runtime().now()));
     });
     bench.sleep(5 * SECOND / 2).await;
-    assert_eq!(taken.len(), 1);
+    assert_eq!(requests.len(), 1);
     let lost = bench.now();
-    peer.lose().await;
+    peer.crash().await;
     let reason = bench.exit_of(caller).await;
     assert_eq!(reason, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
@@ -109,7 +117,7 @@ async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Pee
 
 async fn request_to_a_dead_peer_fails_immediately(bench: Bench, peer: Peer) {
     let id = peer.id();
-    peer.lose().await;
+    peer.crash().await;
     bench.settle().await;
     let started_at = bench.now();
     let requester = Requester::open(bench.node().runtime(), RESPONSES, limits());

@@ -34,7 +34,7 @@ async fn collect(context: Context, received: Received) -> ExitReason {
     }
 }
 
-/// Starts a process that does `first` and then collects signals for ever.
+/// Starts a process that does `first` and then collects signals forever.
 fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> Received {
     let received = Received::default();
     let collected = received.clone();
@@ -103,8 +103,8 @@ async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
     let root = root.expect("the node is running");
     assert_eq!(bench.exit_of(root).await, panicked);
 
-    let writer = Received::default();
-    let signals = writer.clone();
+    let parent_signals = Received::default();
+    let signals = parent_signals.clone();
     let parent = |context: Context| async move {
         let child = context.spawn_child(ProcessSpec::new("child"), body);
         let child = child.expect("the parent lives");
@@ -116,7 +116,7 @@ async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
     let parent = parent.expect("the node is running");
     let ended = bench.exit_of(parent).await;
     assert!(matches!(ended, ExitReason::Error(_)), "{ended}");
-    let signals = writer.lock().expect("no holder panics").clone();
+    let signals = parent_signals.lock().expect("no holder panics").clone();
     let [Signal::ChildExited { reason, .. }] = &signals[..] else {
         panic!("{signals:?}");
     };
@@ -127,9 +127,9 @@ async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
 async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
     let received = Received::default();
     let collected = received.clone();
-    let (gate, mut opens) = mailbox(1, FullPolicy::Reject);
+    let (gate, mut gate_receiver) = mailbox(1, FullPolicy::Reject);
     let busy = |context: Context| async move {
-        opens.receive().await;
+        gate_receiver.receive().await;
         collect(context, collected).await
     };
     let spec = ProcessSpec::new("busy").trap_exit(true);

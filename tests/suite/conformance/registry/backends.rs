@@ -9,9 +9,9 @@ use steadfast::runtime::Port;
 use super::fixture::{Fixture, GROUPS, NAMES};
 use crate::conformance::harness::{Bench, Case, boxed};
 
-/// A kind of backend.
+/// A registry backend under test.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Kind {
+pub(crate) enum Backend {
     Memory,
     Partitioned,
     /// On a cluster of one node, with a membership of its own.
@@ -20,7 +20,7 @@ pub(crate) enum Kind {
     Consistent,
 }
 
-impl Kind {
+impl Backend {
     /// Wraps `case` so that it runs on a fixture with this backend.
     pub(crate) fn case(self, case: Case<Fixture>) -> Case {
         boxed(move |bench| {
@@ -29,14 +29,13 @@ impl Kind {
         })
     }
 
-    /// A registry of this kind on the node of a bench, with both scopes open and some
-    /// fields indexed.
+    /// Starts a registry with this backend, with both scopes open and some fields indexed.
     pub(super) async fn start(self, bench: &Bench, owner_only: bool) -> Registry {
-        let backend = match self {
+        let backend_config = match self {
             Self::Memory => BackendConfig::memory(),
             Self::Partitioned => BackendConfig::partitioned(8),
             Self::Replicated => {
-                // Both registries of a node take part in a cluster of their own.
+                // Each of the two registries of a node forms its own cluster.
                 let (name, port) = if owner_only {
                     ("strict", 8_000)
                 } else {
@@ -48,7 +47,7 @@ impl Kind {
             Self::Consistent => BackendConfig::consistent(ConsistentConfig::default()),
         };
         let config = RegistryConfig::new()
-            .backend(backend)
+            .backend(backend_config)
             .index("tier")
             .index("roles")
             .scope(NAMES, Keys::Unique)
@@ -88,9 +87,9 @@ pub(super) use registry_cases;
 
 /// Makes the tests of the named cases on one backend.
 macro_rules! registry_cases_on {
-    ($module:ident $kind:ident; $($case:ident),+) => {
+    ($module:ident $backend:ident; $($case:ident),+) => {
         mod $module {
-            use $crate::conformance::registry::backends::Kind;
+            use $crate::conformance::registry::backends::Backend;
             use $crate::conformance::harness;
 
             mod tokio {
@@ -100,7 +99,7 @@ macro_rules! registry_cases_on {
                     #[test]
                     fn $case() {
                         let case = harness::boxed(super::super::$case);
-                        harness::on_tokio(&Kind::$kind.case(case));
+                        harness::on_tokio(&Backend::$backend.case(case));
                     }
                 )+
             }
@@ -112,7 +111,7 @@ macro_rules! registry_cases_on {
                     #[test]
                     fn $case() {
                         let case = harness::boxed(super::super::$case);
-                        harness::in_simulation(&Kind::$kind.case(case));
+                        harness::in_simulation(&Backend::$backend.case(case));
                     }
                 )+
             }

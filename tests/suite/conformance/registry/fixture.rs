@@ -10,7 +10,7 @@ use steadfast::registry::{
     Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError,
 };
 
-use super::backends::Kind;
+use super::backends::Backend;
 use crate::conformance::harness::{Bench, Command, Mark, OnStop};
 
 /// The scope of unique names of every fixture.
@@ -24,26 +24,26 @@ pub(super) const GROUPS: &str = "groups";
 pub(crate) struct Fixture {
     pub(super) bench: Bench,
     pub(super) registry: Registry,
-    pub(super) kind: Kind,
+    pub(super) backend: Backend,
 }
 
 impl Fixture {
-    /// A fixture with both scopes open.
-    pub(crate) async fn new(bench: Bench, kind: Kind) -> Self {
-        let registry = kind.start(&bench, false).await;
+    /// Creates a fixture with both scopes open.
+    pub(crate) async fn new(bench: Bench, backend: Backend) -> Self {
+        let registry = backend.start(&bench, false).await;
         Self {
             bench,
             registry,
-            kind,
+            backend,
         }
     }
 
-    /// The same with a second registry that lets only owners change anything.
+    /// Returns a fixture on the same bench, with a second registry in owner-only mode.
     pub(super) async fn owner_only(&self) -> Self {
         Self {
             bench: self.bench.clone(),
-            registry: self.kind.start(&self.bench, true).await,
-            kind: self.kind,
+            registry: self.backend.start(&self.bench, true).await,
+            backend: self.backend,
         }
     }
 
@@ -72,7 +72,7 @@ impl Fixture {
         assert!(returned.is_ok(), "{name} to {process}: {returned:?}");
     }
 
-    /// Lets a process join a group.
+    /// Adds a process to a group.
     pub(super) async fn join(&self, group: &str, process: ProcessId) {
         let joined = self
             .registry
@@ -92,7 +92,7 @@ impl Fixture {
         holder
     }
 
-    /// Everything in the scope of names.
+    /// Returns all entries of the name scope.
     pub(super) fn entries(&self) -> Vec<RegistryEntry> {
         self.select(&Query::all())
     }
@@ -106,7 +106,7 @@ impl Fixture {
         found
     }
 
-    /// The names of entries, in order.
+    /// Returns the names of `entries`, in order.
     pub(super) fn names_of(entries: &[RegistryEntry]) -> Vec<String> {
         let names = entries.iter().map(|entry| entry.key.name.to_string());
         names.collect()
@@ -174,7 +174,7 @@ impl Fixture {
         std::mem::take(&mut *results.lock().expect("no holder panics"))
     }
 
-    /// Opens a scope of its own for a case.
+    /// Opens an additional scope.
     pub(super) async fn open(&self, scope: &str, keys: Keys) {
         let opened = self.registry.open_scope(scope, keys).await;
         assert_eq!(opened, Ok(()));

@@ -42,8 +42,8 @@ async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     assert_eq!(members(&fixture, "g"), [p, q]);
     fixture.exit("q", q, ExitReason::Normal).await;
     assert_eq!(members(&fixture, "g"), [p]);
-    let whom = Removal::new(GROUPS, "g");
-    let result = fixture.registry.unregister(whom).await;
+    let anonymous = Removal::new(GROUPS, "g");
+    let result = fixture.registry.unregister(anonymous).await;
     assert!(
         matches!(result, Err(RegistryError::Unsupported { .. })),
         "{result:?}"

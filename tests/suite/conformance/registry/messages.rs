@@ -21,7 +21,7 @@ registry_cases! {
     killed_waiter_does_not_block_a_name_lock,
 }
 
-/// A process with a mailbox that holds one message, and what it registers with.
+/// Returns a new process, its mailbox of capacity one, and a registration with its address.
 fn receiver(
     fixture: &Fixture,
     name: &'static str,
@@ -44,12 +44,12 @@ async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
             .map(|received| received.len()),
         Ok(1)
     );
-    let (gone, gone_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
+    let (closed, closed_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
-    drop(gone_mailbox);
-    let mute = fixture.process("mute");
-    fixture.join("g", mute).await;
-    let (well, mut well_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
+    drop(closed_mailbox);
+    let no_address = fixture.process("mute");
+    fixture.join("g", no_address).await;
+    let (open, mut open_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
     let received = fixture
         .registry
@@ -61,16 +61,16 @@ async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
         .collect();
     let expected = vec![
         (full, Outcome::Full),
-        (gone, Outcome::Closed),
-        (mute, Outcome::NoHandle),
-        (well, Outcome::Delivered),
+        (closed, Outcome::Closed),
+        (no_address, Outcome::NoHandle),
+        (open, Outcome::Delivered),
     ];
     assert_eq!(received, expected);
-    assert_eq!(well_mailbox.try_receive(), Some(2));
+    assert_eq!(open_mailbox.try_receive(), Some(2));
     assert_eq!(full_mailbox.try_receive(), Some(1));
     assert_eq!(full_mailbox.try_receive(), None);
-    let nobody = fixture.registry.dispatch(GROUPS, "nobody", &3_u32);
-    assert_eq!(nobody, Ok(Vec::new()));
+    let empty = fixture.registry.dispatch(GROUPS, "nobody", &3_u32);
+    assert_eq!(empty, Ok(Vec::new()));
 }
 
 struct PanicsOnClone;
@@ -90,14 +90,14 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
     for member in members {
         fixture.join("g", member).await;
     }
-    let acted = fixture.registry.dispatch_with(GROUPS, "g", |entry| {
+    let results = fixture.registry.dispatch_with(GROUPS, "g", |entry| {
         assert!(entry.process != members[1], "not this one");
         entry.process
     });
-    let done: Vec<_> = acted
+    let done: Vec<_> = results
         .expect("it is open")
         .into_iter()
-        .map(|acted| acted.done)
+        .map(|results| results.done)
         .collect();
     let expected = vec![Ok(members[0]), Err("not this one".into()), Ok(members[2])];
     assert_eq!(done, expected);
@@ -113,12 +113,12 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
 
 async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
-    let nobody = RegistryError::NotRegistered {
+    let not_registered = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
     match via.try_send(7) {
         Err(ViaError::Registry { error, message }) => {
-            assert_eq!(error, nobody);
+            assert_eq!(error, not_registered);
             assert_eq!(message, 7);
         }
         other => panic!("{other:?}"),

@@ -135,13 +135,13 @@ async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
     fixture
         .register_with("other", bystander, Metadata::new().with("tier", 1))
         .await;
-    let ends = [
+    let exits = [
         Command::Exit(ExitReason::Normal),
         Command::Exit(ExitReason::SHUTDOWN),
         Command::Exit(ExitReason::failed("broken")),
         Command::Panic("boom"),
     ];
-    for command in ends {
+    for command in exits {
         let p = register_many(&fixture).await;
         fixture.bench.command("p", command);
         fixture.bench.exit_of(p).await;
@@ -155,7 +155,7 @@ async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
     assert_eq!(Fixture::names_of(&left), ["other".to_owned()]);
 }
 
-/// Many names and memberships for one process.
+/// Starts a process with 50 names and 50 memberships of one group.
 async fn register_many(fixture: &Fixture) -> ProcessId {
     let p = fixture.process("p");
     for number in 0..50 {
@@ -189,7 +189,7 @@ async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
     assert_eq!(fixture.entries(), Vec::<RegistryEntry>::new());
 }
 
-/// Registers its parent when it is dropped, which is while the parent is ending.
+/// Registers its parent when it is dropped, which is while the parent is exiting.
 struct RegisterOnDrop {
     registry: Registry,
     parent: ProcessId,
@@ -199,14 +199,14 @@ struct RegisterOnDrop {
 impl Drop for RegisterOnDrop {
     fn drop(&mut self) {
         let registration = Registration::new(NAMES, "late", self.parent);
-        let result = now(self.registry.register(registration));
+        let result = poll_once(self.registry.register(registration));
         let rejected = result.and_then(Result::err);
         *self.result.lock().expect("no holder panics") = rejected;
     }
 }
 
 /// Polls a future once and returns its output if it is ready.
-fn now<T>(future: impl Future<Output = T>) -> Option<T> {
+fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
     let mut future = Box::pin(future);
     match future
         .as_mut()

@@ -22,7 +22,7 @@ registry_cases! {
     indexed_query_matches_a_full_scan,
 }
 
-/// A process with names that differ in tier and roles.
+/// Starts a process with 40 names that differ in tier and roles.
 async fn register_workers(fixture: &Fixture) -> steadfast::process::ProcessId {
     let p = fixture.process("p");
     for number in 0..40 {
@@ -140,7 +140,7 @@ async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture)
 
 async fn invalid_query_is_rejected(fixture: Fixture) {
     let p = register_workers(&fixture).await;
-    let nonsense = [
+    let invalid = [
         Query::all().limit(0),
         Query::all().is("", 1),
         Query::all().field("tier", Condition::Greater(MetadataValue::List(Vec::new()))),
@@ -152,7 +152,7 @@ async fn invalid_query_is_rejected(fixture: Fixture) {
             "{result:?}"
         );
     };
-    for query in nonsense {
+    for query in invalid {
         rejected(fixture.registry.select(NAMES, &query).err());
         rejected(fixture.registry.count(NAMES, &query).err());
         rejected(

@@ -58,19 +58,19 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
     let bystander = fixture.process("bystander");
     fixture.register("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
-    let obedient = fixture.process("obedient");
+    let cooperative = fixture.process("obedient");
     // Two, to show that they are awaited concurrently.
-    let stubborn = [(); 2].map(|()| {
+    let trapping = [(); 2].map(|()| {
         fixture.bench.start(
             ProcessSpec::new("stubborn").trap_exit(true),
             |_context: Context| std::future::pending::<()>(),
         )
     });
     for (name, process) in [
-        ("a", obedient),
-        ("b", stubborn[0]),
-        ("c", stubborn[1]),
-        ("d", stubborn[1]),
+        ("a", cooperative),
+        ("b", trapping[0]),
+        ("c", trapping[1]),
+        ("d", trapping[1]),
     ] {
         let result = fixture
             .registry
@@ -85,8 +85,8 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
         .clear_scope("test", limit)
         .await
         .expect("the scope is open");
-    let passed = fixture.bench.now().since(start);
-    assert!(passed >= limit && passed < limit * 2, "{passed:?}");
+    let elapsed = fixture.bench.now().since(start);
+    assert!(elapsed >= limit && elapsed < limit * 2, "{elapsed:?}");
     let counts = (cleared.stopped, cleared.killed, cleared.entries);
     assert_eq!(counts, (1, 2, 4));
     let closed = fixture.registry.whereis("test", "a");
@@ -99,7 +99,7 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
         Err(unknown)
     );
     assert_eq!(fixture.holder("kept"), Some(bystander));
-    for process in [obedient, stubborn[0], stubborn[1]] {
+    for process in [cooperative, trapping[0], trapping[1]] {
         assert!(!fixture.bench.node().is_alive(process));
         fixture.assert_no_entries(process);
     }

@@ -79,10 +79,10 @@ async fn default_mode_allows_changes_by_others(fixture: Fixture) {
     assert_eq!(gone.map(|entry| entry.process), Ok(p));
     assert_eq!(fixture.holder("k"), None);
     let again = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
-    let nobody = RegistryError::NotRegistered {
+    let not_registered = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
-    assert_eq!(again, Err(nobody));
+    assert_eq!(again, Err(not_registered));
 }
 
 async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fixture) {

@@ -31,14 +31,14 @@ fn batches(subscription: &mut RegistrySubscription) -> Vec<Vec<RegistryChange>> 
     while let Some(notice) = subscription.try_next() {
         match notice {
             Notice::Changes(changes) => batches.push(changes),
-            Notice::Snapshot(snapshot) => panic!("a snapshot nobody asked for: {snapshot:?}"),
+            Notice::Snapshot(snapshot) => panic!("unexpected snapshot: {snapshot:?}"),
             Notice::Resync { missed, .. } => panic!("{missed} batches were missed"),
         }
     }
     batches
 }
 
-/// The snapshot that a filter begins with.
+/// Returns the initial snapshot of a filter.
 fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
     match subscription.try_next() {
         Some(Notice::Snapshot(snapshot)) => snapshot.entries,
@@ -46,7 +46,7 @@ fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
     }
 }
 
-/// A subscription to everything in the scope of names, which is empty.
+/// Subscribes to the name scope, which must be empty.
 fn watch(fixture: &Fixture) -> RegistrySubscription {
     let subscription = fixture.registry.watch(NAMES, Query::all());
     let mut subscription = subscription.expect("the scope is open");
@@ -54,7 +54,7 @@ fn watch(fixture: &Fixture) -> RegistrySubscription {
     subscription
 }
 
-/// One word for each change, with the name.
+/// Describes each change by its kind, name and metadata.
 fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
     let changes = batches.iter().flatten();
     let words = changes.map(|change| {
@@ -244,10 +244,10 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let polls = fixture.bench.polls();
     let result = fixture.registry.await_registered(NAMES, "k", limit).await;
     assert_eq!(result, Err(RegistryError::DeadlineExceeded { limit }));
-    let passed = fixture.bench.now().since(start);
+    let elapsed = fixture.bench.now().since(start);
     assert!(
-        passed >= limit && passed < limit + Duration::from_secs(1),
-        "{passed:?}"
+        elapsed >= limit && elapsed < limit + Duration::from_secs(1),
+        "{elapsed:?}"
     );
     let work = fixture.bench.polls() - polls;
     assert!(
@@ -267,13 +267,13 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let before = fixture.bench.now();
     fixture.register("k", p).await;
     assert_eq!(fixture.bench.exit_of(waiter).await, ExitReason::Normal);
-    let passed = fixture.bench.now().since(before);
-    assert!(passed < Duration::from_millis(10), "{passed:?}");
-    let there = fixture
+    let elapsed = fixture.bench.now().since(before);
+    assert!(elapsed < Duration::from_millis(10), "{elapsed:?}");
+    let current = fixture
         .registry
         .await_registered(NAMES, "k", Duration::ZERO)
         .await;
-    assert_eq!(there.map(|entry| entry.process), Ok(p));
+    assert_eq!(current.map(|entry| entry.process), Ok(p));
 }
 
 async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
@@ -299,7 +299,9 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
                         let known = seen.iter().position(|seen| *seen == entry);
                         seen.remove(known.expect("only what was delivered can go"));
                     }
-                    RegistryChange::Updated { entry, .. } => panic!("nobody updated {entry:?}"),
+                    RegistryChange::Updated { entry, .. } => {
+                        panic!("unexpected update of {entry:?}")
+                    }
                 }
             }
             seen.sort_by(|a, b| a.key.cmp(&b.key));
@@ -309,8 +311,8 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
             )
         })
         .await;
-    for (seen, there) in received {
-        assert_eq!(seen, there);
+    for (seen, current) in received {
+        assert_eq!(seen, current);
     }
     assert_eq!(fixture.registry.count(GROUPS, &Query::all()), Ok(0));
 }

@@ -28,7 +28,7 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-fn growing(factor: f64, jitter: f64) -> Backoff {
+fn exponential(factor: f64, jitter: f64) -> Backoff {
     Backoff {
         base: SECOND,
         factor,
@@ -48,14 +48,14 @@ fn with_backoff(backoff: Backoff) -> SupervisorSpec {
 async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
     bench
         .until_since(mark, "the restart", |entries| {
-            let mut announced = Duration::ZERO;
+            let mut scheduled_delay = Duration::ZERO;
             for entry in entries {
                 if let Some(SupervisionEvent::RestartScheduled { delay, .. }) = entry.supervision()
                 {
-                    announced = *delay;
+                    scheduled_delay = *delay;
                 }
                 if let Some(SupervisionEvent::ChildStarted { .. }) = entry.supervision() {
-                    return Some((entry.at, announced));
+                    return Some((entry.at, scheduled_delay));
                 }
             }
             None
@@ -63,57 +63,57 @@ async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
         .await
 }
 
-/// Makes `a` crash at once and measures the wait until it is up again.
+/// Crashes `a` and returns the delay before its restart.
 async fn crash_and_measure_delay(bench: &Bench) -> Duration {
     let (mark, started_at) = (bench.mark(), bench.now());
     bench.command("a", Command::Panic("boom"));
-    let (started, announced) = next_start(bench, mark).await;
+    let (started, scheduled_delay) = next_start(bench, mark).await;
     let waited = started.since(started_at);
     // The actual delay matches the scheduled one.
     assert!(
-        waited >= announced && waited < announced + STEP,
-        "{waited:?} instead of {announced:?}"
+        waited >= scheduled_delay && waited < scheduled_delay + STEP,
+        "{waited:?} instead of {scheduled_delay:?}"
     );
-    announced
+    scheduled_delay
 }
 
-async fn waits(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
+async fn restart_delays(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Duration> {
     let spec = with_backoff(backoff).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let mut waits = Vec::new();
+    let mut delays = Vec::new();
     for _ in 0..times {
-        waits.push(crash_and_measure_delay(bench).await);
+        delays.push(crash_and_measure_delay(bench).await);
     }
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    waits
+    delays
 }
 
 async fn delay_grows_by_the_factor_up_to_the_cap(bench: Bench) {
-    let waits = waits(&bench, growing(2.0, 0.0), 6).await;
+    let delays = restart_delays(&bench, exponential(2.0, 0.0), 6).await;
     let expected = [1, 2, 4, 8, 8, 8].map(|seconds| seconds * SECOND);
-    assert_eq!(waits, expected.to_vec());
+    assert_eq!(delays, expected.to_vec());
 }
 
 async fn factor_one_keeps_the_delay_and_factor_zero_removes_it(bench: Bench) {
-    let constant = waits(&bench, growing(1.0, 0.0), 4).await;
+    let constant = restart_delays(&bench, exponential(1.0, 0.0), 4).await;
     assert_eq!(constant, [SECOND; 4]);
-    let once = waits(&bench, growing(0.0, 0.0), 4).await;
+    let once = restart_delays(&bench, exponential(0.0, 0.0), 4).await;
     let zero = Duration::ZERO;
     assert_eq!(once, [SECOND, zero, zero, zero]);
 }
 
 async fn jitter_only_shortens_the_delay(bench: Bench) {
-    let waits = waits(&bench, growing(1.0, 0.5), 40).await;
-    for wait in &waits {
+    let delays = restart_delays(&bench, exponential(1.0, 0.5), 40).await;
+    for wait in &delays {
         assert!(*wait >= SECOND / 2 && *wait <= SECOND, "{wait:?}");
     }
     // Forty equal delays would mean that there is no jitter.
-    assert!(waits.iter().any(|wait| *wait != waits[0]), "{waits:?}");
+    assert!(delays.iter().any(|wait| *wait != delays[0]), "{delays:?}");
 }
 
 async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
-    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
+    let spec = with_backoff(exponential(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
     let (mark, started_at) = (bench.mark(), bench.now());
@@ -131,7 +131,7 @@ async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
 }
 
 async fn uptime_below_the_threshold_does_not_reset_the_delay(bench: Bench) {
-    let spec = with_backoff(growing(2.0, 0.0)).child(bench.worker("a"));
+    let spec = with_backoff(exponential(2.0, 0.0)).child(bench.worker("a"));
     bench.supervise(spec).await;
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
     bench.sleep(60 * SECOND - STEP).await;
@@ -141,7 +141,7 @@ async fn uptime_below_the_threshold_does_not_reset_the_delay(bench: Bench) {
 }
 
 async fn child_backoff_overrides_supervisor_backoff(bench: Bench) {
-    let own = growing(2.0, 0.0);
+    let own = exponential(2.0, 0.0);
     let spec = with_backoff(LONG_BACKOFF).child(bench.worker("a").backoff(own));
     bench.supervise(spec).await;
     assert_eq!(crash_and_measure_delay(&bench).await, SECOND);
@@ -153,8 +153,8 @@ async fn restart_scheduled(bench: &Bench, mark: Mark) {
         let event = entry.supervision();
         matches!(event, Some(SupervisionEvent::RestartScheduled { .. }))
     };
-    let look = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
-    bench.until_since(mark, "the wait", look).await;
+    let find = |entries: &[JournalEntry]| entries.iter().any(scheduled).then_some(());
+    bench.until_since(mark, "a scheduled restart", find).await;
     bench.settle().await;
 }
 

@@ -30,35 +30,41 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
         .child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
     let count = async || top.count_children().await.expect("the supervisor responds");
-    let whole = ChildCount {
+    let initial = ChildCount {
         specs: 4,
         active: 4,
         supervisors: 1,
         workers: 3,
     };
-    assert_eq!(count().await, whole);
+    assert_eq!(count().await, initial);
 
     // A restarted child counts as before, one that stopped is no longer active, and
     // a temporary one is gone.
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
-    assert_eq!(count().await, whole);
+    assert_eq!(count().await, initial);
     bench.command("b", Command::Exit(ExitReason::Normal));
     bench.settle().await;
     let active = 3;
-    assert_eq!(count().await, ChildCount { active, ..whole });
+    assert_eq!(count().await, ChildCount { active, ..initial });
     bench.command("t", Command::Panic("boom"));
     bench.settle().await;
-    let rest = ChildCount {
+    let remaining = ChildCount {
         specs: 3,
         active: 2,
         supervisors: 1,
         workers: 2,
     };
-    assert_eq!(count().await, rest);
+    assert_eq!(count().await, remaining);
     top.terminate_child("inner").await.expect("it stops");
     let active = 1;
-    assert_eq!(count().await, ChildCount { active, ..rest });
+    assert_eq!(
+        count().await,
+        ChildCount {
+            active,
+            ..remaining
+        }
+    );
 }
 
 async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
@@ -73,32 +79,38 @@ async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     ] {
         top.start_child(child).await.expect("it starts");
     }
-    let whole = ChildCount {
+    let initial = ChildCount {
         specs: 3,
         active: 3,
         supervisors: 1,
         workers: 2,
     };
-    assert_eq!(count().await, whole);
+    assert_eq!(count().await, initial);
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
     let active = 2;
-    assert_eq!(count().await, ChildCount { active, ..whole });
+    assert_eq!(count().await, ChildCount { active, ..initial });
     bench.command("t", Command::Exit(ExitReason::Normal));
     bench.settle().await;
-    let rest = ChildCount {
+    let remaining = ChildCount {
         specs: 2,
         active: 1,
         supervisors: 1,
         workers: 1,
     };
-    assert_eq!(count().await, rest);
+    assert_eq!(count().await, remaining);
     bench.sleep(LONG).await;
     let active = 2;
-    assert_eq!(count().await, ChildCount { active, ..rest });
+    assert_eq!(
+        count().await,
+        ChildCount {
+            active,
+            ..remaining
+        }
+    );
 }
 
-/// A child that was started with `argument`, which it does not need once it is up.
+/// Returns a child whose start function captures `argument`, but whose process does not.
 fn started_with(argument: Arc<()>) -> ChildSpec {
     ChildSpec::worker("a", move |context: Context| {
         assert!(Arc::strong_count(&argument) > 0);
@@ -121,7 +133,7 @@ async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
         top.start_child(child()).await.expect("it starts");
         dynamic.start_child(child()).await.expect("it starts");
         bench.settle().await;
-        // Ours, and one for each child that may be started again.
+        // One reference here, and one for each child that can be restarted.
         let holders = if kept { 3 } else { 1 };
         assert_eq!(Arc::strong_count(&argument), holders);
         if restart == Restart::Temporary {
@@ -145,7 +157,7 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     let rejected = top.start_child(bench.worker("c")).await.err();
     assert_eq!(rejected, full);
 
-    // One that is being restarted takes its place still.
+    // A restarting child still counts toward the limit.
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
     let children = top.which_children().await.expect("the supervisor responds");
@@ -155,7 +167,7 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     let rejected = top.start_child(bench.worker("c")).await.err();
     assert_eq!(rejected, full);
 
-    // One that has ended for good does not.
+    // A terminated child does not.
     let process = children.iter().find_map(|child| child.process);
     let process = process.expect("the other one runs");
     top.terminate_child(process).await.expect("it stops");

@@ -57,7 +57,7 @@ impl Error for NoConfiguration {
     }
 }
 
-fn boom() -> ExitReason {
+fn panic_reason() -> ExitReason {
     ExitReason::Panic("boom".into())
 }
 
@@ -88,7 +88,7 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
             ExitReason::Shutdown(Some("7 left".into())),
         ),
         (Some(Command::Exit(chain.clone())), chain),
-        (Some(Command::Panic("boom")), boom()),
+        (Some(Command::Panic("boom")), panic_reason()),
         (None, ExitReason::Killed),
     ] {
         let (mark, old) = (bench.mark(), process_of(&top, "a").await);
@@ -99,13 +99,13 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
         assert_eq!(bench.observed_exits(old), [(top.id(), reason.clone())]);
-        // An abnormal end is reported once, with the reason and the process.
+        // An abnormal exit is reported once, with the reason and the process.
         let reported = bench.incidents(mark);
         assert_eq!(reported.len(), usize::from(reason.is_abnormal()));
         for (severity, what) in reported {
             assert_eq!(severity, Severity::Warning);
-            let writer = what.contains(&reason.to_string()) && what.contains(&old.to_string());
-            assert!(writer, "{what}");
+            let is_complete = what.contains(&reason.to_string()) && what.contains(&old.to_string());
+            assert!(is_complete, "{what}");
         }
     }
 }
@@ -117,8 +117,8 @@ async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
     let mark = bench.mark();
     let failed = top.start_child(bench.worker("a")).await;
     let reason = ExitReason::Panic("no luck".into());
-    let writer = Some(StartChildError::Failed(reason.clone()));
-    assert_eq!(failed.err(), writer);
+    let expected = Some(StartChildError::Failed(reason.clone()));
+    assert_eq!(failed.err(), expected);
     let process = bench.spawned(mark, "top/a").await;
     assert_eq!(bench.summary(mark), "[a !a xa ]a");
     let once = vec![(top.id(), reason)];
@@ -205,7 +205,7 @@ async fn duplicate_link_delivers_one_signal(bench: Bench) {
         context.link(target);
         context.link(target);
     });
-    // A link has no direction: this one is there already, and the third is another's.
+    // Links are bidirectional and idempotent, also with a second linked process.
     let (_, other_signals) = listener(&bench, move |context| {
         context.link(first);
         context.link(target);
@@ -215,7 +215,7 @@ async fn duplicate_link_delivers_one_signal(bench: Bench) {
     bench.command("a", Command::Panic("boom"));
     bench.exit_of(target).await;
     bench.settle().await;
-    let once = vec![link_exit(target, boom())];
+    let once = vec![link_exit(target, panic_reason())];
     assert_eq!(signals.take(), once);
     assert_eq!(other_signals.take(), once);
 
@@ -262,7 +262,7 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
         bench
             .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
             .await;
-        assert_eq!(bench.observed_exits(old), [(top.id(), boom())]);
+        assert_eq!(bench.observed_exits(old), [(top.id(), panic_reason())]);
         assert_eq!(bench.incidents(mark).len(), 1);
     }
 }
@@ -285,7 +285,7 @@ async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
         .assert_log(new.id(), mark, &["exit a: panic: boom", "start a"])
         .await;
     bench.assert_log(old.id(), mark, &[]).await;
-    assert_eq!(bench.observed_exits(moved), [(new.id(), boom())]);
+    assert_eq!(bench.observed_exits(moved), [(new.id(), panic_reason())]);
 
     let again = process_of(&new, "a").await;
     bench.node().kill(old.id());
@@ -306,12 +306,12 @@ async fn demonitor_removes_a_queued_signal(bench: Bench) {
             let (kept, withdrawn) = (context.monitor(target), context.monitor(target));
             control.command("a", Command::Panic("boom"));
             control.exit_of(target).await;
-            // Both notices are there by now.
+            // Both signals are queued by now.
             context.demonitor(withdrawn);
             let notice = Signal::Down {
                 monitor: kept,
                 process: target,
-                reason: boom(),
+                reason: panic_reason(),
             };
             assert_eq!(context.signal().await, notice);
             assert_eq!(context.try_signal(), None);
@@ -331,8 +331,8 @@ async fn each_monitor_delivers_its_own_signal(bench: Bench) {
             control.exit_of(target).await;
             control.settle().await;
             while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
-                let place = monitors.iter().position(|known| *known == monitor);
-                monitors.remove(place.expect("it is one of ours, once"));
+                let index = monitors.iter().position(|known| *known == monitor);
+                monitors.remove(index.expect("it is one of ours, once"));
             }
             assert!(monitors.is_empty());
         })
@@ -362,7 +362,7 @@ async fn restart_sends_no_signal_to_peers(bench: Bench) {
     let once = ["exit b: panic: boom", "fail b: error: no", "start b"];
     bench.assert_log(top.id(), mark, &once.repeat(3)).await;
     assert_eq!(signals.take(), []);
-    // Nor is the end of the supervisor with all of them.
+    // Stopping the supervisor sends no signal either.
     let stopped = top.stop(STOP_LIMIT).await;
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
     assert_eq!(signals.take(), []);
@@ -378,8 +378,8 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
     for (restart, own_limit, command, reason) in [
         (Restart::Transient, None, normal(), ExitReason::Normal),
         (Restart::Temporary, None, normal(), ExitReason::Normal),
-        (Restart::Temporary, None, panic(), boom()),
-        (Restart::Permanent, Some(limit), panic(), boom()),
+        (Restart::Temporary, None, panic(), panic_reason()),
+        (Restart::Permanent, Some(limit), panic(), panic_reason()),
         // Terminated on request.
         (Restart::Permanent, None, None, ExitReason::SHUTDOWN),
     ] {

@@ -65,7 +65,7 @@ async fn panic_before_first_poll_is_a_child_panic(bench: Bench) {
     let failed = top.start_child(child).await.err();
     let expected = StartChildError::Failed(panicked("no body"));
     assert_eq!(failed, Some(expected));
-    // Without an acknowledgement it is up once its process exists.
+    // Without an acknowledgement, a child counts as started once it is spawned.
     let child = ChildSpec::worker("a", body).restart(Restart::Temporary);
     let process = top.start_child(child).await.expect("it starts").process;
     assert_eq!(bench.exit_of(process).await, panicked("no body"));
@@ -163,7 +163,7 @@ async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
         ];
         bench.assert_log(top.id(), mark, &expected).await;
     }
-    // Nor when all go down with a supervisor that is killed.
+    // The same holds when the supervisor is killed.
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .child(panics_on_drop("b"))
         .child(panics_on_drop("c"));
@@ -210,13 +210,13 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
         assert_eq!(drops.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
-        let deaf = top
+        let trapping = top
             .start_child(records_drop(&bench, "deaf", &drops).trap_exit(true))
             .await;
-        let deaf = deaf.expect("it starts").process;
+        let trapping = trapping.expect("it starts").process;
         bench.settle().await;
         assert_eq!(top.terminate_child("deaf").await, Ok(()));
-        assert_eq!(drops.take(), [(deaf, false)]);
+        assert_eq!(drops.take(), [(trapping, false)]);
 
         let again = top.restart_child("a").await.expect("it starts").process;
         bench.settle().await;

@@ -25,7 +25,7 @@ cases! {
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn two(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
+fn two_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
     SupervisorSpec::new(strategy)
         .intensity(1, SECOND)
         .child(bench.worker("a"))
@@ -40,7 +40,7 @@ fn escalated(event: &Event) -> bool {
 }
 
 async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
-    let again = |strategy| match strategy {
+    let restart_log = |strategy| match strategy {
         // No child of these depends on another.
         Strategy::OneForOne | Strategy::DependentsForOne => vec!["start a"],
         Strategy::OneForAll | Strategy::RestForOne => {
@@ -59,16 +59,16 @@ async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
         Strategy::RestForOne,
         Strategy::DependentsForOne,
     ] {
-        let spec = two(&bench, strategy).child(bench.worker("c"));
+        let spec = two_workers(&bench, strategy).child(bench.worker("c"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
         bench.command("a", Command::Panic("boom"));
         let mut expected = vec!["exit a: panic: boom"];
-        expected.extend(again(strategy));
+        expected.extend(restart_log(strategy));
         bench.assert_log(top.id(), mark, &expected).await;
         assert_eq!(bench.count(mark, escalated), 0);
 
-        let last = incarnations(&bench, top.id(), "a")[1];
+        let last = started_processes(&bench, top.id(), "a")[1];
         let mark = bench.mark();
         bench.command("a", Command::Panic("boom"));
         let reason = bench.exit_of(top.id()).await;
@@ -104,7 +104,7 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
             .await
             .expect("it starts");
     }
-    // The window is one for all children.
+    // All children share one window.
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
@@ -127,8 +127,8 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
     assert_eq!(top.ended().await, reason);
 }
 
-/// The processes that `supervisor` has started as `child`.
-fn incarnations(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
+/// Returns the processes that `supervisor` has started for the child `name`.
+fn started_processes(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<ProcessId> {
     bench.since(Mark::default(), |entries| {
         let starts = entries.iter().filter_map(|entry| {
             let SupervisionEvent::ChildStarted {
@@ -147,7 +147,7 @@ fn incarnations(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<Process
 }
 
 async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
-    let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
+    let inner = ChildSpec::supervisor("inner", two_workers(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1, Duration::from_secs(60))
         .child(inner);
@@ -159,9 +159,9 @@ async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
     bench
         .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
-    // The new one starts with an empty window, so it takes two failures again, which
-    // are the second one of the parent: more than it allows.
-    let inner = *incarnations(&bench, top.id(), "inner")
+    // The new supervisor starts with an empty window, so it escalates after two more
+    // failures. That is the parent's second failure, which exceeds its limit.
+    let inner = *started_processes(&bench, top.id(), "inner")
         .last()
         .expect("it runs");
     let mark = bench.mark();
@@ -183,7 +183,7 @@ async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
 
 async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
     // The exit reason is `shutdown`, which is not abnormal.
-    let inner = ChildSpec::supervisor("inner", two(&bench, Strategy::OneForOne));
+    let inner = ChildSpec::supervisor("inner", two_workers(&bench, Strategy::OneForOne));
     let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
@@ -196,7 +196,9 @@ async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
 }
 
 async fn failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
-    let top = bench.supervise(two(&bench, Strategy::OneForOne)).await;
+    let top = bench
+        .supervise(two_workers(&bench, Strategy::OneForOne))
+        .await;
     for _failure in 0..50 {
         let mark = bench.mark();
         bench.command("a", Command::Panic("boom"));
@@ -211,7 +213,7 @@ async fn intensity_window_is_sliding(bench: Bench) {
     // Failures at 0, 0.9, 1.1 and 1.2 s: the last three are within one second.
     // Buckets of one second, whether they begin at whole seconds or at the first
     // failure after the last bucket, would see two and two.
-    let spec = two(&bench, Strategy::OneForOne).intensity(2, SECOND);
+    let spec = two_workers(&bench, Strategy::OneForOne).intensity(2, SECOND);
     let top = bench.supervise(spec).await;
     let fail_and_wait = async |tenths: u32| {
         bench.command("a", Command::Panic("boom"));
@@ -256,7 +258,7 @@ async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
             "!a ~a !a xa ~a !a xa ~a !a xa intensity:a stopping stopped"
         );
     }
-    // One fewer, and it comes up.
+    // With one failure fewer, the child starts.
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(3, SECOND)
         .child(bench.worker("a"));

@@ -128,7 +128,7 @@ fn owned(words: &[&str]) -> Vec<String> {
     words.iter().map(|word| (*word).to_owned()).collect()
 }
 
-/// The process that `child` was last started with before `mark`.
+/// Returns the last process started for `child` before `mark`.
 fn last_start(bench: &Bench, mark: Mark, child: &str) -> Option<ProcessId> {
     bench.before(mark, |entries| {
         let events = entries.iter().rev().filter_map(JournalEntry::supervision);
@@ -146,12 +146,12 @@ fn started(event: &SupervisionEvent, of: &str) -> Option<ProcessId> {
 
 /// Waits for a start event of `child` after `mark`.
 async fn restart_of(bench: &Bench, mark: Mark, child: &str) -> ProcessId {
-    let look = |entries: &[JournalEntry]| {
+    let find = |entries: &[JournalEntry]| {
         let events = entries.iter().filter_map(JournalEntry::supervision);
         let mut starts = events.filter_map(|event| started(event, child));
         starts.next()
     };
-    bench.until_since(mark, "the restart", look).await
+    bench.until_since(mark, "the restart", find).await
 }
 
 /// Crashes `child` and waits for its restart event.
@@ -167,14 +167,14 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
         .intensity(100, LONG)
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let (over, results) = (Arc::new(AtomicBool::new(false)), SharedLog::default());
+    let (is_done, results) = (Arc::new(AtomicBool::new(false)), SharedLog::default());
     let mut callers = Vec::new();
     for _ in 0..4 {
-        let (observer, top, over) = (bench.clone(), top.clone(), over.clone());
+        let (observer, top, is_done) = (bench.clone(), top.clone(), is_done.clone());
         let results: SharedLog<Option<ProcessId>> = results.clone();
         let caller = bench.start(ProcessSpec::new("asker"), |_| async move {
             let mut last = None;
-            while !over.load(Ordering::Relaxed) {
+            while !is_done.load(Ordering::Relaxed) {
                 let mark = observer.mark();
                 let returned = top.which_child("a").await.expect("it is there").process;
                 let known = last_start(&observer, mark, "a");
@@ -191,7 +191,7 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
     for _ in 0..CRASHES {
         crash(&bench, "a").await;
     }
-    over.store(true, Ordering::Relaxed);
+    is_done.store(true, Ordering::Relaxed);
     for caller in callers {
         assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
     }
@@ -285,7 +285,7 @@ async fn child_in_backoff_cannot_be_started_again(bench: Bench) {
 }
 
 async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
-    /// More than the loop gets through before its child is stopped.
+    /// More failures than can occur before the child is terminated.
     const FAILURES: u32 = 2000;
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(FAILURES, LONG)

@@ -57,7 +57,7 @@ async fn terminated_child_restarts_with_its_group(bench: Bench) {
     }
 }
 
-/// A supervisor over one that shuts down with its child `a`, and over `b`.
+/// Starts a supervisor with two children: `b`, and a supervisor whose child `a` is significant.
 async fn two_levels(
     bench: &Bench,
     change: impl FnOnce(ChildSpec) -> ChildSpec,
@@ -75,7 +75,7 @@ async fn two_levels(
     bench.supervise(spec).await
 }
 
-/// Which supervisors decided to shut down since `mark`, in order.
+/// Returns the supervisors that shut down automatically since `mark`, in order.
 fn auto_shutdowns(bench: &Bench, mark: Mark) -> Vec<ProcessId> {
     bench.since(mark, |entries| {
         let events = entries.iter().filter_map(JournalEntry::supervision);
@@ -165,16 +165,16 @@ async fn start_from_a_process(
 async fn init_that_returns_ignore_starts_no_supervisor(bench: Bench) {
     let result = start_from_a_process(&bench, || SupervisorInit::Ignore).await;
     assert_eq!(result, Some(StartError::Ignored));
-    let ends = bench.exits(Mark::default());
-    assert_eq!(ends[0].1, ExitReason::Normal);
+    let exits = bench.exits(Mark::default());
+    assert_eq!(exits[0].1, ExitReason::Normal);
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench) {
-    let twin = bench.worker("a");
+    let duplicate = bench.worker("a");
     let init = move || {
-        let spec = SupervisorSpec::new(Strategy::OneForOne).child(twin.clone());
-        spec.child(twin).into()
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(duplicate.clone());
+        spec.child(duplicate).into()
     };
     let result = start_from_a_process(&bench, init).await;
     let error = SpecError::DuplicateId { child: "a".into() };
@@ -208,10 +208,10 @@ async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
     let ignored = top.start_child(ignoring.restart(Restart::Temporary)).await;
     assert_eq!(ignored.err(), Some(StartChildError::Ignored));
 
-    let nameless = bench.worker("");
+    let unnamed = bench.worker("");
     let wrong = ChildSpec::supervisor_with("inner", move || {
         let spec = SupervisorSpec::new(Strategy::OneForOne);
-        spec.child(nameless.clone()).into()
+        spec.child(unnamed.clone()).into()
     });
     let failed = top.start_child(wrong).await.err();
     let reason = ExitReason::error(&StartError::Invalid(SpecError::MissingId));

@@ -31,7 +31,7 @@ fn exits() -> Vec<(Command, ExitReason)> {
     ]
 }
 
-/// A supervisor that never gives up, over one child.
+/// Returns a supervisor with one child and a restart limit that no case reaches.
 fn supervisor_of(bench: &Bench, restart: Restart) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(100, LONG)

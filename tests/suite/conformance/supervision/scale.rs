@@ -15,8 +15,7 @@ struct Work {
     events: u64,
 }
 
-/// Starts so many children, finds them, stops every tenth of them one by one and the
-/// others with their supervisor.
+/// Starts and lists `children` children, terminates every tenth, then stops the supervisor.
 async fn start_and_stop(bench: &Bench, children: usize) -> Work {
     let (polls, events) = (bench.polls(), bench.event_count());
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;

@@ -39,7 +39,7 @@ fn supervisor_of(child: ChildSpec) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne).child(child)
 }
 
-/// The errors that were reported since `mark`.
+/// Counts the errors reported since `mark`.
 fn errors(bench: &Bench, mark: Mark) -> usize {
     bench.count(mark, |event| {
         let Event::Failure(event) = event else {
@@ -130,10 +130,10 @@ async fn dynamic_children_stop_concurrently(bench: Bench) {
         let child = child.shutdown(ShutdownPolicy::Timeout(10 * SECOND));
         top.start_child(child).await.expect("it starts");
     }
-    // One of each other kind among them.
-    let defiant = bench.scripted("f", OnStop::Ignore);
-    let defiant = defiant.shutdown(ShutdownPolicy::Timeout(2 * SECOND));
-    top.start_child(defiant).await.expect("it starts");
+    // Add a child that times out and one that is killed immediately.
+    let unresponsive = bench.scripted("f", OnStop::Ignore);
+    let unresponsive = unresponsive.shutdown(ShutdownPolicy::Timeout(2 * SECOND));
+    top.start_child(unresponsive).await.expect("it starts");
     let brutal = bench.scripted("g", OnStop::Ignore);
     let brutal = brutal.shutdown(ShutdownPolicy::Brutal);
     top.start_child(brutal).await.expect("it starts");
@@ -157,7 +157,7 @@ async fn dynamic_children_stop_concurrently(bench: Bench) {
     assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
-/// Ways in which a child ends by itself.
+/// Returns the commands that make a child exit by itself.
 fn own_exits() -> [Command; 3] {
     [
         Command::Exit(ExitReason::Normal),

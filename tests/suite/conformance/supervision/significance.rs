@@ -29,7 +29,7 @@ fn significant(bench: &Bench, name: &'static str, restart: Restart) -> ChildSpec
     bench.worker(name).restart(restart).significant(true)
 }
 
-/// A permanent child, then two significant ones, then a permanent one.
+/// Returns a supervisor with two significant children between two permanent ones.
 fn with_significant_children(
     bench: &Bench,
     strategy: Strategy,
@@ -60,7 +60,7 @@ async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, ex
     assert_eq!(bench.node().process_count(), 0);
 }
 
-/// How often a supervisor decided to shut down.
+/// Counts the automatic shutdowns since `mark`.
 fn auto_shutdowns(bench: &Bench, mark: Mark) -> usize {
     bench.count(mark, |event| {
         matches!(

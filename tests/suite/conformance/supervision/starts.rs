@@ -305,26 +305,26 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
 }
 
 async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
-    let above = Arc::new(OnceLock::<SupervisorRef>::new());
+    let supervisor = Arc::new(OnceLock::<SupervisorRef>::new());
     let writer = SharedLog::default();
-    let (place, results) = (above.clone(), writer.clone());
-    let asks = ChildSpec::worker("asks", move |context: Context| {
-        let (above, results) = (place.clone(), results.clone());
+    let (shared_supervisor, results) = (supervisor.clone(), writer.clone());
+    let caller = ChildSpec::worker("asks", move |context: Context| {
+        let (supervisor, results) = (shared_supervisor.clone(), results.clone());
         async move {
             let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
-            if let Some(above) = above.get() {
-                results.write(above.start_child(idle("early")).await.err());
+            if let Some(supervisor) = supervisor.get() {
+                results.write(supervisor.start_child(idle("early")).await.err());
             }
             context.ready();
             context.exit_requested().await;
-            if let Some(above) = above.get() {
-                results.write(above.start_child(idle("late")).await.err());
+            if let Some(supervisor) = supervisor.get() {
+                results.write(supervisor.start_child(idle("late")).await.err());
             }
         }
     });
-    let asks = asks.acknowledged(LONG).trap_exit(true);
-    let top = bench.supervise(empty().child(asks)).await;
-    assert!(above.set(top.clone()).is_ok());
+    let caller = caller.acknowledged(LONG).trap_exit(true);
+    let top = bench.supervise(empty().child(caller)).await;
+    assert!(supervisor.set(top.clone()).is_ok());
     let started_at = bench.now();
     assert_eq!(top.restart_group("asks").await, Ok(()));
     bench.settle().await;

@@ -19,8 +19,8 @@ cases_on_threads! {
     rest_for_one_keeps_earlier_children_after_a_failed_start,
 }
 
-/// Three children under a supervisor that allows enough restarts for a case.
-fn three(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
+/// Returns a supervisor with three children that allows enough restarts for a case.
+fn three_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
     SupervisorSpec::new(strategy)
         .intensity(10, LONG)
         .child(bench.worker("a"))
@@ -29,11 +29,11 @@ fn three(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
 }
 
 async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
-    let top = bench.supervise(three(&bench, Strategy::OneForOne)).await;
-    let started_at = ["start a", "start b", "start c"];
-    bench
-        .assert_log(top.id(), Mark::default(), &started_at)
+    let top = bench
+        .supervise(three_workers(&bench, Strategy::OneForOne))
         .await;
+    let starts = ["start a", "start b", "start c"];
+    bench.assert_log(top.id(), Mark::default(), &starts).await;
     let mark = bench.mark();
     bench.command("b", Command::Panic("boom"));
     bench
@@ -43,7 +43,9 @@ async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
 }
 
 async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
-    let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
+    let top = bench
+        .supervise(three_workers(&bench, Strategy::OneForAll))
+        .await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
         let mark = bench.mark();
         bench.command(failed, Command::Panic("boom"));
@@ -58,7 +60,9 @@ async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
 }
 
 async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
-    let top = bench.supervise(three(&bench, Strategy::OneForAll)).await;
+    let top = bench
+        .supervise(three_workers(&bench, Strategy::OneForAll))
+        .await;
     let mark = bench.mark();
     bench.script_starts("b", [OnStart::Fail("no"), OnStart::Panic("no!")]);
     bench.command("c", Command::Panic("boom"));
@@ -85,7 +89,7 @@ async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
 }
 
 async fn rest_for_one_restarts_only_later_children(bench: Bench) {
-    let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
+    let spec = three_workers(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     bench.command("b", Command::Panic("boom"));
@@ -107,7 +111,7 @@ async fn rest_for_one_restarts_only_later_children(bench: Bench) {
 }
 
 async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) {
-    let spec = three(&bench, Strategy::RestForOne).child(bench.worker("d"));
+    let spec = three_workers(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     bench.script_starts("c", [OnStart::Fail("no"), OnStart::Panic("no!")]);

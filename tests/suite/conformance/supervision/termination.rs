@@ -66,10 +66,10 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
     bench
         .run_process(|context| async move {
             for _ in 0..3 {
-                let task = started.start_child(&context, "t", |own| async move {
-                    own.trap_exit(true);
-                    let reason = own.exit_requested().await;
-                    own.runtime().sleep(SECOND).await;
+                let task = started.start_child(&context, "t", |ctx| async move {
+                    ctx.trap_exit(true);
+                    let reason = ctx.exit_requested().await;
+                    ctx.runtime().sleep(SECOND).await;
                     reason
                 });
                 task.expect("it starts");
@@ -90,12 +90,14 @@ async fn stop_returns_after_all_descendants_exit(bench: Bench) {
     assert_eq!(bench.node().process_count(), 0);
     assert_eq!(bench.live_processes().len(), 0);
     assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    let ends = bench.exits(mark);
-    assert_eq!(ends.len(), 13);
-    let last = ends.last().map(|(process, _)| *process);
+    let exits = bench.exits(mark);
+    assert_eq!(exits.len(), 13);
+    let last = exits.last().map(|(process, _)| *process);
     assert_eq!(last, Some(top.id()));
-    let orderly = ends.iter().all(|(_, why)| *why == ExitReason::SHUTDOWN);
-    assert!(orderly, "{ends:?}");
+    let is_graceful = exits
+        .iter()
+        .all(|(_, reason)| *reason == ExitReason::SHUTDOWN);
+    assert!(is_graceful, "{exits:?}");
     assert_eq!(tasks.task_count(), 0);
 }
 
@@ -104,19 +106,19 @@ async fn terminating_a_nested_supervisor_stops_only_its_subtree(bench: Bench) {
     let inner = top.child_supervisor("inner").await.expect("it runs");
     let mark = bench.mark();
     assert_eq!(top.terminate_child("inner").await, Ok(()));
-    let ends = bench.exits(mark);
-    // Itself, `b`, the one below it, and its child.
-    assert_eq!(ends.len(), 4);
-    let last = ends.last().map(|(process, _)| *process);
+    let exits = bench.exits(mark);
+    // `inner`, `b`, `deeper` and `deep`.
+    assert_eq!(exits.len(), 4);
+    let last = exits.last().map(|(process, _)| *process);
     assert_eq!(last, Some(inner.id()));
     assert_eq!(bench.live_processes().len(), 9);
 }
 
 async fn stop_timeout_kills_all_descendants(bench: Bench) {
-    let defiant = bench.scripted("b", OnStop::Ignore);
+    let unresponsive = bench.scripted("b", OnStop::Ignore);
     let inner = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("a"))
-        .child(defiant.shutdown(ShutdownPolicy::Infinite));
+        .child(unresponsive.shutdown(ShutdownPolicy::Infinite));
     let spec =
         SupervisorSpec::new(Strategy::OneForOne).child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
@@ -139,12 +141,14 @@ async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
     // No descendant outlives it, not even those that are slow to stop.
     assert_eq!(bench.node().process_count(), 0);
     assert!(bench.now().since(started_at) < STEP);
-    let ends = bench.exits(mark);
-    assert_eq!(ends.len(), 13);
-    let last = ends.last().map(|(process, _)| *process);
+    let exits = bench.exits(mark);
+    assert_eq!(exits.len(), 13);
+    let last = exits.last().map(|(process, _)| *process);
     assert_eq!(last, Some(top.id()));
-    let killed = ends.iter().all(|(_, why)| *why == ExitReason::Killed);
-    assert!(killed, "{ends:?}");
+    let killed = exits
+        .iter()
+        .all(|(_, reason)| *reason == ExitReason::Killed);
+    assert!(killed, "{exits:?}");
     assert_eq!(top.count_children().await, Err(SupervisorCallError::Gone));
 }
 
@@ -156,8 +160,8 @@ async fn killed_subtree_exits_before_it_restarts(bench: Bench) {
     bench
         .assert_log(top.id(), mark, &["exit inner: killed", "start inner"])
         .await;
-    let ends = bench.exits(mark);
-    assert_eq!(ends.len(), 4);
+    let exits = bench.exits(mark);
+    assert_eq!(exits.len(), 4);
     assert_eq!(bench.live_processes().len(), 13);
     // Every exit precedes the first start.
     let order = bench.since(mark, |entries| {
@@ -179,24 +183,24 @@ fn is_spawn(entry: &JournalEntry) -> bool {
 }
 
 /// Waits until `supervisor` has begun to stop.
-async fn stopping(bench: &Bench, supervisor: ProcessId) {
-    let started_at = |entry: &JournalEntry| {
+async fn wait_until_stopping(bench: &Bench, supervisor: ProcessId) {
+    let stopping_id = |entry: &JournalEntry| {
         let Some(SupervisionEvent::SupervisorStopping { supervisor, .. }) = entry.supervision()
         else {
             return None;
         };
         Some(*supervisor)
     };
-    let look = |entries: &[JournalEntry]| {
-        let mut started_at = entries.iter().filter_map(started_at);
-        started_at
+    let find = |entries: &[JournalEntry]| {
+        let mut stopping_id = entries.iter().filter_map(stopping_id);
+        stopping_id
             .find(|stopping| *stopping == supervisor)
             .map(drop)
     };
-    bench.until("the supervisor stops", look).await;
+    bench.until("the supervisor stops", find).await;
 }
 
-/// How many processes were started since `mark`.
+/// Counts the processes spawned since `mark`.
 fn spawns(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |entries| {
         entries.iter().filter(|entry| is_spawn(entry)).count()
@@ -211,7 +215,7 @@ async fn stopping_supervisor_rejects_changes(bench: Bench) {
     let top = bench.supervise(spec).await;
     assert_eq!(top.terminate_child("stopped").await, Ok(()));
     bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
-    stopping(&bench, top.id()).await;
+    wait_until_stopping(&bench, top.id()).await;
     let mark = bench.mark();
 
     let stopping = SupervisorCallError::Stopping;
@@ -240,7 +244,7 @@ async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
     let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
     let slow = top.start_child(slow).await.expect("it starts").process;
     bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
-    stopping(&bench, top.id()).await;
+    wait_until_stopping(&bench, top.id()).await;
     let mark = bench.mark();
     let started = top.start_child(bench.worker("new")).await;
     assert_eq!(started.err(), Some(SupervisorCallError::Stopping.into()));
@@ -288,16 +292,16 @@ async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
     let observer = bench.clone();
     bench
         .run_process(|context| async move {
-            let slow = tasks.start_child(&context, "slow", |own| async move {
-                own.trap_exit(true);
-                let reason = own.exit_requested().await;
-                own.runtime().sleep(SECOND).await;
+            let slow = tasks.start_child(&context, "slow", |ctx| async move {
+                ctx.trap_exit(true);
+                let reason = ctx.exit_requested().await;
+                ctx.runtime().sleep(SECOND).await;
                 reason
             });
             slow.expect("it starts");
             observer.settle().await;
             context.exit(supervisor, &ExitReason::SHUTDOWN);
-            stopping(&observer, supervisor).await;
+            wait_until_stopping(&observer, supervisor).await;
             let mark = observer.mark();
             let rejected = tasks.start_child(&context, "new", |_| async {});
             assert_eq!(rejected, Err(StartTaskError::Stopping));

@@ -31,7 +31,7 @@ cases! {
 
 const SECOND: Duration = Duration::from_secs(1);
 
-fn any(bench: &Bench) -> SupervisorSpec {
+fn three_workers(bench: &Bench) -> SupervisorSpec {
     SupervisorSpec::new(Strategy::OneForOne)
         .intensity(10, LONG)
         .child(bench.worker("a"))
@@ -40,7 +40,7 @@ fn any(bench: &Bench) -> SupervisorSpec {
 }
 
 /// Crashes `b` and asserts the supervisor's reaction.
-async fn crash_of_b(bench: &Bench, top: &SupervisorRef, expected: &[&str]) {
+async fn assert_crash_of_b(bench: &Bench, top: &SupervisorRef, expected: &[&str]) {
     let mark = bench.mark();
     bench.command("b", Command::Panic("boom"));
     bench.assert_log(top.id(), mark, expected).await;
@@ -56,18 +56,18 @@ fn reconfigurations(bench: &Bench, mark: Mark) -> usize {
     })
 }
 
-/// The processes of all children, newest first.
+/// Returns the processes of all children, newest first.
 async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
     let children = top.which_children().await.expect("the supervisor responds");
     children.iter().map(|child| child.process).collect()
 }
 
 async fn new_strategy_applies_to_later_failures(bench: Bench) {
-    let top = bench.supervise(any(&bench)).await;
-    crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    let top = bench.supervise(three_workers(&bench)).await;
+    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     let before = processes(&top).await;
 
-    let mut flags = any(&bench).flags();
+    let mut flags = three_workers(&bench).flags();
     flags.strategy = Strategy::OneForAll;
     let mark = bench.mark();
     assert_eq!(top.reconfigure(flags).await, Ok(()));
@@ -81,9 +81,9 @@ async fn new_strategy_applies_to_later_failures(bench: Bench) {
         "start b",
         "start c",
     ];
-    crash_of_b(&bench, &top, &all).await;
+    assert_crash_of_b(&bench, &top, &all).await;
 
-    let rest = any(&bench).flags();
+    let rest = three_workers(&bench).flags();
     let spec = SupervisorSpec::new(Strategy::RestForOne).intensity(10, rest.limit.period);
     assert_eq!(top.upgrade(spec).await, Ok(()));
     let rest = [
@@ -92,24 +92,24 @@ async fn new_strategy_applies_to_later_failures(bench: Bench) {
         "start b",
         "start c",
     ];
-    crash_of_b(&bench, &top, &rest).await;
+    assert_crash_of_b(&bench, &top, &rest).await;
 }
 
 async fn new_intensity_counts_earlier_restarts(bench: Bench) {
-    let top = bench.supervise(any(&bench)).await;
+    let top = bench.supervise(three_workers(&bench)).await;
     for _ in 0..3 {
-        crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+        assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     }
-    let mut flags = any(&bench).flags();
+    let mut flags = three_workers(&bench).flags();
     flags.limit.intensity = 4;
     assert_eq!(top.reconfigure(flags).await, Ok(()));
-    crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
     bench.command("b", Command::Panic("boom"));
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
-    let top = bench.supervise(any(&bench)).await;
+    let top = bench.supervise(three_workers(&bench)).await;
     let before = processes(&top).await;
     let slow = bench.scripted("c", OnStop::ExitAfter(3 * SECOND));
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
@@ -128,7 +128,7 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
     assert_eq!(ids, ["c".to_owned(), "a".to_owned()]);
 
-    // The process of `c` is the old one, its next is new.
+    // The new spec of `c` applies from its next start.
     bench.command("c", Command::Panic("boom"));
     bench.settle().await;
     let started_at = bench.now();
@@ -140,7 +140,7 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
 }
 
 async fn upgrade_adds_children_without_starting_them(bench: Bench) {
-    let top = bench.supervise(any(&bench)).await;
+    let top = bench.supervise(three_workers(&bench)).await;
     let before = processes(&top).await;
     let upgrade = SupervisorSpec::new(Strategy::OneForAll)
         .intensity(10, LONG)
@@ -164,7 +164,7 @@ async fn upgrade_adds_children_without_starting_them(bench: Bench) {
         "start c",
         "start d",
     ];
-    crash_of_b(&bench, &top, &expected_log).await;
+    assert_crash_of_b(&bench, &top, &expected_log).await;
 }
 
 /// Asserts that the supervisor's processes and strategy are unchanged.
@@ -180,7 +180,7 @@ async fn assert_unchanged(
 }
 
 async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
-    let top = bench.supervise(any(&bench)).await;
+    let top = bench.supervise(three_workers(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let good = SupervisorFlags {
         strategy: Strategy::OneForAll,
@@ -228,11 +228,11 @@ async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
         assert_eq!(rejected, Err(error.into()));
     }
     assert_unchanged(&bench, &top, mark, &before).await;
-    crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
 async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) {
-    let top = bench.supervise(any(&bench)).await;
+    let top = bench.supervise(three_workers(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker(""));
     let nested = SpecError::Nested {
@@ -261,7 +261,7 @@ async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) 
         assert_eq!(rejected, Err(error.into()));
     }
     assert_unchanged(&bench, &top, mark, &before).await;
-    crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
 }
 
 async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
@@ -317,7 +317,10 @@ async fn exit_stops_supervisor(bench: &Bench, top: &SupervisorRef, name: &'stati
     ended
 }
 
-async fn set(top: &SupervisorRef, auto_shutdown: AutoShutdown) -> Result<(), ReconfigureError> {
+async fn set_auto_shutdown(
+    top: &SupervisorRef,
+    auto_shutdown: AutoShutdown,
+) -> Result<(), ReconfigureError> {
     let mut flags = SupervisorFlags::new(Strategy::OneForOne);
     flags.auto_shutdown = auto_shutdown;
     top.reconfigure(flags).await
@@ -367,7 +370,7 @@ async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
     let top = bench
         .supervise(with_significant_children(&bench, any))
         .await;
-    assert_eq!(set(&top, all).await, Ok(()));
+    assert_eq!(set_auto_shutdown(&top, all).await, Ok(()));
     assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
     assert!(!exit_stops_supervisor(&bench, &top, "s2").await);
     assert!(exit_stops_supervisor(&bench, &top, "s3").await);
@@ -376,8 +379,8 @@ async fn switching_between_any_and_all_applies_to_later_exits(bench: Bench) {
         .supervise(with_significant_children(&bench, all))
         .await;
     assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
-    // The exit that was before does not count now.
-    assert_eq!(set(&top, any).await, Ok(()));
+    // The earlier exit does not trigger a shutdown.
+    assert_eq!(set_auto_shutdown(&top, any).await, Ok(()));
     bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
     assert!(exit_stops_supervisor(&bench, &top, "s2").await);
@@ -415,8 +418,8 @@ async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench)
         ))
     };
     let never = AutoShutdown::Never;
-    assert_eq!(set(&top, never).await, rejected("s1"));
-    // Nor can an upgrade leave one behind, or make a permanent child significant.
+    assert_eq!(set_auto_shutdown(&top, never).await, rejected("s1"));
+    // An upgrade can neither keep a significant child nor make a permanent one significant.
     let upgrade = SupervisorSpec::new(Strategy::OneForOne)
         .child(bench.worker("s1"))
         .child(bench.worker("s2"));
@@ -434,5 +437,5 @@ async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench)
         assert_eq!(top.terminate_child(child).await, Ok(()));
         assert_eq!(top.delete_child(child).await, Ok(()));
     }
-    assert_eq!(set(&top, never).await, Ok(()));
+    assert_eq!(set_auto_shutdown(&top, never).await, Ok(()));
 }

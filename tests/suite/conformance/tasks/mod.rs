@@ -8,7 +8,7 @@ use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions, TaskS
 
 use super::harness::Bench;
 
-/// A task supervisor at the top of the node.
+/// Starts a task supervisor at the top of the node.
 pub(super) fn task_supervisor(bench: &Bench) -> TaskSupervisorRef {
     let options = TaskSupervisorOptions::default();
     let started = TaskSupervisor::start(bench.node(), "tasks", options);

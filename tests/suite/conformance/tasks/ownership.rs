@@ -46,9 +46,9 @@ async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
     let journal = bench.clone();
     bench
         .run_process(|context| async move {
-            let task = tasks.spawn_async(&context, "answer", |own| async move {
-                own.runtime().sleep(SECOND).await;
-                own.id()
+            let task = tasks.spawn_async(&context, "answer", |ctx| async move {
+                ctx.runtime().sleep(SECOND).await;
+                ctx.id()
             });
             let task = task.expect("it starts");
             let (process, name) = (task.id(), task.name().to_string());
@@ -136,8 +136,8 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
     let mark = bench.mark();
     bench
         .run_process(|context| async move {
-            let bystander = tasks.spawn_async_nolink(&context, "good", |own| async move {
-                own.runtime().sleep(SECOND).await;
+            let bystander = tasks.spawn_async_nolink(&context, "good", |ctx| async move {
+                ctx.runtime().sleep(SECOND).await;
                 7
             });
             let bystander = bystander.expect("it starts");
@@ -174,9 +174,9 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
     assert!(reported[0].1.contains("error: no"), "{reported:?}");
 }
 
-/// What a task sees of its callers, nearest first.
-fn ancestry(own: &Context) -> Vec<ProcessId> {
-    own.callers().to_vec()
+/// Returns the callers of a task, nearest first.
+fn callers_of(ctx: &Context) -> Vec<ProcessId> {
+    ctx.callers().to_vec()
 }
 
 async fn task_sees_its_chain_of_callers(bench: Bench) {
@@ -186,25 +186,25 @@ async fn task_sees_its_chain_of_callers(bench: Bench) {
             assert!(context.callers().is_empty());
             let caller = context.id();
             let inner = tasks.clone();
-            let task = tasks.spawn_async(&context, "outer", |own| async move {
-                let below = inner.spawn_async(&own, "inner", |own| async move { ancestry(&own) });
+            let task = tasks.spawn_async(&context, "outer", |ctx| async move {
+                let below = inner.spawn_async(&ctx, "inner", |ctx| async move { callers_of(&ctx) });
                 let below = below.expect("it starts").wait(LONG).await;
-                (own.id(), ancestry(&own), below)
+                (ctx.id(), callers_of(&ctx), below)
             });
             let result = task.expect("it starts").wait(LONG).await;
             let (process, outer, below) = result.expect("the supervisor responds");
             assert_eq!(outer, [caller]);
             assert_eq!(below, Ok(vec![process, caller]));
 
-            // So do children and the tasks of a stream.
+            // Children and the tasks of a stream see their callers too.
             let seen = SharedLog::default();
             let writer = seen.clone();
-            let child = tasks.start_child(&context, "child", |own| async move {
-                writer.write(ancestry(&own));
+            let child = tasks.start_child(&context, "child", |ctx| async move {
+                writer.write(callers_of(&ctx));
             });
             context.node().exited(child.expect("it starts")).await;
             let options = StreamOptions::new(2);
-            let work = |own: Context, _: u32| async move { ancestry(&own) };
+            let work = |ctx: Context, _: u32| async move { callers_of(&ctx) };
             let mut stream = tasks
                 .stream(&context, 0..3, options, work)
                 .expect("the options are valid");
@@ -224,11 +224,11 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
         for _ in 0..5 {
             // Tasks that would not stop by themselves.
-            let deaf = started.start_child(&context, "deaf", |own| async move {
-                own.trap_exit(true);
+            let trapping = started.start_child(&context, "deaf", |ctx| async move {
+                ctx.trap_exit(true);
                 forever().await;
             });
-            deaf.expect("it starts");
+            trapping.expect("it starts");
         }
         let task = started.spawn_async_nolink(&context, "task", |_| forever());
         let task = task.expect("it starts");
@@ -246,9 +246,9 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     assert_eq!(bench.exit_of(waiting).await, ExitReason::Normal);
     assert!(results.take_one().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
-    let ends = bench.exits(mark);
-    let order = ends.iter().position(|(process, _)| *process == supervisor);
-    assert!(order >= Some(6), "{ends:?}");
+    let exits = bench.exits(mark);
+    let order = exits.iter().position(|(process, _)| *process == supervisor);
+    assert!(order >= Some(6), "{exits:?}");
     assert_eq!(tasks.task_count(), 0);
 }
 

@@ -32,9 +32,9 @@ const SECOND: Duration = Duration::from_secs(1);
 /// Tolerance for the simulated time that polling takes.
 const STEP: Duration = Duration::from_millis(1);
 
-/// Works for that many seconds.
-async fn work(own: Context, seconds: u32) -> u32 {
-    own.runtime().sleep(seconds * SECOND).await;
+/// Sleeps for `seconds` and returns that number.
+async fn work(ctx: Context, seconds: u32) -> u32 {
+    ctx.runtime().sleep(seconds * SECOND).await;
     seconds
 }
 
@@ -43,19 +43,19 @@ fn options<I>(max_concurrency: usize) -> StreamOptions<I> {
 }
 
 /// Returns the peak number of concurrent tasks according to the journal.
-fn most(bench: &Bench, mark: Mark) -> usize {
+fn peak_concurrency(bench: &Bench, mark: Mark) -> usize {
     bench.since(mark, |entries| {
-        let (mut present, mut most) = (0_usize, 0);
+        let (mut running, mut peak) = (0_usize, 0);
         for entry in entries {
             if let Event::Process(ProcessEvent::Spawned { path, .. }) = &entry.event {
-                present += usize::from(path.starts_with("tasks/stream#"));
+                running += usize::from(path.starts_with("tasks/stream#"));
             }
             if entry.exited().is_some() {
-                present = present.saturating_sub(1);
+                running = running.saturating_sub(1);
             }
-            most = most.max(present);
+            peak = peak.max(running);
         }
-        most
+        peak
     })
 }
 
@@ -65,11 +65,11 @@ async fn stream_respects_max_concurrency(bench: Bench) {
     bench
         .run_process(|context| async move {
             let running = Arc::new(AtomicUsize::new(0));
-            let work = move |own: Context, seconds: u32| {
+            let work = move |ctx: Context, seconds: u32| {
                 let running = running.clone();
                 async move {
                     let others = running.fetch_add(1, Ordering::Relaxed);
-                    own.runtime().sleep(seconds * SECOND).await;
+                    ctx.runtime().sleep(seconds * SECOND).await;
                     running.fetch_sub(1, Ordering::Relaxed);
                     others + 1
                 }
@@ -86,7 +86,7 @@ async fn stream_respects_max_concurrency(bench: Bench) {
             assert_eq!(seen.into_iter().max(), Some(4));
         })
         .await;
-    assert_eq!(most(&bench, mark), 4);
+    assert_eq!(peak_concurrency(&bench, mark), 4);
 }
 
 async fn ordered_stream_yields_in_input_order(bench: Bench) {
@@ -103,7 +103,7 @@ async fn ordered_stream_yields_in_input_order(bench: Bench) {
                 result.push(item.expect("the supervisor responds"));
             }
             assert_eq!(result, [9, 1, 5, 2]);
-            // Two at once: the first beside the other three.
+            // The first task runs concurrently with the other three.
             let took = observer.now().since(started_at);
             assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
             assert!(stream.next().await.is_none());
@@ -136,16 +136,16 @@ async fn buffered_results_are_bounded(bench: Bench) {
     let (counted, count) = (started.clone(), started);
     bench
         .run_process(|context| async move {
-            let work = move |own: Context, seconds: u32| {
+            let work = move |ctx: Context, seconds: u32| {
                 counted.fetch_add(1, Ordering::Relaxed);
-                work(own, seconds)
+                work(ctx, seconds)
             };
             let inputs = std::iter::once(60).chain(std::iter::repeat_n(1, 100));
             let mut stream = tasks
                 .stream(&context, inputs, options(2).waiting_max(5), work)
                 .expect("the options are valid");
             assert_eq!(stream.next().await, Some(Ok(60)));
-            // The slow one, and as many after it as there is room for.
+            // The slow task, and five more whose results are buffered.
             assert_eq!(count.load(Ordering::Relaxed), 6);
             let mut rest = 0;
             while let Some(item) = stream.next().await {
@@ -256,7 +256,7 @@ async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
         })
         .await;
     let killed = bench.exits(mark).into_iter();
-    let killed = killed.filter(|(_, why)| *why == ExitReason::Killed);
+    let killed = killed.filter(|(_, reason)| *reason == ExitReason::Killed);
     assert_eq!(killed.count(), 4);
     assert_eq!(bench.incidents(mark), []);
 }
@@ -299,26 +299,26 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
             );
             assert!(is_late, "{late:?}");
             assert_eq!(stream.next().await, None);
-            let asked = context.try_signal();
-            let is_asked = matches!(asked, Some(Signal::Exit { linked: false, .. }));
-            assert!(is_asked, "{asked:?}");
+            let signal = context.try_signal();
+            let is_exit_request = matches!(signal, Some(Signal::Exit { linked: false, .. }));
+            assert!(is_exit_request, "{signal:?}");
         })
         .await;
 }
 
 async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
     /// The second of three tasks fails.
-    async fn fails_on_two(own: Context, number: u32) -> (ProcessId, u32) {
+    async fn fails_on_two(ctx: Context, number: u32) -> (ProcessId, u32) {
         assert!(number != 2, "not two");
-        (own.id(), number)
+        (ctx.id(), number)
     }
     let tasks = task_supervisor(&bench);
     let reason = ExitReason::Panic("not two".into());
-    let (loose, expected) = (tasks.clone(), reason.clone());
+    let (unlinked, expected) = (tasks.clone(), reason.clone());
     bench
         .run_process(|context| async move {
             let options = options(1).keep_inputs();
-            let mut stream = loose
+            let mut stream = unlinked
                 .stream_nolink(&context, [1, 2, 3], options, fails_on_two)
                 .expect("the options are valid");
             let mut result = Vec::new();
@@ -369,5 +369,5 @@ async fn invalid_options_are_rejected_and_start_nothing(bench: Bench) {
             }
         })
         .await;
-    assert_eq!(most(&bench, mark), 0);
+    assert_eq!(peak_concurrency(&bench, mark), 0);
 }

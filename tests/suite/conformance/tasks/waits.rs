@@ -32,9 +32,13 @@ const SECOND: Duration = Duration::from_secs(1);
 const STEP: Duration = Duration::from_millis(1);
 
 /// Spawns a task that returns `number` after that many seconds.
-fn after(tasks: &TaskSupervisorRef, caller: &Context, number: u32) -> Task<AnyRuntime, u32> {
-    let task = tasks.spawn_async(caller, "slow", move |own| async move {
-        own.runtime().sleep(number * SECOND).await;
+fn spawn_sleeper(
+    tasks: &TaskSupervisorRef,
+    caller: &Context,
+    number: u32,
+) -> Task<AnyRuntime, u32> {
+    let task = tasks.spawn_async(caller, "slow", move |ctx| async move {
+        ctx.runtime().sleep(number * SECOND).await;
         number
     });
     task.expect("it starts")
@@ -45,7 +49,7 @@ async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
     let observer = bench.clone();
     bench
         .run_process(|context| async move {
-            let task = after(&tasks, &context, 60);
+            let task = spawn_sleeper(&tasks, &context, 60);
             let process = task.id();
             let (mark, started_at) = (observer.mark(), observer.now());
             let late = TaskError::TimedOut {
@@ -74,9 +78,9 @@ async fn late_result_is_discarded(bench: Bench) {
     bench
         .run_process(|context| async move {
             // This task returns a result despite the stop request.
-            let task = tasks.spawn_async(&context, "deaf", |own| async move {
-                own.trap_exit(true);
-                own.runtime().sleep(3 * SECOND).await;
+            let task = tasks.spawn_async(&context, "deaf", |ctx| async move {
+                ctx.trap_exit(true);
+                ctx.runtime().sleep(3 * SECOND).await;
                 7
             });
             let task = task.expect("it starts");
@@ -112,7 +116,7 @@ async fn empty_poll_keeps_the_result_for_later(bench: Bench) {
     let tasks = task_supervisor(&bench);
     bench
         .run_process(|context| async move {
-            let mut task = after(&tasks, &context, 3);
+            let mut task = spawn_sleeper(&tasks, &context, 3);
             let process = task.id();
             assert_eq!(task.poll_for(Duration::ZERO).await, None);
             assert_eq!(task.poll_for(SECOND).await, None);
@@ -175,9 +179,9 @@ async fn shutdown_returns_an_available_result(bench: Bench) {
                 assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
             }
             // A result returned during the stop is also delivered.
-            let task = tasks.spawn_async(&context, "obliging", |own| async move {
-                own.trap_exit(true);
-                own.exit_requested().await;
+            let task = tasks.spawn_async(&context, "obliging", |ctx| async move {
+                ctx.trap_exit(true);
+                ctx.exit_requested().await;
                 8
             });
             let task = task.expect("it starts");
@@ -231,9 +235,9 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
             };
             assert_eq!(result, Err(failed));
             // The same holds for a task that fails during the stop.
-            let task = tasks.spawn_async(&context, "rude", |own| async move {
-                own.trap_exit(true);
-                let reason = own.exit_requested().await;
+            let task = tasks.spawn_async(&context, "rude", |ctx| async move {
+                ctx.trap_exit(true);
+                let reason = ctx.exit_requested().await;
                 assert!(reason.is_abnormal(), "not now");
             });
             let task = task.expect("it starts");
@@ -258,8 +262,8 @@ async fn shutdown_timeout_kills_the_task(bench: Bench) {
     let observer = bench.clone();
     bench
         .run_process(|context| async move {
-            let task = tasks.spawn_async(&context, "deaf", |own| async move {
-                own.trap_exit(true);
+            let task = tasks.spawn_async(&context, "deaf", |ctx| async move {
+                ctx.trap_exit(true);
                 forever().await;
             });
             let task = task.expect("it starts");
@@ -284,23 +288,23 @@ async fn shutdown_timeout_kills_the_task(bench: Bench) {
 
 /// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners
 /// wait for one result.
-trait Single<A> {
-    const PROVED: () = ();
+trait AmbiguousIfClone<A> {
+    const CHECK: () = ();
 }
 
 struct Cloneable;
 
-impl<T> Single<()> for T {}
-impl<T: Clone> Single<Cloneable> for T {}
+impl<T> AmbiguousIfClone<()> for T {}
+impl<T: Clone> AmbiguousIfClone<Cloneable> for T {}
 
 async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
     // Ambiguous, and so an error, if a task could be cloned.
-    let () = <Task<AnyRuntime, u32> as Single<_>>::PROVED;
+    let () = <Task<AnyRuntime, u32> as AmbiguousIfClone<_>>::CHECK;
     let tasks = task_supervisor(&bench);
     let (results, handles) = (SharedLog::default(), SharedLog::default());
     let (result, writer) = (results.clone(), handles.clone());
     let first = bench.start(ProcessSpec::new("first"), |context| async move {
-        writer.write(after(&tasks, &context, 3));
+        writer.write(spawn_sleeper(&tasks, &context, 3));
         forever().await;
     });
     bench.settle().await;
@@ -315,8 +319,8 @@ async fn task_handle_can_be_moved_but_not_cloned(bench: Bench) {
 }
 
 /// Returns a short description of each task's outcome.
-fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
-    let words = waited.iter().map(|waited| match waited {
+fn outcomes(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
+    let outcomes = waited.iter().map(|waited| match waited {
         Waited::Done(Ok(number)) => number.to_string(),
         Waited::Done(Err(error)) => error.to_string(),
         Waited::Pending(_) => "pending".to_owned(),
@@ -324,7 +328,7 @@ fn words(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
         Waited::Killed(TaskError::TimedOut { .. }) => "killed".to_owned(),
         Waited::Killed(error) => format!("killed: {error}"),
     });
-    words.collect()
+    outcomes.collect()
 }
 
 async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
@@ -332,20 +336,20 @@ async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
     let observer = bench.clone();
     bench
         .run_process(|context| async move {
-            let started = [5, 1, 9, 3, 7].map(|number| after(&tasks, &context, number));
+            let started = [5, 1, 9, 3, 7].map(|number| spawn_sleeper(&tasks, &context, number));
             let started_at = observer.now();
             let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
             let waited = wait_many(started.into(), options).await;
             let took = observer.now().since(started_at);
             assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-            assert_eq!(words(&waited), ["5", "1", "pending", "3", "pending"]);
+            assert_eq!(outcomes(&waited), ["5", "1", "pending", "3", "pending"]);
             // Pending tasks keep running and can be awaited again.
             let left = waited.into_iter().filter_map(|waited| match waited {
                 Waited::Pending(task) => Some(task),
                 Waited::Done(_) | Waited::Ignored | Waited::Killed(_) => None,
             });
             let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
-            assert_eq!(words(&waited), ["9", "7"]);
+            assert_eq!(outcomes(&waited), ["9", "7"]);
             let took = observer.now().since(started_at);
             assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
             assert!(
@@ -367,14 +371,14 @@ async fn late_tasks_are_kept_ignored_or_killed_by_policy(bench: Bench) {
                 (LateTasks::Ignore, "ignored", 2),
                 (LateTasks::Kill, "killed", 0),
             ] {
-                let started = [1, 50, 2, 60].map(|number| after(&tasks, &context, number));
+                let started = [1, 50, 2, 60].map(|number| spawn_sleeper(&tasks, &context, number));
                 let processes = started.each_ref().map(Task::id);
                 let started_at = observer.now();
                 let options = WaitMany::new(10 * SECOND).late(late);
                 let waited = wait_many(started.into(), options).await;
                 let took = observer.now().since(started_at);
                 assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
-                assert_eq!(words(&waited), ["1", word, "2", word]);
+                assert_eq!(outcomes(&waited), ["1", word, "2", word]);
                 assert_eq!(tasks.task_count(), left, "{late:?}");
                 // Ignored tasks run to completion; dropped tasks are stopped.
                 drop(waited);
