@@ -119,8 +119,9 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
     // The order is deterministic for a given declaration.
     for _ in 0..3 {
         let mark = bench.mark();
-        let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
-        let boot = boot.expect("it starts");
+        let boot = Boot::start(bench.node(), "shop", shop(&bench))
+            .await
+            .unwrap();
         assert_eq!(boot.plan().order(), ORDER);
         let started = "+mail +disk +store +clock +orders +search +web";
         assert_eq!(boot_log(&bench, mark), words(started));
@@ -144,12 +145,11 @@ async fn independent_services_start_in_declaration_order(bench: Bench) {
             spec.service(service(&bench, name, "base", &[]))
         });
         let mark = bench.mark();
-        let boot = Boot::start(bench.node(), "flat", spec).await;
-        let boot = boot.expect("it starts");
+        let boot = Boot::start(bench.node(), "flat", spec).await.unwrap();
         let started = declared.map(|name| format!("+{name}")).to_vec();
         assert_eq!(boot_log(&bench, mark), started);
         let mark = bench.mark();
-        boot.stop(STOP_LIMIT).await.expect("it stops");
+        boot.stop(STOP_LIMIT).await.unwrap();
         declared.reverse();
         let stopped = declared.map(|name| format!("-{name}")).to_vec();
         assert_eq!(boot_log(&bench, mark), stopped);
@@ -170,12 +170,13 @@ async fn failed_service_start_stops_earlier_services_in_reverse(bench: Bench) {
 }
 
 async fn crashed_service_restarts_only_with_its_dependents(bench: Bench) {
-    let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
-    let boot = boot.expect("it starts");
+    let boot = Boot::start(bench.node(), "shop", shop(&bench))
+        .await
+        .unwrap();
     let mark = bench.mark();
     bench.command("store", Command::Panic("boom"));
     bench.settle().await;
     let expected = "-store -web -search -orders +store +orders +search +web";
     assert_eq!(boot_log(&bench, mark), words(expected));
-    boot.stop(STOP_LIMIT).await.expect("it stops");
+    boot.stop(STOP_LIMIT).await.unwrap();
 }

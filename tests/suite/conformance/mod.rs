@@ -9,6 +9,8 @@
 //! Each module covers the module of `steadfast` with the same name, except that `tasks` and
 //! `distributed_registry` cover parts of `supervision` and `registry`. `harness` runs the cases.
 
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
 mod boot;
 mod cluster;
 mod coordination;

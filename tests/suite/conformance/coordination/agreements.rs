@@ -18,9 +18,7 @@ async fn concurrent_proposers_decide_one_proposed_value(fixture: Fixture) {
         fixture.spawn(async move { instance.propose(value, LONG).await })
     });
     let decisions = fixture.join_all(proposers).await.into_iter();
-    let mut decisions: Vec<_> = decisions
-        .map(|one| one.expect("the store responds"))
-        .collect();
+    let mut decisions: Vec<_> = decisions.map(|one| one.unwrap()).collect();
     decisions.dedup();
     assert_eq!(decisions.len(), 1);
     let proposed = ["a", "b", "c", "d"].map(Into::into);
@@ -30,14 +28,11 @@ async fn concurrent_proposers_decide_one_proposed_value(fixture: Fixture) {
 
 async fn decided_value_never_changes(fixture: Fixture) {
     let instance = Consensus::new(&fixture.coordinator, "plan");
-    let first = instance
-        .propose("a", LONG)
-        .await
-        .expect("the store responds");
+    let first = instance.propose("a", LONG).await.unwrap();
     assert_eq!(first.value, "a".into());
     assert_eq!(instance.propose("b", LONG).await, Ok(first.clone()));
     let other = Consensus::new(&fixture.coordinator, "plan/");
-    let other = other.propose("b", LONG).await.expect("the store responds");
+    let other = other.propose("b", LONG).await.unwrap();
     assert_eq!(other.value, "b".into());
     assert!(other.index > first.index);
     assert_eq!(instance.learn(LONG).await, Ok(Some(first)));

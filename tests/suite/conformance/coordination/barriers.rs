@@ -22,21 +22,18 @@ async fn spawn_waiter(fixture: &Fixture) -> JoinHandle<Result<(), BarrierError>>
 
 async fn waiters_block_until_the_barrier_is_released(fixture: Fixture) {
     let holder = fixture.session().await;
-    let held = Barrier::new(&holder, "x").hold().await.expect("it is free");
+    let held = Barrier::new(&holder, "x").hold().await.unwrap();
     let waiting = [
         spawn_waiter(&fixture).await,
         spawn_waiter(&fixture).await,
         spawn_waiter(&fixture).await,
     ];
-    Barrier::new(&holder, "y")
-        .wait(LONG)
-        .await
-        .expect("nobody holds that one");
+    Barrier::new(&holder, "y").wait(LONG).await.unwrap();
     fixture.sleep(TTL * 2).await;
     assert!(!waiting.iter().any(JoinHandle::is_done));
-    held.release().await.expect("it is held");
+    held.release().await.unwrap();
     // Hold it again, possibly before every waiter has seen the release.
-    let again = Barrier::new(&holder, "x").hold().await.expect("it is free");
+    let again = Barrier::new(&holder, "x").hold().await.unwrap();
     assert!(again.generation() > held.generation());
     let passed = fixture.join_all(waiting).await;
     assert!(passed.iter().all(Result::is_ok), "{passed:?}");
@@ -44,7 +41,7 @@ async fn waiters_block_until_the_barrier_is_released(fixture: Fixture) {
 
 async fn crashed_holder_blocks_waiters_until_lease_expires(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Barrier::new(&a, "x").hold().await.expect("it is free");
+    let held = Barrier::new(&a, "x").hold().await.unwrap();
     a.orphan();
     let passed = Barrier::new(&b, "x").wait(TTL * 2).await;
     assert_eq!(passed, Ok(()));
@@ -53,28 +50,24 @@ async fn crashed_holder_blocks_waiters_until_lease_expires(fixture: Fixture) {
 
 async fn held_barrier_cannot_be_held_again(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Barrier::new(&a, "x").hold().await.expect("it is free");
+    let held = Barrier::new(&a, "x").hold().await.unwrap();
     let barrier = "x".into();
     let already = Some(BarrierError::AlreadyHeld { barrier });
     assert_eq!(Barrier::new(&a, "x").hold().await.err(), already);
     assert_eq!(Barrier::new(&b, "x").hold().await.err(), already);
     assert_eq!(fixture.keys().await.len(), 1);
-    held.release().await.expect("it is held");
+    held.release().await.unwrap();
     assert!(Barrier::new(&b, "x").hold().await.is_ok());
 }
 
 async fn unrelated_writes_do_not_release_waiters(fixture: Fixture) {
     let holder = fixture.session().await;
-    let held = Barrier::new(&holder, "x").hold().await.expect("it is free");
+    let held = Barrier::new(&holder, "x").hold().await.unwrap();
     let waiting = spawn_waiter(&fixture).await;
     fixture.settle().await;
     let key = fixture.keys().await.remove(0);
-    let entry = fixture
-        .store
-        .get(key.as_str())
-        .await
-        .expect("the store responds");
-    let entry = entry.expect("it is held");
+    let entry = fixture.store.get(key.as_str()).await.unwrap();
+    let entry = entry.unwrap();
     for _ in 0..3 {
         // Rewrite the key with the same value, and create and delete neighbouring keys.
         let beside = format!("{key}-other");
@@ -82,20 +75,12 @@ async fn unrelated_writes_do_not_release_waiters(fixture: Fixture) {
             Operation::put_leased(key.as_str(), &entry.value, holder.id()),
             Operation::put(beside.as_str(), "1"),
         ];
-        fixture
-            .store
-            .transact(Transaction::of(put))
-            .await
-            .expect("the store responds");
-        fixture
-            .store
-            .delete(KeyRange::key(beside))
-            .await
-            .expect("the store responds");
+        fixture.store.transact(Transaction::of(put)).await.unwrap();
+        fixture.store.delete(KeyRange::key(beside)).await.unwrap();
         fixture.settle().await;
     }
     assert!(!waiting.is_done());
-    held.release().await.expect("it is held");
+    held.release().await.unwrap();
     assert_eq!(fixture.join_all([waiting]).await, [Ok(())]);
 }
 

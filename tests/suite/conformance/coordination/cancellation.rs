@@ -37,15 +37,13 @@ async fn poll_then_drop<F: Future>(fixture: &Fixture, work: F, steps: usize) {
 async fn dropped_lock_request_does_not_block_other_sessions(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
-        let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+        let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
         poll_then_drop(&fixture, Mutex::new(&b, "x").lock(LONG), steps).await;
-        held.release().await.expect("it is held");
+        held.release().await.unwrap();
         let next = Mutex::new(&c, "x");
         let next = fixture.within(TTL / 4, next.lock(LONG)).await;
-        let next = next
-            .expect("a cancelled request blocks the queue")
-            .expect("it is free");
-        next.release().await.expect("it is held");
+        let next = next.expect("a cancelled request blocks the queue").unwrap();
+        next.release().await.unwrap();
     }
     fixture.assert_no_keys().await;
 }
@@ -76,7 +74,7 @@ async fn unpolled_lock_request_expires_with_its_session(fixture: Fixture) {
 
 async fn timed_out_lock_request_leaves_no_key(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let within = Duration::from_millis(100);
     let waited = Mutex::new(&b, "x").lock(within).await;
     let lock = "x".into();
@@ -90,18 +88,15 @@ async fn timed_out_lock_request_leaves_no_key(fixture: Fixture) {
 async fn dropped_candidate_is_never_elected(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
-        let first = Election::new(&a, "x").campaign("a", LONG).await;
-        let first = first.expect("there is no leader");
+        let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
         poll_then_drop(&fixture, Election::new(&b, "x").campaign("b", LONG), steps).await;
-        first.resign().await.expect("it leads");
+        first.resign().await.unwrap();
         let next = Election::new(&c, "x");
         let next = fixture.within(TTL / 4, next.campaign("c", LONG)).await;
-        let next = next
-            .expect("a cancelled request blocks the queue")
-            .expect("there is no leader");
-        let leader = Election::new(&a, "x").leader().await.expect("one leads");
+        let next = next.expect("a cancelled request blocks the queue").unwrap();
+        let leader = Election::new(&a, "x").leader().await.unwrap();
         assert_eq!(leader.value, "c".into(), "after {steps} steps");
-        next.resign().await.expect("it leads");
+        next.resign().await.unwrap();
     }
     fixture.assert_no_keys().await;
     let elected = coordination_events(&fixture).into_iter().filter(|event| {
@@ -129,10 +124,7 @@ async fn dropped_participant_is_not_counted(fixture: Fixture) {
         assert!(!first.is_done(), "after {steps} steps");
         let second = DoubleBarrier::new(&b, "x", 2).enter(LONG).await;
         let first = fixture.join_all([first]).await.remove(0);
-        drop((
-            first.expect("both are there"),
-            second.expect("both are there"),
-        ));
+        drop((first.unwrap(), second.unwrap()));
         fixture.settle().await;
     }
 }

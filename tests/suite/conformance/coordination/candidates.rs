@@ -25,22 +25,16 @@ coordination_cases! {
 
 async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
-    let first = Election::new(&a, "x")
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
+    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
     let mut waiting = Vec::new();
     for session in [b, c] {
         let election = Election::new(&session, "x");
         waiting.push(fixture.spawn(async move { election.campaign("next", LONG).await }));
         fixture.settle().await;
     }
-    first.resign().await.expect("it leads");
+    first.resign().await.unwrap();
     fixture.settle().await;
-    let second = waiting[0]
-        .take()
-        .expect("it is next")
-        .expect("it was elected");
+    let second = waiting[0].take().unwrap().unwrap();
     assert!(!waiting[1].is_done());
     assert_eq!(first.resign().await, Err(ReleaseError::NotHeld));
     fixture.settle().await;
@@ -49,8 +43,10 @@ async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fi
 
 async fn restarted_candidate_waits_for_its_old_lease_to_expire(fixture: Fixture) {
     let [before, after] = fixture.sessions().await;
-    let first = Election::new(&before, "x").campaign("me", LONG).await;
-    let first = first.expect("there is no leader");
+    let first = Election::new(&before, "x")
+        .campaign("me", LONG)
+        .await
+        .unwrap();
     before.orphan();
     let election = Election::new(&after, "x");
     let early = election.campaign("me", TTL / 8).await;
@@ -74,10 +70,12 @@ async fn take_turns(
         candidates.push(fixture.spawn(async move {
             let mut terms = Vec::new();
             for _ in 0..rounds {
-                let leadership = Election::new(&session, "x").campaign("turn", LONG).await;
-                let leadership = leadership.expect("its turn comes");
+                let leadership = Election::new(&session, "x")
+                    .campaign("turn", LONG)
+                    .await
+                    .unwrap();
                 terms.push(leadership.term());
-                leadership.resign().await.expect("it leads");
+                leadership.resign().await.unwrap();
             }
             terms
         }));
@@ -112,11 +110,7 @@ async fn candidate_is_elected_when_predecessors_close_concurrently(fixture: Fixt
         assert_eq!(fixture.join_all(closed).await, [true, true]);
         let leadership = fixture.within(TTL / 2, fixture.join_all([waiting])).await;
         let leadership = leadership.expect("the candidate was not woken").remove(0);
-        leadership
-            .expect("there is no leader")
-            .resign()
-            .await
-            .expect("it leads");
+        leadership.unwrap().resign().await.unwrap();
         assert!(ahead.iter().all(JoinHandle::is_done));
     }
 }
@@ -127,8 +121,9 @@ async fn session_on_an_unavailable_store_fails_cleanly(fixture: Fixture) {
     let node = fixture.bench.node();
     let options = CoordinatorOptions::default();
     let store = store.within(TTL);
-    let alone = Coordinator::start(node, "alone", store, options).await;
-    let alone = alone.expect("it needs no store to start");
+    let alone = Coordinator::start(node, "alone", store, options)
+        .await
+        .unwrap();
     let none = alone.session(SessionOptions::ttl(TTL)).await;
     assert!(matches!(none, Err(SessionError::Lease(_))), "{none:?}");
     // The bench checks for a graceful shutdown when it finishes.
@@ -158,14 +153,14 @@ async fn election_events_never_show_two_leaders(fixture: Fixture) {
     let lost = Election::new(&dying, "x")
         .campaign("dying", LONG)
         .await
-        .expect("there is no leader");
+        .unwrap();
     dying.orphan();
     lost.lost().await;
     let next = Election::new(&next, "x")
         .campaign("next", LONG)
         .await
-        .expect("there is no leader");
-    next.resign().await.expect("it leads");
+        .unwrap();
+    next.resign().await.unwrap();
     let mut leading = BTreeMap::<LeaseId, FencingToken>::new();
     let mut elected = 0;
     for event in coordination_events(&fixture) {
@@ -202,20 +197,14 @@ async fn terms_increase_across_store_restarts(fixture: Fixture) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let session = fixture.session().await;
-        let leadership = Election::new(&session, "x").campaign("me", LONG).await;
-        let leadership = leadership.expect("there is no leader");
+        let leadership = Election::new(&session, "x")
+            .campaign("me", LONG)
+            .await
+            .unwrap();
         terms.push(leadership.term());
-        leadership.resign().await.expect("it leads");
-        fixture
-            .supervisor
-            .terminate_child("store")
-            .await
-            .expect("it runs");
-        fixture
-            .supervisor
-            .restart_child("store")
-            .await
-            .expect("it can be started again");
+        leadership.resign().await.unwrap();
+        fixture.supervisor.terminate_child("store").await.unwrap();
+        fixture.supervisor.restart_child("store").await.unwrap();
         fixture.wait_until_available().await;
     }
     assert!(terms.is_sorted_by(|a, b| a < b), "{terms:?}");

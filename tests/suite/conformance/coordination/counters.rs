@@ -23,7 +23,7 @@ async fn concurrent_increments_each_count_once(fixture: Fixture) {
         fixture.spawn(async move {
             let mut results = Vec::new();
             for _ in 0..5 {
-                results.push(counter.add(1, LONG).await.expect("the store responds"));
+                results.push(counter.add(1, LONG).await.unwrap());
             }
             results
         })
@@ -87,11 +87,7 @@ async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
     assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
     let key = fixture.keys().await.remove(0);
-    fixture
-        .store
-        .put(key.as_str(), "five")
-        .await
-        .expect("the store responds");
+    fixture.store.put(key.as_str(), "five").await.unwrap();
     let corrupt = Some(CounterError::Corrupt {
         counter: "hits".into(),
         content: "five".into(),
@@ -99,11 +95,7 @@ async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     assert_eq!(counter.load(LONG).await.err(), corrupt);
     assert_eq!(counter.add(1, LONG).await.err(), corrupt);
     assert_eq!(counter.compare_and_set(0, 1, LONG).await.err(), corrupt);
-    let entry = fixture
-        .store
-        .get(key.as_str())
-        .await
-        .expect("the store responds");
+    let entry = fixture.store.get(key.as_str()).await.unwrap();
     assert_eq!(entry.map(|entry| entry.value), Some("five".into()));
     // Storing a value repairs the counter.
     assert_eq!(counter.store(1, LONG).await, Ok(None));

@@ -35,7 +35,7 @@ async fn all_inside(fixture: &Fixture, expected: u64) -> Vec<DoubleBarrierGuard>
         all.push(spawn_enter(fixture, expected).await);
     }
     let all = fixture.join_all(all).await.into_iter();
-    all.map(|one| one.expect("all are there")).collect()
+    all.map(|one| one.unwrap()).collect()
 }
 
 fn spawn_leave(
@@ -54,10 +54,7 @@ async fn enter_blocks_until_all_participants_arrive(fixture: Fixture) {
     assert!(!waiting.iter().any(JoinHandle::is_done));
     let last = spawn_enter(&fixture, 3).await;
     let all = fixture.join_all(waiting.into_iter().chain([last])).await;
-    let all: Vec<_> = all
-        .into_iter()
-        .map(|one| one.expect("all are there"))
-        .collect();
+    let all: Vec<_> = all.into_iter().map(|one| one.unwrap()).collect();
     assert!(all.iter().all(DoubleBarrierGuard::is_inside));
     let mut generations: Vec<_> = all.iter().map(DoubleBarrierGuard::generation).collect();
     generations.dedup();
@@ -66,7 +63,7 @@ async fn enter_blocks_until_all_participants_arrive(fixture: Fixture) {
 
 async fn leave_blocks_until_all_participants_leave(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
-    let stays = all.pop().expect("three are inside");
+    let stays = all.pop().unwrap();
     let waiting: Vec<_> = all
         .into_iter()
         .map(|one| spawn_leave(&fixture, one))
@@ -114,7 +111,7 @@ async fn participant_that_crashes_while_waiting_is_not_counted(fixture: Fixture)
 
 async fn crashed_participant_blocks_peers_until_lease_expires(fixture: Fixture) {
     let mut all = all_inside(&fixture, 3).await;
-    let dead = all.pop().expect("three are inside");
+    let dead = all.pop().unwrap();
     dead.session().orphan();
     let waiting: Vec<_> = all
         .into_iter()
@@ -139,9 +136,9 @@ async fn reused_barrier_starts_a_new_generation(fixture: Fixture) {
         clients.push(fixture.spawn(async move {
             let mut generations = Vec::new();
             for _ in 0..3 {
-                let inside = barrier.enter(LONG).await.expect("all come");
+                let inside = barrier.enter(LONG).await.unwrap();
                 generations.push(inside.generation());
-                inside.leave(LONG).await.expect("all leave");
+                inside.leave(LONG).await.unwrap();
             }
             generations
         }));
@@ -160,7 +157,7 @@ async fn reset_fails_all_waiters(fixture: Fixture) {
         spawn_enter(&fixture, 3).await,
     ];
     fixture.settle().await;
-    let ended = operator.reset().await.expect("the store responds");
+    let ended = operator.reset().await.unwrap();
     assert!(ended.is_some());
     for result in fixture.join_all(waiting).await {
         let barrier = "x".into();
@@ -184,7 +181,7 @@ async fn concurrent_first_participants_share_a_generation(fixture: Fixture) {
         fixture.spawn(async move { barrier.enter(LONG).await })
     });
     let both = fixture.join_all(both).await.into_iter();
-    let both: Vec<_> = both.map(|one| one.expect("both are there")).collect();
+    let both: Vec<_> = both.map(|one| one.unwrap()).collect();
     assert_eq!(both[0].generation(), both[1].generation());
 }
 

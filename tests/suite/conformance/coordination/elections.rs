@@ -32,16 +32,9 @@ async fn one_candidate_is_elected_and_all_sessions_agree(fixture: Fixture) {
         .filter_map(super::fixture::JoinHandle::take)
         .collect();
     assert_eq!(elected.len(), 1);
-    let leadership = elected
-        .into_iter()
-        .next()
-        .expect("one")
-        .expect("it was elected");
+    let leadership = elected.into_iter().next().unwrap().unwrap();
     for session in &sessions {
-        let leader = Election::new(session, "x")
-            .leader()
-            .await
-            .expect("one leads");
+        let leader = Election::new(session, "x").leader().await.unwrap();
         assert_eq!(
             (leader.term, leader.session),
             (leadership.term(), Some(leadership.session().id()))
@@ -52,16 +45,11 @@ async fn one_candidate_is_elected_and_all_sessions_agree(fixture: Fixture) {
 async fn leader_that_campaigns_again_updates_its_value_in_the_same_term(fixture: Fixture) {
     let session = fixture.session().await;
     let election = Election::new(&session, "x");
-    let first = election
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
+    let first = election.campaign("a", LONG).await.unwrap();
     let again = fixture.within(TTL, election.campaign("b", LONG)).await;
-    let again = again
-        .expect("the leader waits for itself")
-        .expect("it leads");
+    let again = again.expect("the leader waits for itself").unwrap();
     assert_eq!(again.term(), first.term());
-    let leader = election.leader().await.expect("one leads");
+    let leader = election.leader().await.unwrap();
     assert_eq!(leader.value, "b".into());
     // The leadership lasts until its last handle is dropped.
     drop(first);
@@ -75,11 +63,8 @@ async fn leader_that_campaigns_again_updates_its_value_in_the_same_term(fixture:
 
 async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
-    let first = Election::new(&a, "x")
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
-    let record = first.record().expect("it leads");
+    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    let record = first.record().unwrap();
     a.orphan();
     let resumed = Election::new(&b, "x").resume(&record, "b").await;
     let resumed = resumed.expect("the old lease has not expired");
@@ -87,9 +72,9 @@ async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
     drop(first);
     fixture.sleep(TTL * 2).await;
     assert!(resumed.is_leading());
-    let leader = Election::new(&c, "x").leader().await.expect("one leads");
+    let leader = Election::new(&c, "x").leader().await.unwrap();
     assert_eq!((leader.term, leader.session), (record.term(), Some(b.id())));
-    resumed.resign().await.expect("it leads");
+    resumed.resign().await.unwrap();
     let gone = Election::new(&c, "x").resume(&record, "c").await;
     assert!(
         matches!(gone, Err(ElectionError::NotLeader { .. })),
@@ -101,20 +86,14 @@ async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
 async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let mut early = Election::new(&c, "x").observe();
-    assert_eq!(early.next().await.expect("the store responds").leader, None);
-    let first = Election::new(&a, "x")
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
+    assert_eq!(early.next().await.unwrap().leader, None);
+    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
     let mut late = Election::new(&c, "x").observe();
-    let leader = late.next().await.expect("the store responds").leader;
+    let leader = late.next().await.unwrap().leader;
     assert_eq!(leader.map(|leader| leader.term), Some(first.term()));
-    first.proclaim("still a").await.expect("it leads");
-    first.resign().await.expect("it leads");
-    let second = Election::new(&b, "x")
-        .campaign("b", LONG)
-        .await
-        .expect("there is no leader");
+    first.proclaim("still a").await.unwrap();
+    first.resign().await.unwrap();
+    let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
     let observation = |term: FencingToken, value: &str| (term, value.to_owned());
     let expected = [
         observation(first.term(), "a"),
@@ -124,7 +103,7 @@ async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixt
     for (mut observer, skipped) in [(early, 0), (late, 1)] {
         let mut seen = Vec::new();
         while seen.last() != expected.last() {
-            let leader = observer.next().await.expect("the store responds").leader;
+            let leader = observer.next().await.unwrap().leader;
             seen.extend(leader.map(|leader| (leader.term, leader.value.to_string())));
         }
         assert_eq!(seen, expected[skipped..]);
@@ -138,11 +117,8 @@ async fn leader_query_without_a_leader_fails(fixture: Fixture) {
         matches!(none, Err(ElectionError::NoLeader { .. })),
         "{none:?}"
     );
-    let leadership = election
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
-    leadership.resign().await.expect("it leads");
+    let leadership = election.campaign("a", LONG).await.unwrap();
+    leadership.resign().await.unwrap();
     let none = election.leader().await;
     assert!(
         matches!(none, Err(ElectionError::NoLeader { .. })),
@@ -152,19 +128,15 @@ async fn leader_query_without_a_leader_fails(fixture: Fixture) {
 
 async fn former_leader_cannot_proclaim(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let first = Election::new(&a, "x")
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
-    first.resign().await.expect("it leads");
-    let second = Election::new(&b, "x").campaign("b", LONG).await;
-    let second = second.expect("there is no leader");
+    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    first.resign().await.unwrap();
+    let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
     let late = first.proclaim("late").await;
     assert!(
         matches!(late, Err(ElectionError::NotLeader { .. })),
         "{late:?}"
     );
-    let leader = Election::new(&a, "x").leader().await.expect("one leads");
+    let leader = Election::new(&a, "x").leader().await.unwrap();
     assert_eq!((leader.term, leader.value), (second.term(), "b".into()));
 }
 
@@ -177,19 +149,16 @@ async fn elections_with_a_common_name_prefix_are_independent(fixture: Fixture) {
         leaders.push(
             leadership
                 .expect("another election blocks this one")
-                .expect("there is no leader"),
+                .unwrap(),
         );
-        let leader = election.leader().await.expect("one leads");
+        let leader = election.leader().await.unwrap();
         assert_eq!(leader.value, name.into());
     }
 }
 
 async fn leader_detects_the_loss_of_its_session_before_a_successor_is_elected(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let first = Election::new(&a, "x")
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
+    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
     let on_b = Election::new(&b, "x");
     let waiting = fixture.spawn(async move { on_b.campaign("b", LONG).await });
     fixture.settle().await;
@@ -199,10 +168,6 @@ async fn leader_detects_the_loss_of_its_session_before_a_successor_is_elected(fi
     // The old leader detects the loss before the next one is elected.
     assert!(!waiting.is_done() && !first.is_leading());
     assert_eq!(first.resign().await, Err(ReleaseError::Lost { cause }));
-    let second = fixture
-        .join_all([waiting])
-        .await
-        .remove(0)
-        .expect("there is no leader");
+    let second = fixture.join_all([waiting]).await.remove(0).unwrap();
     assert!(second.term() > first.term());
 }

@@ -38,8 +38,9 @@ impl Fixture {
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .child(spec)
             .child(coordinator.child_spec());
-        let supervisor = Supervisor::start(bench.node(), "fixture", spec).await;
-        let supervisor = supervisor.expect("the tree starts");
+        let supervisor = Supervisor::start(bench.node(), "fixture", spec)
+            .await
+            .unwrap();
         let fixture = Self {
             bench,
             store,
@@ -64,7 +65,7 @@ impl Fixture {
     /// Opens a session.
     pub(super) async fn session(&self) -> Session {
         let session = self.coordinator.session(SessionOptions::ttl(TTL)).await;
-        session.expect("the session opens")
+        session.unwrap()
     }
 
     /// Opens `N` sessions.
@@ -104,7 +105,7 @@ impl Fixture {
             .store
             .read(Read::new(KeyRange::prefix("steadfast/")))
             .await;
-        let all = all.expect("the store responds").entries.into_iter();
+        let all = all.unwrap().entries.into_iter();
         let all = all.map(|entry| entry.key.to_string());
         all.filter(|key| !key.starts_with("steadfast/session/"))
             .collect()
@@ -127,7 +128,7 @@ impl Fixture {
         self.bench
             .start(ProcessSpec::new("beside"), |_| async move {
                 let outcome = work.await;
-                *slot.lock().expect("no holder panics") = Some(outcome);
+                *slot.lock().unwrap() = Some(outcome);
             });
         handle
     }
@@ -158,10 +159,10 @@ pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> JoinHandle<T> {
     pub(super) fn take(&self) -> Option<T> {
-        self.0.lock().expect("no holder panics").take()
+        self.0.lock().unwrap().take()
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.0.lock().expect("no holder panics").is_some()
+        self.0.lock().unwrap().is_some()
     }
 }

@@ -33,13 +33,12 @@ async fn contended_lock_is_exclusive_and_all_clients_finish(fixture: Fixture) {
         clients.push(fixture.spawn(async move {
             let mut tokens = Vec::new();
             for _ in 0..3 {
-                let held = Mutex::new(&session, "x").lock(LONG).await;
-                let held = held.expect("its turn comes");
+                let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
                 assert_eq!(inside.fetch_add(1, Ordering::SeqCst), 0);
                 bench.sleep(Duration::from_millis(5)).await;
                 inside.fetch_sub(1, Ordering::SeqCst);
                 tokens.push(held.token());
-                held.release().await.expect("it is held");
+                held.release().await.unwrap();
             }
             tokens
         }));
@@ -54,22 +53,19 @@ async fn contended_lock_is_exclusive_and_all_clients_finish(fixture: Fixture) {
 
 async fn try_lock_on_a_held_lock_fails_and_leaves_no_key(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let rejected = Mutex::new(&b, "x").try_lock().await;
     let locked = matches!(rejected, Err(LockError::Locked { ahead: 1, .. }));
     assert!(locked, "{rejected:?}");
     assert_eq!(fixture.keys().await.len(), 1);
-    held.release().await.expect("it is held");
+    held.release().await.unwrap();
     let acquired = Mutex::new(&b, "x").try_lock().await;
     assert!(acquired.is_ok(), "{acquired:?}");
 }
 
 async fn reentrant_lock_fails_with_would_deadlock(fixture: Fixture) {
     let session = fixture.session().await;
-    let held = Mutex::new(&session, "x")
-        .lock(LONG)
-        .await
-        .expect("it is free");
+    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     let again = Mutex::new(&session, "x").lock(LONG).await;
     let deadlock = matches!(again, Err(LockError::WouldDeadlock { .. }));
     assert!(deadlock, "{again:?}");
@@ -81,25 +77,25 @@ async fn reentrant_lock_fails_with_would_deadlock(fixture: Fixture) {
 
 async fn closed_waiter_does_not_let_its_successor_overtake_the_holder(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let (on_b, on_c) = (Mutex::new(&b, "x"), Mutex::new(&c, "x"));
     let first = fixture.spawn(async move { on_b.lock(LONG).await });
     fixture.settle().await;
     let second = fixture.spawn(async move { on_c.lock(LONG).await });
     fixture.settle().await;
-    b.close().await.expect("the store responds");
+    b.close().await.unwrap();
     fixture.sleep(TTL * 2).await;
     let ended = first.take();
     let ended = matches!(ended, Some(Err(LockError::SessionEnded { .. })));
     assert!(ended && !second.is_done() && held.is_held());
-    held.release().await.expect("it is held");
+    held.release().await.unwrap();
     let next = fixture.join_all([second]).await.remove(0);
-    assert!(next.expect("its turn has come").is_held());
+    assert!(next.unwrap().is_held());
 }
 
 async fn waiter_whose_session_ends_does_not_get_the_lock(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let on_b = Mutex::new(&b, "x");
     let waiting = fixture.spawn(async move { on_b.lock(LONG).await });
     fixture.settle().await;
@@ -121,10 +117,7 @@ async fn waiter_whose_session_ends_does_not_get_the_lock(fixture: Fixture) {
 
 async fn second_release_fails_with_not_held(fixture: Fixture) {
     let session = fixture.session().await;
-    let held = Mutex::new(&session, "x")
-        .lock(LONG)
-        .await
-        .expect("it is free");
+    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     assert_eq!(held.release().await, Ok(()));
     assert_eq!(held.release().await, Err(ReleaseError::NotHeld));
     assert!(!held.is_held());
@@ -132,7 +125,7 @@ async fn second_release_fails_with_not_held(fixture: Fixture) {
 
 async fn late_release_does_not_affect_the_next_holder(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     a.orphan();
     let cause = held.lost().await;
     assert_eq!(cause, LossCause::Session(SessionEnd::Orphaned));
@@ -150,24 +143,23 @@ async fn late_release_does_not_affect_the_next_holder(fixture: Fixture) {
 
 async fn waiters_acquire_in_fifo_order(fixture: Fixture) {
     let order = Arc::new(std::sync::Mutex::new(Vec::new()));
-    let first = Mutex::new(&fixture.session().await, "x").lock(LONG).await;
-    let first = first.expect("it is free");
+    let first = Mutex::new(&fixture.session().await, "x")
+        .lock(LONG)
+        .await
+        .unwrap();
     let mut waiting = Vec::new();
     for number in 0..5 {
         let (lock, order) = (Mutex::new(&fixture.session().await, "x"), order.clone());
         waiting.push(fixture.spawn(async move {
-            let held = lock.lock(LONG).await.expect("its turn comes");
-            order
-                .lock()
-                .expect("no holder panics")
-                .push((number, held.token()));
-            held.release().await.expect("it is held");
+            let held = lock.lock(LONG).await.unwrap();
+            order.lock().unwrap().push((number, held.token()));
+            held.release().await.unwrap();
         }));
         fixture.settle().await;
     }
-    first.release().await.expect("it is held");
+    first.release().await.unwrap();
     fixture.join_all(waiting).await;
-    let order = order.lock().expect("no holder panics");
+    let order = order.lock().unwrap();
     let numbers: Vec<_> = order.iter().map(|(number, _)| *number).collect();
     assert_eq!(numbers, [0, 1, 2, 3, 4]);
     assert!(
@@ -190,11 +182,8 @@ async fn locks_with_a_common_name_prefix_are_independent(fixture: Fixture) {
 
 async fn locks_with_different_names_are_held_concurrently(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let first = Mutex::new(&a, "r1").try_lock().await.expect("it is free");
-    let second = Mutex::new(&b, "r2")
-        .try_lock()
-        .await
-        .expect("it is another one");
+    let first = Mutex::new(&a, "r1").try_lock().await.unwrap();
+    let second = Mutex::new(&b, "r2").try_lock().await.unwrap();
     assert!(first.is_held() && second.is_held());
     for name in ["r1", "r2"] {
         let third = Mutex::new(&fixture.session().await, name).try_lock().await;
@@ -209,16 +198,16 @@ async fn revocation_request_notifies_only_the_current_holder(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let other = Mutex::new(&b, "x");
     assert_eq!(other.request_revocation().await, Ok(0));
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let early = fixture.within(TTL, held.revocation_requested()).await;
     assert!(early.is_err());
     assert_eq!(other.request_revocation().await, Ok(1));
     let requested = fixture.within(TTL, held.revocation_requested()).await;
     assert!(requested.is_ok() && held.is_held());
-    held.release().await.expect("it is held");
+    held.release().await.unwrap();
     fixture.assert_no_keys().await;
     // The request does not carry over to the next holder.
-    let next = Mutex::new(&a, "x").lock(LONG).await.expect("free");
+    let next = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let stale = fixture.within(TTL, next.revocation_requested()).await;
     assert!(stale.is_err());
 }

@@ -17,13 +17,13 @@ async fn permits_are_acquired_atomically(fixture: Fixture) {
         .sessions()
         .await
         .map(|session| Semaphore::new(&session, "x", 3));
-    let two = a.acquire(2, LONG).await.expect("three are free");
+    let two = a.acquire(2, LONG).await.unwrap();
     let rejected = b.try_acquire(2).await;
     assert!(
         matches!(rejected, Err(LockError::Locked { .. })),
         "{rejected:?}"
     );
-    let one = b.try_acquire(1).await.expect("one is free");
+    let one = b.try_acquire(1).await.unwrap();
     let waited = b.acquire(1, Duration::from_millis(100)).await;
     assert!(
         matches!(waited, Err(LockError::TimedOut { .. })),
@@ -40,8 +40,8 @@ async fn permits_are_acquired_atomically(fixture: Fixture) {
         matches!(other, Err(LockError::Capacity { found: 3, .. })),
         "{other:?}"
     );
-    two.release().await.expect("they are held");
-    one.release().await.expect("it is held");
+    two.release().await.unwrap();
+    one.release().await.unwrap();
     // Only the key with the agreed permit count remains.
     fixture.settle().await;
     assert_eq!(fixture.keys().await.len(), 1);
@@ -58,18 +58,15 @@ async fn closed_or_expired_session_returns_its_permits(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     let closing = Semaphore::new(&a, "x", 3).acquire(2, LONG).await;
     let dying = Semaphore::new(&b, "x", 3).acquire(1, LONG).await;
-    let (closing, dying) = (
-        closing.expect("three are free"),
-        dying.expect("one is free"),
-    );
+    let (closing, dying) = (closing.unwrap(), dying.unwrap());
     let all = Semaphore::new(&c, "x", 3);
     let waiting = fixture.spawn(async move { all.acquire(3, LONG).await });
     fixture.settle().await;
-    a.close().await.expect("the store responds");
+    a.close().await.unwrap();
     b.orphan();
     fixture.settle().await;
     assert!(!waiting.is_done() && !closing.is_held());
     fixture.sleep(TTL * 2).await;
     let all = fixture.join_all([waiting]).await.remove(0);
-    assert!(all.expect("nobody else is there").is_held() && !dying.is_held());
+    assert!(all.unwrap().is_held() && !dying.is_held());
 }

@@ -17,10 +17,10 @@ coordination_cases! {
 async fn close_releases_keys_immediately_and_orphan_at_expiry(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = (
-        Mutex::new(&a, "a").lock(LONG).await.expect("it is free"),
-        Mutex::new(&b, "b").lock(LONG).await.expect("it is free"),
+        Mutex::new(&a, "a").lock(LONG).await.unwrap(),
+        Mutex::new(&b, "b").lock(LONG).await.unwrap(),
     );
-    a.close().await.expect("the store responds");
+    a.close().await.unwrap();
     assert_eq!(a.close().await, Ok(()));
     assert_eq!(a.end(), Some(SessionEnd::Closed));
     assert_eq!(fixture.keys().await.len(), 1);
@@ -35,10 +35,7 @@ async fn close_releases_keys_immediately_and_orphan_at_expiry(fixture: Fixture) 
 
 async fn renewed_session_outlives_its_ttl(fixture: Fixture) {
     let session = fixture.session().await;
-    let held = Mutex::new(&session, "x")
-        .lock(LONG)
-        .await
-        .expect("it is free");
+    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     fixture.sleep(TTL * 4).await;
     assert!(session.is_alive() && held.is_held());
     assert_eq!(held.release().await, Ok(()));
@@ -46,10 +43,9 @@ async fn renewed_session_outlives_its_ttl(fixture: Fixture) {
 
 async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
     let options = SessionOptions::ttl(TTL).delay(TTL);
-    let a = fixture.coordinator.session(options).await;
-    let a = a.expect("the session opens");
+    let a = fixture.coordinator.session(options).await.unwrap();
     let other = Mutex::new(&fixture.session().await, "x");
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     // The session expires locally before the store notices.
     a.orphan();
     fixture.sleep(TTL).await;
@@ -61,12 +57,12 @@ async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
 }
 
 async fn session_closes_when_its_last_handle_is_dropped(fixture: Fixture) {
-    let session = fixture.coordinator.session(SessionOptions::ttl(LONG)).await;
-    let session = session.expect("the session opens");
-    let held = Mutex::new(&session, "x")
-        .lock(LONG)
+    let session = fixture
+        .coordinator
+        .session(SessionOptions::ttl(LONG))
         .await
-        .expect("it is free");
+        .unwrap();
+    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     let id = session.id();
     drop(session);
     fixture.settle().await;

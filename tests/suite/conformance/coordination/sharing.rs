@@ -21,18 +21,18 @@ async fn readers_share_and_a_writer_excludes(fixture: Fixture) {
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let first = a.read(LONG).await.expect("there is no writer");
-    let second = b.read(LONG).await.expect("there is no writer");
+    let first = a.read(LONG).await.unwrap();
+    let second = b.read(LONG).await.unwrap();
     let rejected = c.try_write().await;
     assert!(
         matches!(rejected, Err(LockError::Locked { .. })),
         "{rejected:?}"
     );
-    first.release().await.expect("it is held");
-    second.release().await.expect("it is held");
-    let writing = c.write(LONG).await.expect("there is no reader");
+    first.release().await.unwrap();
+    second.release().await.unwrap();
+    let writing = c.write(LONG).await.unwrap();
     assert!(a.try_read().await.is_err() && b.try_write().await.is_err());
-    writing.release().await.expect("it is held");
+    writing.release().await.unwrap();
     fixture.assert_no_keys().await;
 }
 
@@ -42,28 +42,24 @@ async fn later_readers_do_not_overtake_a_waiting_writer(fixture: Fixture) {
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let reading = a.read(LONG).await.expect("there is no writer");
+    let reading = a.read(LONG).await.unwrap();
     let writes = fixture.spawn(async move { b.write(LONG).await });
     fixture.settle().await;
     assert!(c.try_read().await.is_err());
     let reads = fixture.spawn(async move { c.read(LONG).await });
     fixture.sleep(TTL).await;
     assert!(!writes.is_done() && !reads.is_done());
-    reading.release().await.expect("it is held");
-    let writing = fixture
-        .join_all([writes])
-        .await
-        .remove(0)
-        .expect("there is no reader");
+    reading.release().await.unwrap();
+    let writing = fixture.join_all([writes]).await.remove(0).unwrap();
     fixture.settle().await;
     assert!(!reads.is_done());
-    writing.release().await.expect("it is held");
+    writing.release().await.unwrap();
     assert!(fixture.join_all([reads]).await.remove(0).is_ok());
 }
 
 async fn reader_cannot_upgrade(fixture: Fixture) {
     let lock = ReadWriteLock::new(&fixture.session().await, "x");
-    let reading = lock.read(LONG).await.expect("there is no writer");
+    let reading = lock.read(LONG).await.unwrap();
     for upgraded in [lock.write(LONG).await, lock.try_write().await] {
         let rejected = matches!(upgraded, Err(LockError::NoUpgrade { .. }));
         assert!(rejected, "{upgraded:?}");
@@ -77,16 +73,12 @@ async fn downgrade_admits_readers_but_not_writers(fixture: Fixture) {
         .await
         .map(|session| ReadWriteLock::new(&session, "x"));
     let [a, b, c] = locks;
-    let writing = a.write(LONG).await.expect("nobody has it");
+    let writing = a.write(LONG).await.unwrap();
     let reads = fixture.spawn(async move { b.read(LONG).await });
     fixture.settle().await;
     assert!(!reads.is_done());
-    let reading = writing.downgrade().await.expect("it is held");
-    let shared = fixture
-        .join_all([reads])
-        .await
-        .remove(0)
-        .expect("there is no writer");
+    let reading = writing.downgrade().await.unwrap();
+    let shared = fixture.join_all([reads]).await.remove(0).unwrap();
     assert!(reading.is_held() && shared.is_held());
     let rejected = c.try_write().await;
     assert!(
@@ -97,7 +89,7 @@ async fn downgrade_admits_readers_but_not_writers(fixture: Fixture) {
 
 async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let held = Mutex::new(&a, "y").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "y").lock(LONG).await.unwrap();
     let all = MultiLock::new(&b, ["z", "y", "x"]);
     assert!(all.try_lock().await.is_err());
     let waited = all.lock(Duration::from_millis(100)).await;
@@ -107,10 +99,10 @@ async fn multi_lock_is_acquired_atomically(fixture: Fixture) {
     );
     fixture.settle().await;
     assert_eq!(fixture.keys().await.len(), 1);
-    held.release().await.expect("it is held");
-    let acquired = all.lock(LONG).await.expect("all are free");
+    held.release().await.unwrap();
+    let acquired = all.lock(LONG).await.unwrap();
     assert_eq!(fixture.keys().await.len(), 3);
     assert!(Mutex::new(&a, "x").try_lock().await.is_err());
-    acquired.release().await.expect("they are held");
+    acquired.release().await.unwrap();
     fixture.assert_no_keys().await;
 }

@@ -40,8 +40,8 @@ fn panicking_resolver() -> Resolver {
 async fn both_register(fixture: &Fixture) -> [steadfast::process::ProcessId; 2] {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
-    let one = fixture.register(1, "k").await.expect("free on this side");
-    let other = fixture.register(2, "k").await.expect("free on that side");
+    let one = fixture.register(1, "k").await.unwrap();
+    let other = fixture.register(2, "k").await.unwrap();
     [one, other]
 }
 
@@ -71,7 +71,7 @@ async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
     assert!(both.contains(&winner));
-    let loser = both.into_iter().find(|it| *it != winner).expect("two");
+    let loser = both.into_iter().find(|it| *it != winner).unwrap();
     let gone = fixture.node(loser.node.0).exited(loser).await;
     let has_lost = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));
     assert!(has_lost || gone == ExitReason::NoProcess, "{gone:?}");
@@ -80,7 +80,7 @@ async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
 async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
-    let first = fixture.register(1, "k").await.expect("free on this side");
+    let first = fixture.register(1, "k").await.unwrap();
     let registry = fixture.handles(2).registry;
     let child = ChildSpec::worker("singleton", move |context| {
         let registry = registry.clone();
@@ -99,8 +99,9 @@ async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(1, 60 * SECOND)
         .child(child.acknowledged(SECOND));
-    let top = Supervisor::start(&fixture.node(2), "loser", spec).await;
-    let top = top.expect("it starts");
+    let top = Supervisor::start(&fixture.node(2), "loser", spec)
+        .await
+        .unwrap();
     let registered = || fixture.holder(2, "k").is_some();
     assert!(fixture.world.until(SECOND, registered).await);
     fixture.sleep_secs(10).await;
@@ -118,7 +119,7 @@ async fn exit_of_the_loser_does_not_affect_the_winner(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     let winner = fixture.converged_holder("k").await;
-    let loser = both.into_iter().find(|it| *it != winner).expect("two");
+    let loser = both.into_iter().find(|it| *it != winner).unwrap();
     assert!(
         fixture.node(loser.node.0).is_alive(loser),
         "it was only notified"
@@ -132,7 +133,7 @@ async fn panicking_resolver_falls_back_to_the_default_rule(fixture: Fixture) {
     let both = both_register(&fixture).await;
     fixture.sleep_secs(10).await;
     assert!(both.contains(&fixture.converged_holder("k").await));
-    let process = fixture.register(3, "other").await.expect("it goes on");
+    let process = fixture.register(3, "other").await.unwrap();
     fixture.converge_on("other", Some(process)).await;
 }
 
@@ -171,7 +172,7 @@ async fn three_way_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.sleep_secs(8).await;
     let mut claims = Vec::new();
     for node in 1..=3 {
-        claims.push(fixture.register(node, "k").await.expect("free here"));
+        claims.push(fixture.register(node, "k").await.unwrap());
     }
     fixture.sleep_secs(12).await;
     let winner = fixture.converged_holder("k").await;

@@ -31,7 +31,7 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     config.answer_limit = SECOND;
     let mut made = None;
     let registry = Registry::with_backend(&node, "names", |host| {
-        let backend = Consistent::new(host, runtime, config).expect("the limits are valid");
+        let backend = Consistent::new(host, runtime, config).unwrap();
         made.insert(backend).clone()
     });
     let registry = registry.with_limit(LIMIT);
@@ -56,8 +56,10 @@ async fn register(world: &World, node: u32, name: &str) -> Result<ProcessId, Reg
         all[&node].clone()
     };
     let idle = |_context| std::future::pending::<()>();
-    let process = registry.node().start(ProcessSpec::new("holder"), idle);
-    let process = process.expect("the node is running");
+    let process = registry
+        .node()
+        .start(ProcessSpec::new("holder"), idle)
+        .unwrap();
     let registration = Registration::new("services", name, process);
     registry.register(registration).await.map(|_| process)
 }

@@ -156,7 +156,7 @@ impl Fixture {
     }
 
     pub(super) fn node(&self, node: u32) -> Node<SimRuntime> {
-        self.world.node(NodeId(node)).expect("the node is up")
+        self.world.node(NodeId(node)).unwrap()
     }
 
     /// Starts a process that idles until it receives an exit request.
@@ -166,7 +166,7 @@ impl Fixture {
             .start(ProcessSpec::new("person"), |_context| {
                 std::future::pending::<()>()
             });
-        started.expect("the node is running")
+        started.unwrap()
     }
 
     /// Registers a fresh process.
@@ -196,7 +196,7 @@ impl Fixture {
 
     pub(super) fn holder(&self, node: u32, name: &str) -> Option<ProcessId> {
         let holder = self.handles(node).registry.whereis(NAMES, name);
-        holder.expect("the scope is open")
+        holder.unwrap()
     }
 
     pub(super) fn up(&self) -> Vec<u32> {
@@ -234,7 +234,7 @@ impl Fixture {
             matches!(self.common_holder(name), Some(Some(_)))
         });
         assert!(agreed.await, "{name}: {:?}", self.seen(name));
-        self.common_holder(name).flatten().expect("they agree")
+        self.common_holder(name).flatten().unwrap()
     }
 
     fn seen(&self, name: &str) -> Vec<(u32, Option<ProcessId>)> {
@@ -286,11 +286,11 @@ async fn boot(node: Node<SimRuntime>, setup: Setup) -> Result<(), String> {
     config.resolver = setup.resolver;
     let mut made = None;
     let registry = Registry::with_backend(&node, "names", |host| {
-        let backend = Replicated::new(host, runtime, config).expect("the default is valid");
+        let backend = Replicated::new(host, runtime, config).unwrap();
         made = Some(backend.clone());
         backend
     });
-    let backend = made.expect("the registry made its backend");
+    let backend = made.unwrap();
     for (scope, keys) in [(NAMES, Keys::Unique), (GROUPS, Keys::Duplicate)] {
         let opened = registry.open_scope(scope, keys).await;
         opened.map_err(|e| e.to_string())?;

@@ -51,13 +51,13 @@ async fn late_joiner_receives_all_entries(fixture: Fixture) {
     let mut held = Vec::new();
     for number in 0..50 {
         let name = format!("k{number}");
-        let process = fixture.register(1 + number % 2, &name).await.expect("free");
+        let process = fixture.register(1 + number % 2, &name).await.unwrap();
         held.push((name, process));
         let registration = Registration::new(GROUPS, "g", process);
         fixture
             .register_with(1 + number % 2, registration)
             .await
-            .expect("a group");
+            .unwrap();
     }
     fixture.sleep_secs(12).await;
     for (name, process) in held {
@@ -70,7 +70,7 @@ async fn late_joiner_receives_all_entries(fixture: Fixture) {
 async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
     for node in 1..=4 {
         let name = format!("k{node}");
-        let process = fixture.register(node, &name).await.expect("free");
+        let process = fixture.register(node, &name).await.unwrap();
         fixture.converge_on(&name, Some(process)).await;
     }
     for node in 2..=4 {
@@ -88,13 +88,13 @@ async fn flapping_links_lose_no_entries(fixture: Fixture) {
     let mut held = Vec::new();
     for node in 1..=3 {
         let name = format!("k{node}");
-        held.push((fixture.register(node, &name).await.expect("free"), name));
+        held.push((fixture.register(node, &name).await.unwrap(), name));
     }
     // The links flap during these rounds.
     for round in 0..100_u32 {
         let node = 1 + round % 3;
         let name = format!("extra{round}");
-        let process = fixture.register(node, &name).await.expect("free");
+        let process = fixture.register(node, &name).await.unwrap();
         fixture.world.sleep(Duration::from_millis(400)).await;
         fixture.node(node).kill(process);
     }
@@ -107,7 +107,7 @@ async fn flapping_links_lose_no_entries(fixture: Fixture) {
 }
 
 async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
-    let process = fixture.register(3, "k").await.expect("free");
+    let process = fixture.register(3, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     fixture.world.note("crash 3");
     fixture.converge_on("k", None).await;
@@ -124,7 +124,7 @@ async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
         let mut held = Vec::new();
         for survivor in (1..=3).filter(|survivor| *survivor != node) {
             let name = format!("k{survivor}.{node}");
-            let process = fixture.register(survivor, &name).await.expect("free");
+            let process = fixture.register(survivor, &name).await.unwrap();
             fixture.converge_on(&name, Some(process)).await;
             held.push((survivor, name, process));
         }
@@ -152,7 +152,7 @@ async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
 async fn partial_partition_converges_on_one_holder(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(1).await;
-    let one = fixture.register(2, "k").await.expect("free");
+    let one = fixture.register(2, "k").await.unwrap();
     let other = fixture.register(3, "k").await;
     let winner = fixture.converged_holder("k").await;
     assert!(winner == one || other == Ok(winner));
@@ -161,7 +161,7 @@ async fn partial_partition_converges_on_one_holder(fixture: Fixture) {
 }
 
 async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture) {
-    let process = fixture.register(2, "k").await.expect("free");
+    let process = fixture.register(2, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     fixture.world.note("split");
     fixture.sleep_secs(5).await;
@@ -173,10 +173,7 @@ async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture)
 async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
     let process = fixture.process(1);
     let registration = Registration::new(GROUPS, "g", process);
-    fixture
-        .register_with(1, registration)
-        .await
-        .expect("a group");
+    fixture.register_with(1, registration).await.unwrap();
     let size = |node| {
         fixture
             .handles(node)
@@ -203,7 +200,7 @@ async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
 async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
-    let process = fixture.register(1, "k").await.expect("free");
+    let process = fixture.register(1, "k").await.unwrap();
     fixture.sleep_secs(10).await;
     fixture.converge_on("k", Some(process)).await;
     for node in 1..=2 {
@@ -216,7 +213,7 @@ async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
 }
 
 async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
-    let process = fixture.register(1, "k").await.expect("free");
+    let process = fixture.register(1, "k").await.unwrap();
     let put = fixture.handles(1).registry.put_meta("f", 1).await;
     assert!(put.is_ok(), "{put:?}");
     fixture.converge_on("k", Some(process)).await;
@@ -236,7 +233,7 @@ async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
 }
 
 async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
-    let process = fixture.register(3, "k").await.expect("free");
+    let process = fixture.register(3, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     let membership = fixture.handles(3).membership;
     let left = membership.leave(CONVERGENCE).await;
@@ -251,12 +248,12 @@ async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
 }
 
 async fn drained_node_sees_the_new_holders_after_rejoining(fixture: Fixture) {
-    let first = fixture.register(3, "k").await.expect("free");
+    let first = fixture.register(3, "k").await.unwrap();
     fixture.converge_on("k", Some(first)).await;
     let handles = fixture.handles(3);
     assert_eq!(handles.registry.drain().await, Ok(1));
     fixture.converge_on("k", None).await;
-    let next = fixture.register(1, "k").await.expect("it was handed over");
+    let next = fixture.register(1, "k").await.unwrap();
     let left = handles.membership.leave(CONVERGENCE).await;
     assert_eq!(left, Ok(()));
     let joined = handles.membership.join(NodeId(2));

@@ -31,21 +31,19 @@ struct TestNode {
 impl TestNode {
     async fn start(network: &LocalNetwork, node: u32) -> Self {
         let runtime = TokioRuntime::builder(NodeId(node)).local_network(network);
-        let runtime = runtime.build().expect("a runtime without storage");
+        let runtime = runtime.build().unwrap();
         let node = Node::new(runtime);
         let membership = MembershipConfig::fast("pair").seeds([NodeId(1), NodeId(2)]);
         let backend = BackendConfig::replicated(membership, ReplicatedConfig::default());
         let config = RegistryConfig::new().backend(backend);
         let config = config.scope(NAMES, Keys::Unique);
-        let registry = Registry::start(&node, "names", config).await;
-        let registry = registry.expect("the configuration is valid");
+        let registry = Registry::start(&node, "names", config).await.unwrap();
         Self { node, registry }
     }
 
     async fn register(&self, name: &str) -> Result<ProcessId, RegistryError> {
         let body = |_context| std::future::pending::<()>();
-        let process = self.node.start(ProcessSpec::new("person"), body);
-        let process = process.expect("the node is running");
+        let process = self.node.start(ProcessSpec::new("person"), body).unwrap();
         let metadata = Metadata::new().with("of", i64::from(process.node.0));
         let registration = Registration::new(NAMES, name, process).metadata(metadata);
         self.registry.register(registration).await.map(|_| process)
@@ -53,7 +51,7 @@ impl TestNode {
 
     fn holder(&self, name: &str) -> Option<ProcessId> {
         let holder = self.registry.whereis(NAMES, name);
-        holder.expect("the scope is open")
+        holder.unwrap()
     }
 
     /// Waits until a condition holds.
@@ -92,17 +90,13 @@ fn registration_is_replicated_once_with_its_metadata() {
             TestNode::start(&network, 1).await,
             TestNode::start(&network, 2).await,
         );
-        let mut watch = other
-            .registry
-            .watch(NAMES, Query::all())
-            .expect("it is open");
+        let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
         assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
-        let process = one.register("k").await.expect("free");
+        let process = one.register("k").await.unwrap();
         other
             .until("the name", || other.holder("k").is_some())
             .await;
-        let entry = other.registry.lookup(NAMES, "k").expect("it is open");
-        let entry = entry.expect("it is held");
+        let entry = other.registry.lookup(NAMES, "k").unwrap().unwrap();
         assert_eq!(entry.process, process);
         assert_eq!(entry.metadata, Metadata::new().with("of", 1_i64));
         let Some(Notice::Changes(changes)) = watch.try_next() else {
@@ -132,7 +126,7 @@ fn late_joiner_receives_all_entries() {
         let mut held = Vec::new();
         for number in 0..50 {
             let name = format!("k{number}");
-            held.push((one.register(&name).await.expect("free"), name));
+            held.push((one.register(&name).await.unwrap(), name));
         }
         let other = TestNode::start(&network, 2).await;
         let all = || {
@@ -158,7 +152,7 @@ fn registrations_before_first_contact_converge_on_one_holder() {
         let agreed = || one.holder("k").is_some() && one.holder("k") == other.holder("k");
         // Each node sees its own holder until they synchronize; then one holder loses.
         one.until("one winner", agreed).await;
-        let winner = one.holder("k").expect("they agree");
+        let winner = one.holder("k").unwrap();
         let (loser, home) = match winner == first {
             true => (second, &other),
             false => (first, &one),
@@ -177,23 +171,20 @@ fn changes_of_one_node_are_replicated_in_order() {
             TestNode::start(&network, 1).await,
             TestNode::start(&network, 2).await,
         );
-        let mut watch = other
-            .registry
-            .watch(NAMES, Query::all())
-            .expect("it is open");
+        let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
         for _ in 0..5 {
-            one.register("k").await.expect("free");
+            one.register("k").await.unwrap();
             let metadata = Metadata::new().with("v", 1);
             let update = Update::new(NAMES, "k", MetadataUpdate::Replace(metadata));
-            one.registry.update(update).await.expect("it is held");
+            one.registry.update(update).await.unwrap();
             let removal = Removal::new(NAMES, "k");
-            one.registry.unregister(removal).await.expect("it is held");
+            one.registry.unregister(removal).await.unwrap();
         }
         let mut words = Vec::new();
         let clock = other.node.runtime();
         while words.len() < 15 {
             let notice = timeout(clock, LIMIT, watch.next()).await;
-            let Some(Notice::Changes(changes)) = notice.expect("there is more") else {
+            let Some(Notice::Changes(changes)) = notice.unwrap() else {
                 continue;
             };
             words.extend(changes.iter().map(|change| match change {
@@ -214,11 +205,13 @@ fn closed_scope_and_empty_group_are_removed_on_peers() {
             TestNode::start(&network, 1).await,
             TestNode::start(&network, 2).await,
         );
-        let opened = one.registry.open_scope(GROUPS, Keys::Duplicate).await;
-        opened.expect("it is new");
-        let process = one.register("k").await.expect("free");
+        one.registry
+            .open_scope(GROUPS, Keys::Duplicate)
+            .await
+            .unwrap();
+        let process = one.register("k").await.unwrap();
         let registration = Registration::new(GROUPS, "g", process);
-        one.registry.register(registration).await.expect("a group");
+        one.registry.register(registration).await.unwrap();
         let size = || other.registry.members(GROUPS, "g").map(|all| all.len());
         other.until("the group", || size() == Ok(1)).await;
         assert_eq!(one.registry.close_scope(NAMES).await, Ok(1));

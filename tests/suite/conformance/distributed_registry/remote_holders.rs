@@ -22,7 +22,7 @@ fn partitioned() -> Setup {
 }
 
 async fn address_of_a_remote_holder_fails_with_not_local(fixture: Fixture) {
-    let process = fixture.register(2, "k").await.expect("free");
+    let process = fixture.register(2, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     let registry = fixture.handles(1).registry;
     let address = registry.address::<u32>(NAMES, "k");
@@ -52,7 +52,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
                 writer.store(message, Ordering::Release);
             }
         });
-    let local = started.expect("the node is running");
+    let local = started.unwrap();
     let registry = fixture.handles(1).registry;
     let both = || {
         registry
@@ -60,9 +60,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
             .is_ok_and(|all| all.len() == 2)
     };
     assert!(fixture.world.until(Duration::from_secs(30), both).await);
-    let received = registry
-        .dispatch(GROUPS, "g", &7_u32)
-        .expect("the scope is open");
+    let received = registry.dispatch(GROUPS, "g", &7_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
         .map(|it| (it.process, it.outcome))
@@ -74,11 +72,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
     let received = || last_message.load(Ordering::Acquire) == 7;
     assert!(fixture.world.until(Duration::from_secs(1), received).await);
     let results = registry.dispatch_with(GROUPS, "g", |entry| entry.process);
-    let results: Vec<_> = results
-        .expect("the scope is open")
-        .into_iter()
-        .map(|it| it.done)
-        .collect();
+    let results: Vec<_> = results.unwrap().into_iter().map(|it| it.done).collect();
     assert_eq!(results, [Ok(local)], "remote members are skipped");
 }
 
@@ -86,9 +80,7 @@ async fn dispatch_reports_remote_members(fixture: Fixture) {
 fn assert_index_matches_scan(fixture: &Fixture) {
     for node in fixture.up() {
         let registry = fixture.handles(node).registry;
-        let all = registry
-            .select(NAMES, &Query::all())
-            .expect("the scope is open");
+        let all = registry.select(NAMES, &Query::all()).unwrap();
         for tier in 0..4_i64 {
             let expected = Some(&tier.into());
             let scanned = all

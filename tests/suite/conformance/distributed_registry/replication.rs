@@ -50,8 +50,11 @@ fn congested() -> Setup {
 
 /// Subscribes to later changes of the name scope on a node.
 fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
-    let subscription = fixture.handles(node).registry.watch(NAMES, Query::all());
-    let mut subscription = subscription.expect("the scope is open");
+    let mut subscription = fixture
+        .handles(node)
+        .registry
+        .watch(NAMES, Query::all())
+        .unwrap();
     let first = subscription.try_next();
     assert!(matches!(first, Some(Notice::Snapshot(_))), "{first:?}");
     subscription
@@ -86,13 +89,17 @@ async fn registration_is_replicated_once_with_its_metadata(fixture: Fixture) {
     let process = fixture.process(1);
     let metadata = Metadata::new().with("tier", 2);
     let registration = Registration::new(NAMES, "k", process).metadata(metadata.clone());
-    fixture.register_with(1, registration).await.expect("free");
+    fixture.register_with(1, registration).await.unwrap();
     assert_eq!(
         next_changes(&fixture, &mut subscription, 1).await,
         ["registered"]
     );
-    let seen = fixture.handles(2).registry.lookup(NAMES, "k");
-    let seen = seen.expect("the scope is open").expect("it was delivered");
+    let seen = fixture
+        .handles(2)
+        .registry
+        .lookup(NAMES, "k")
+        .unwrap()
+        .unwrap();
     assert_eq!((seen.process, seen.metadata.clone()), (process, metadata));
     fixture.sleep_secs(5).await;
     assert_eq!(subscription.try_next(), None, "nothing is delivered twice");
@@ -102,7 +109,7 @@ async fn one_way_partition_loses_no_entries(fixture: Fixture) {
     let mut held = Vec::new();
     for node in 1..=3 {
         let name = format!("k{node}");
-        held.push((fixture.register(node, &name).await.expect("free"), name));
+        held.push((fixture.register(node, &name).await.unwrap(), name));
     }
     fixture.world.note("deaf");
     fixture.sleep_secs(20).await;
@@ -114,7 +121,7 @@ async fn one_way_partition_loses_no_entries(fixture: Fixture) {
 async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
     let mut subscription = watch(&fixture, 2);
     for _ in 0..10 {
-        fixture.register(1, "k").await.expect("free");
+        fixture.register(1, "k").await.unwrap();
         let metadata = Metadata::new().with("v", 1);
         let update = Update::new(NAMES, "k", MetadataUpdate::Replace(metadata));
         let updated = fixture.handles(1).registry.update(update).await;
@@ -128,18 +135,12 @@ async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
 async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
     fixture.world.note("crash 2");
     for number in 0..200_u32 {
-        fixture
-            .register(1, &format!("k{number}"))
-            .await
-            .expect("free");
+        fixture.register(1, &format!("k{number}")).await.unwrap();
     }
     // The other node restarts during this loop, and fetches a snapshot.
     for number in 0..200_u32 {
         fixture.unregister(1, &format!("k{number}")).await;
-        fixture
-            .register(1, &format!("n{number}"))
-            .await
-            .expect("free");
+        fixture.register(1, &format!("n{number}")).await.unwrap();
         fixture.world.sleep(Duration::from_millis(40)).await;
     }
     for number in 0..200_u32 {
@@ -149,12 +150,9 @@ async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
 }
 
 async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
-    let process = fixture.register(1, "k").await.expect("free");
+    let process = fixture.register(1, "k").await.unwrap();
     let registration = Registration::new(GROUPS, "g", process);
-    fixture
-        .register_with(1, registration)
-        .await
-        .expect("a group");
+    fixture.register_with(1, registration).await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     let closed = fixture.handles(1).registry.close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
@@ -165,13 +163,13 @@ async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
 }
 
 async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
-    let process = fixture.register(1, "k").await.expect("free");
+    let process = fixture.register(1, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     let mut subscription = watch(&fixture, 2);
     let registry = fixture.handles(1).registry;
     assert_eq!(registry.close_scope(NAMES).await, Ok(1));
     assert_eq!(registry.open_scope(NAMES, Keys::Unique).await, Ok(()));
-    let again = fixture.register(1, "k").await.expect("free again");
+    let again = fixture.register(1, "k").await.unwrap();
     let words = next_changes(&fixture, &mut subscription, 2).await;
     assert_eq!(words, ["unregistered", "registered"]);
     fixture.converge_on("k", Some(again)).await;
@@ -179,7 +177,7 @@ async fn close_and_reopen_of_a_scope_are_replicated_in_order(fixture: Fixture) {
 
 async fn delayed_changes_do_not_refill_a_closed_scope(fixture: Fixture) {
     fixture.world.note("hold");
-    fixture.register(1, "k").await.expect("free");
+    fixture.register(1, "k").await.unwrap();
     fixture.sleep_secs(1).await;
     let closed = fixture.handles(1).registry.close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
@@ -195,7 +193,7 @@ async fn congested_link_does_not_block_local_callers(fixture: Fixture) {
     let mut held = Vec::new();
     for number in 0..250_u32 {
         let name = format!("k{number}");
-        held.push((fixture.register(1, &name).await.expect("free"), name));
+        held.push((fixture.register(1, &name).await.unwrap(), name));
     }
     let took = fixture.world.time().saturating_sub(before);
     assert!(took < Duration::from_secs(1), "{took:?}");
@@ -208,14 +206,14 @@ async fn congested_link_does_not_block_local_callers(fixture: Fixture) {
 async fn restarted_driver_sends_pending_changes(fixture: Fixture) {
     let top = fixture.handles(1).top;
     for round in 0..5_u32 {
-        let children = top.which_children().await.expect("the supervisor responds");
+        let children = top.which_children().await.unwrap();
         let driver = children.iter().find(|child| &*child.id == "replication");
         let driver = driver.and_then(|child| child.process);
         let name = format!("k{round}");
-        let process = fixture.register(1, &name).await.expect("free");
-        fixture.node(1).kill(driver.expect("it runs"));
+        let process = fixture.register(1, &name).await.unwrap();
+        fixture.node(1).kill(driver.unwrap());
         let late = format!("late{round}");
-        let after = fixture.register(1, &late).await.expect("free");
+        let after = fixture.register(1, &late).await.unwrap();
         fixture.converge_on(&name, Some(process)).await;
         fixture.converge_on(&late, Some(after)).await;
     }
@@ -242,7 +240,7 @@ async fn registry_values_and_their_deletion_are_replicated(fixture: Fixture) {
 }
 
 async fn redundant_or_unreachable_joins_change_nothing(fixture: Fixture) {
-    let process = fixture.register(1, "k").await.expect("free");
+    let process = fixture.register(1, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     let mut subscription = watch(&fixture, 2);
     for node in [1, 1, 2, 9] {
@@ -262,9 +260,9 @@ async fn malformed_and_incompatible_messages_are_counted_and_ignored(fixture: Fi
         let sent = node.runtime().send(NodeId(2), port, payload.clone());
         assert!(sent.is_ok(), "{sent:?}");
     }
-    let process = fixture.register(1, "k").await.expect("free");
+    let process = fixture.register(1, "k").await.unwrap();
     fixture.converge_on("k", Some(process)).await;
-    let other = fixture.register(2, "other").await.expect("free");
+    let other = fixture.register(2, "other").await.unwrap();
     fixture.converge_on("other", Some(other)).await;
     // One in four has a different protocol version; the rest are garbage.
     let counts = fixture.handles(2).backend.counts();

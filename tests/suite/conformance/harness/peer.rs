@@ -75,7 +75,7 @@ pub(crate) fn on_tokio_with_a_peer(case: &Case<(Bench, Peer)>) {
         let network = LocalNetwork::new();
         let runtime = |node| {
             let built = TokioRuntime::builder(node).local_network(&network).build();
-            built.expect("a runtime without storage can be made")
+            built.unwrap()
         };
         let (local, remote) = (runtime(LOCAL), runtime(REMOTE));
         let local = RecordingRuntime::wrap(local, journal.clone());

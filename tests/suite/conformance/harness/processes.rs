@@ -58,7 +58,7 @@ impl Bench {
     /// Starts a supervisor at the top of the node.
     pub(crate) async fn supervise(&self, spec: SupervisorSpec) -> SupervisorRef {
         let started = Supervisor::start(self.node(), "top", spec).await;
-        started.expect("the supervisor starts")
+        started.unwrap()
     }
 
     /// Starts a dynamic supervisor at the top of the node.
@@ -67,7 +67,7 @@ impl Bench {
         spec: DynamicSupervisorSpec,
     ) -> DynamicSupervisorRef {
         let started = DynamicSupervisor::start(self.node(), "dynamic", spec).await;
-        started.expect("the supervisor starts")
+        started.unwrap()
     }
 
     /// Returns the parent of a process.
@@ -99,7 +99,7 @@ impl Bench {
         F::Output: IntoExit,
     {
         let started = self.node().start(spec, body);
-        started.expect("the node is running")
+        started.unwrap()
     }
 
     /// Runs `body` as a process, which must exit normally.

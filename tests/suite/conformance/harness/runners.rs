@@ -138,12 +138,12 @@ fn on_executor(
 ) -> Vec<Record> {
     block_on(executor, journal, async {
         let network = LocalNetwork::new();
-        let files = tempfile::tempdir().expect("a temporary directory can be created");
+        let files = tempfile::tempdir().unwrap();
         let runtime = TokioRuntime::builder(NodeId(1))
             .local_network(&network)
             .storage(files.path())
             .build()
-            .expect("the runtime starts");
+            .unwrap();
         let runtime = RecordingRuntime::wrap(runtime, journal.clone());
         let bench = Bench::new(runtime, journal.clone(), wait_limit);
         case(bench.clone()).await;

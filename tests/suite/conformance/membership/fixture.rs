@@ -136,7 +136,7 @@ impl History {
             };
             Some(Observation {
                 at: Duration::from_nanos(record.time),
-                observer: record.node.expect("a node says it"),
+                observer: record.node.unwrap(),
                 event: event.clone(),
             })
         });

@@ -34,10 +34,10 @@ impl TestNode {
             } else {
                 return;
             };
-            recorded.lock().expect("no holder panics").push(what);
+            recorded.lock().unwrap().push(what);
         });
-        let node = Node::new(builder.build().expect("a runtime without storage"));
-        let membership = Membership::new(node.runtime(), config).expect("it is valid");
+        let node = Node::new(builder.build().unwrap());
+        let membership = Membership::new(node.runtime(), config).unwrap();
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(membership.child_spec("members"));
         let top = Supervisor::start(&node, "top", spec).await;
         top.expect("the port is free");
@@ -73,7 +73,7 @@ impl TestNode {
 
     /// Returns the incidents and exits that contain `what`.
     fn reported(&self, what: &str) -> Vec<String> {
-        let incidents = self.incidents.lock().expect("no holder panics");
+        let incidents = self.incidents.lock().unwrap();
         let reported = incidents.iter().filter(|incident| incident.contains(what));
         reported.cloned().collect()
     }
@@ -134,13 +134,13 @@ fn over_tcp<F: Future<Output = ()>>(test: impl FnOnce() -> F) {
         .worker_threads(2)
         .enable_all()
         .build()
-        .expect("an executor");
+        .unwrap();
     executor.block_on(test());
 }
 
 async fn bind() -> TcpNetwork {
     let any = SocketAddr::from(([127, 0, 0, 1], 0));
-    TcpNetwork::bind(any).await.expect("a free port")
+    TcpNetwork::bind(any).await.unwrap()
 }
 
 /// Starts a node that connects to `peers` over TCP.

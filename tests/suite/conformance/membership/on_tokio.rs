@@ -28,12 +28,12 @@ impl TestNode {
         let runtime = TokioRuntime::builder(NodeId(node))
             .incarnation(Incarnation(incarnation))
             .local_network(network);
-        let node = Node::new(runtime.build().expect("a runtime without storage"));
+        let node = Node::new(runtime.build().unwrap());
         // Stop without a graceful leave, like a crash.
         let config = MembershipConfig::fast("trio")
             .seeds((1..=3).map(NodeId))
             .leaves_at_shutdown(false);
-        let membership = Membership::new(node.runtime(), config).expect("it is valid");
+        let membership = Membership::new(node.runtime(), config).unwrap();
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(membership.child_spec(DRIVER));
         let top = Supervisor::start(&node, "top", spec).await;
         let top = top.expect("the port is free");
@@ -117,13 +117,13 @@ fn graceful_leave_is_seen_without_suspicion() {
     run(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
-        three.membership.leave(SECOND).await.expect("it is heard");
+        three.membership.leave(SECOND).await.unwrap();
         assert!(one.wait_for_member(3, None).await < SECOND);
         assert!(two.wait_for_member(3, None).await < SECOND);
         one.node.runtime().sleep(SECOND * 5).await;
         assert_eq!(received(&mut changes), [MemberChange::Left(third(1))]);
         // It can join again.
-        three.membership.join(NodeId(1)).expect("it has left");
+        three.membership.join(NodeId(1)).unwrap();
         one.wait_for_member(3, Some(1)).await;
     });
 }
@@ -133,11 +133,9 @@ fn member_changes_are_delivered_in_order() {
     run(|network| async move {
         let [one, _two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
-        let stopped = three.top.terminate_child(DRIVER).await;
-        stopped.expect("it runs");
+        three.top.terminate_child(DRIVER).await.unwrap();
         one.wait_for_member(3, None).await;
-        let started = three.top.restart_child(DRIVER).await;
-        started.expect("it may");
+        three.top.restart_child(DRIVER).await.unwrap();
         one.wait_for_member(3, Some(1)).await;
         let expected = [
             MemberChange::Suspected(third(1)),

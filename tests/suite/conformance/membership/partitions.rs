@@ -160,7 +160,7 @@ fn lossy_network_detects_a_crash_without_false_positives() {
                 }
             }
             assert_eq!(seen.len(), size as usize - 1, "{size} nodes, seed {seed}");
-            let slowest = seen.values().max().expect("someone has seen it");
+            let slowest = seen.values().max().unwrap();
             assert!(
                 *slowest < 10 * SECOND,
                 "{size} nodes, seed {seed}: {slowest:?}"

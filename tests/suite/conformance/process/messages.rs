@@ -91,13 +91,13 @@ async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address
     bench.settle().await;
     let address = addresses.take_one();
     for number in 1..=3 {
-        address.try_send(number).expect("there is room");
+        address.try_send(number).unwrap();
     }
     bench.command("target", Command::Exit(ExitReason::failed("no")));
     bench.exit_of(target).await;
     bench.settle().await;
     bench.node().exit(receiver, &ExitReason::SHUTDOWN);
-    address.try_send(4).expect("there is room");
+    address.try_send(4).unwrap();
     bench.settle().await;
     assert_eq!(seen.len(), 0);
     addresses.write(address);
@@ -199,10 +199,7 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
 
     // One is being handled, three are queued, and one waits for room.
     for number in 1..=4 {
-        address
-            .send(Request::Work(number))
-            .await
-            .expect("it is open");
+        address.send(Request::Work(number)).await.unwrap();
     }
     let (waiting, rejected) = (address.clone(), SharedLog::default());
     let writer = rejected.clone();
@@ -239,7 +236,7 @@ fn child_of(bench: &Bench) -> ProcessId {
         let path = bench.node().path(*process);
         path.is_some_and(|path| &*path == "top/a")
     });
-    child.expect("it runs")
+    child.unwrap()
 }
 
 /// Returns a child that handles numbers from a durable mailbox. 13 kills it and 100 blocks
@@ -279,10 +276,10 @@ async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Ben
         bench.settle().await;
         let first = child_of(&bench);
         for message in [1, 2, 13, 4, 13, 6] {
-            address.try_send(message).expect("there is room");
+            address.try_send(message).unwrap();
         }
         bench.settle().await;
-        address.try_send(7).expect("there is room");
+        address.try_send(7).unwrap();
         bench.settle().await;
         let lines = handled.take();
         let messages: Vec<_> = lines.iter().map(|(_, message)| *message).collect();
@@ -292,7 +289,7 @@ async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Ben
         let by: Vec<_> = lines.iter().map(|(process, _)| *process).collect();
         assert_eq!(by, [first, first, second, third, third]);
         assert!(first < second && second < third);
-        top.stop(LONG).await.expect("it stops");
+        top.stop(LONG).await.unwrap();
     }
 }
 
@@ -307,13 +304,13 @@ async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: 
     let top = bench.supervise(spec).await;
     bench.settle().await;
     let first = child_of(&bench);
-    address.try_send(100).expect("there is room");
-    address.try_send(1).expect("there is room");
+    address.try_send(100).unwrap();
+    address.try_send(1).unwrap();
     bench.settle().await;
     let mark = bench.mark();
     bench.node().kill(first);
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
-    address.try_send(2).expect("nobody need be there");
+    address.try_send(2).unwrap();
     bench.sleep(LONG).await;
     bench
         .assert_log(top.id(), mark, &["exit a: killed", "start a"])
@@ -336,15 +333,15 @@ async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench:
         .intensity(1, LONG)
         .child(handler(messages, &handled));
     let top = bench.supervise(spec).await;
-    address.try_send(13).expect("there is room");
-    address.try_send(1).expect("there is room");
+    address.try_send(13).unwrap();
+    address.try_send(1).unwrap();
     bench.settle().await;
     // A restart discards no messages.
     assert_eq!(handled.take().len(), 1);
     assert_eq!(undelivered.len(), 0);
 
     for message in [13, 2, 3] {
-        address.try_send(message).expect("there is room");
+        address.try_send(message).unwrap();
     }
     let reason = bench.exit_of(top.id()).await;
     assert_eq!(reason, ExitReason::SHUTDOWN);
@@ -370,13 +367,13 @@ async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench
         .child(handler(messages, &handled).limit(limit));
     let top = bench.supervise(spec).await;
     for message in [13, 1, 13, 2] {
-        address.try_send(message).expect("there is room");
+        address.try_send(message).unwrap();
     }
     bench.settle().await;
     // It can still be restarted, so no messages are discarded.
     assert_eq!(handled.take(), []);
     assert_eq!(undelivered.len(), 0);
-    let again = top.restart_child("a").await.expect("it starts").process;
+    let again = top.restart_child("a").await.unwrap().process;
     bench.settle().await;
     assert_eq!(handled.take(), [(again, 1)]);
     assert_eq!(undelivered.len(), 0);
@@ -394,7 +391,7 @@ async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: B
     let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
     let top = bench.supervise(spec).await;
     for message in [1, 13, 2] {
-        address.try_send(message).expect("there is room");
+        address.try_send(message).unwrap();
     }
     bench
         .assert_log(

@@ -38,7 +38,7 @@ fn start_silent_responder(peer: &Peer) -> SharedLog<Vec<u8>> {
                 kept.push(request);
             }
         });
-    started.expect("the peer takes processes");
+    started.unwrap();
     requests
 }
 
@@ -100,8 +100,7 @@ async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Pee
             let request = requester.request(id, REQUESTS, b"work".to_vec(), LONG);
             request.await
         });
-        let result = task.expect("it starts").wait(LONG).await;
-        let result = result.expect("the task has ended normally");
+        let result = task.unwrap().wait(LONG).await.unwrap();
         writer.write((result, context.runtime().now()));
     });
     bench.sleep(5 * SECOND / 2).await;

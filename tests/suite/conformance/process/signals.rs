@@ -21,7 +21,7 @@ fn scripted(bench: &Bench, name: &'static str) -> steadfast::process::ProcessId 
     let control = bench.control().clone();
     let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
     let process = bench.node().start(ProcessSpec::new(name), body);
-    process.expect("the node is running")
+    process.unwrap()
 }
 
 /// The signals that a watcher has received.
@@ -30,7 +30,7 @@ type Received = Arc<Mutex<Vec<Signal>>>;
 async fn collect(context: Context, received: Received) -> ExitReason {
     loop {
         let signal = context.signal().await;
-        received.lock().expect("no holder panics").push(signal);
+        received.lock().unwrap().push(signal);
     }
 }
 
@@ -42,13 +42,15 @@ fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> Rece
         first(&context);
         collect(context, collected).await
     };
-    let started = bench.node().start(ProcessSpec::new("watcher"), body);
-    started.expect("the node is running");
+    bench
+        .node()
+        .start(ProcessSpec::new("watcher"), body)
+        .unwrap();
     received
 }
 
 fn downs(received: &Received) -> Vec<ExitReason> {
-    let signals = received.lock().expect("no holder panics");
+    let signals = received.lock().unwrap();
     let reasons = signals.iter().filter_map(|signal| match signal {
         Signal::Down { reason, .. } => Some(reason.clone()),
         Signal::Exit { .. } | Signal::ChildExited { .. } => None,
@@ -99,24 +101,26 @@ async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
         panic!("no body")
     }
     let panicked = ExitReason::Panic("no body".into());
-    let root = bench.node().start(ProcessSpec::new("root"), body);
-    let root = root.expect("the node is running");
+    let root = bench.node().start(ProcessSpec::new("root"), body).unwrap();
     assert_eq!(bench.exit_of(root).await, panicked);
 
     let parent_signals = Received::default();
     let signals = parent_signals.clone();
     let parent = |context: Context| async move {
-        let child = context.spawn_child(ProcessSpec::new("child"), body);
-        let child = child.expect("the parent lives");
+        let child = context
+            .spawn_child(ProcessSpec::new("child"), body)
+            .unwrap();
         let signal = context.signal().await;
-        signals.lock().expect("no holder panics").push(signal);
+        signals.lock().unwrap().push(signal);
         ExitReason::failed(child.to_string())
     };
-    let parent = bench.node().start(ProcessSpec::new("parent"), parent);
-    let parent = parent.expect("the node is running");
+    let parent = bench
+        .node()
+        .start(ProcessSpec::new("parent"), parent)
+        .unwrap();
     let ended = bench.exit_of(parent).await;
     assert!(matches!(ended, ExitReason::Error(_)), "{ended}");
-    let signals = parent_signals.lock().expect("no holder panics").clone();
+    let signals = parent_signals.lock().unwrap().clone();
     let [Signal::ChildExited { reason, .. }] = &signals[..] else {
         panic!("{signals:?}");
     };
@@ -133,27 +137,26 @@ async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
         collect(context, collected).await
     };
     let spec = ProcessSpec::new("busy").trap_exit(true);
-    let busy = bench.node().start(spec, busy);
-    let busy = busy.expect("the node is running");
+    let busy = bench.node().start(spec, busy).unwrap();
     let (first, second) = (ExitReason::SHUTDOWN, ExitReason::failed("again"));
     for reason in [&first, &second, &first, &second, &first] {
         bench.node().exit(busy, reason);
     }
-    gate.try_send(()).expect("there is room");
+    gate.try_send(()).unwrap();
     bench.settle().await;
     let request = |reason: &ExitReason| Signal::Exit {
         from: None,
         reason: reason.clone(),
         linked: false,
     };
-    let waited = received.lock().expect("no holder panics").clone();
+    let waited = received.lock().unwrap().clone();
     assert_eq!(waited, [request(&first), request(&second)]);
     // An exit request that was already received does not mask the next one.
     bench.node().exit(busy, &first);
     bench.settle().await;
-    let last = received.lock().expect("no holder panics").last().cloned();
+    let last = received.lock().unwrap().last().cloned();
     assert_eq!(last, Some(request(&first)));
-    assert_eq!(received.lock().expect("no holder panics").len(), 3);
+    assert_eq!(received.lock().unwrap().len(), 3);
     bench.node().kill(busy);
     bench.exit_of(busy).await;
 }
@@ -165,7 +168,7 @@ async fn time_advances_only_when_all_tasks_are_idle(bench: Bench) {
     bench.sleep(Duration::from_secs(60)).await;
     bench.command("target", Command::Exit(ExitReason::failed("late")));
     bench.exit_of(target).await;
-    let ended = bench.exit_time(target).expect("it has ended");
+    let ended = bench.exit_time(target).unwrap();
     let minute = Duration::from_secs(60) + Duration::from_millis(10);
     let error = ended.since(started_at + minute);
     assert!(

@@ -58,7 +58,7 @@ impl Backend {
             ("registry", config)
         };
         let started = Registry::start(bench.node(), name, config).await;
-        started.expect("the configuration is valid")
+        started.unwrap()
     }
 }
 

@@ -84,9 +84,8 @@ impl Fixture {
     /// Returns the holder of a name.
     pub(super) fn holder(&self, name: &str) -> Option<ProcessId> {
         let holder = self.registry.whereis(NAMES, name);
-        let entry = self.registry.lookup(NAMES, name);
-        let entry = entry.expect("the scope is open");
-        let holder = holder.expect("the scope is open");
+        let entry = self.registry.lookup(NAMES, name).unwrap();
+        let holder = holder.unwrap();
         // `lookup` and `whereis` always agree.
         assert_eq!(entry.map(|entry| entry.process), holder);
         holder
@@ -99,8 +98,7 @@ impl Fixture {
 
     /// Runs a query on the name scope.
     pub(super) fn select(&self, query: &Query) -> Vec<RegistryEntry> {
-        let found = self.registry.select(NAMES, query);
-        let found = found.expect("the query is valid");
+        let found = self.registry.select(NAMES, query).unwrap();
         let count = self.registry.count(NAMES, query);
         assert_eq!(count, Ok(found.len()));
         found
@@ -164,14 +162,14 @@ impl Fixture {
                 let act = act(context, registry);
                 async move {
                     let result = act.await;
-                    results.lock().expect("no holder panics").push(result);
+                    results.lock().unwrap().push(result);
                 }
             }));
         }
         for racer in racers {
             self.bench.exit_of(racer).await;
         }
-        std::mem::take(&mut *results.lock().expect("no holder panics"))
+        std::mem::take(&mut *results.lock().unwrap())
     }
 
     /// Opens an additional scope.

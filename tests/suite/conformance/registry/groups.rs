@@ -14,8 +14,7 @@ registry_cases! {
 }
 
 fn members(fixture: &Fixture, group: &str) -> Vec<ProcessId> {
-    let members = fixture.registry.members(GROUPS, group);
-    let members = members.expect("the scope is open");
+    let members = fixture.registry.members(GROUPS, group).unwrap();
     members.iter().map(|entry| entry.process).collect()
 }
 
@@ -33,7 +32,7 @@ async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     let revisions: std::collections::BTreeSet<_> = fixture
         .registry
         .members(GROUPS, "g")
-        .expect("the scope is open")
+        .unwrap()
         .iter()
         .map(|entry| entry.revision)
         .collect();

@@ -51,10 +51,7 @@ async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
     fixture.join("g", no_address).await;
     let (open, mut open_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
-    let received = fixture
-        .registry
-        .dispatch(GROUPS, "g", &2_u32)
-        .expect("the scope is open");
+    let received = fixture.registry.dispatch(GROUPS, "g", &2_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
         .map(|received| (received.process, received.outcome))
@@ -95,7 +92,7 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
         entry.process
     });
     let done: Vec<_> = results
-        .expect("it is open")
+        .unwrap()
         .into_iter()
         .map(|results| results.done)
         .collect();
@@ -107,7 +104,7 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
     let registration = Registration::new(NAMES, "k", members[0]).address(&address);
     assert!(fixture.registry.register(registration).await.is_ok());
     let sent = fixture.registry.dispatch(NAMES, "k", &PanicsOnClone);
-    let outcome = sent.expect("the scope is open").remove(0).outcome;
+    let outcome = sent.unwrap().remove(0).outcome;
     assert_eq!(outcome, Outcome::Panicked("no clone".into()));
 }
 
@@ -174,13 +171,10 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
             .race(5, move |context: Context, registry| {
                 let inside = inside.clone();
                 async move {
-                    let guard = registry
-                        .lock(NAMES, "k", LONG)
-                        .await
-                        .expect("it comes free");
-                    *inside.lock().expect("no holder panics") += 1;
+                    let guard = registry.lock(NAMES, "k", LONG).await.unwrap();
+                    *inside.lock().unwrap() += 1;
                     context.runtime().sleep(hold).await;
-                    let mut inside = inside.lock().expect("no holder panics");
+                    let mut inside = inside.lock().unwrap();
                     let alone = *inside == 1;
                     *inside -= 1;
                     drop(inside);
@@ -196,7 +190,7 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
     fixture
         .race(5, move |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
-            let _guard = registry.lock(NAMES, name, LONG).await.expect("it is free");
+            let _guard = registry.lock(NAMES, name, LONG).await.unwrap();
             context.runtime().sleep(hold).await;
         })
         .await;
@@ -204,11 +198,7 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
 }
 
 async fn killed_waiter_does_not_block_a_name_lock(fixture: Fixture) {
-    let first = fixture
-        .registry
-        .lock(NAMES, "k", LONG)
-        .await
-        .expect("it is free");
+    let first = fixture.registry.lock(NAMES, "k", LONG).await.unwrap();
     let wait = |registry: steadfast::registry::Registry| {
         move |_context: Context| async move {
             let guard = registry.lock(NAMES, "k", LONG).await;

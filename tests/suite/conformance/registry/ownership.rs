@@ -32,11 +32,7 @@ registry_cases! {
 async fn registering_a_free_name_succeeds(fixture: Fixture) {
     let p = fixture.process("p");
     let registration = Registration::new(NAMES, "k", p);
-    let result = fixture
-        .registry
-        .register(registration)
-        .await
-        .expect("k is free");
+    let result = fixture.registry.register(registration).await.unwrap();
     assert!(result.fresh);
     assert_eq!(fixture.holder("k"), Some(p));
     assert_eq!(fixture.registry.held_by(p), [RegistryKey::new(NAMES, "k")]);
@@ -66,16 +62,13 @@ async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: F
             |context: Context| async move {
                 let registration = Registration::new(NAMES, "k", context.id());
                 let result = registry.register(registration).await;
-                results
-                    .lock()
-                    .expect("no holder panics")
-                    .push((context.id(), result));
+                results.lock().unwrap().push((context.id(), result));
                 std::future::pending::<()>().await;
             },
         ));
     }
     fixture.bench.settle().await;
-    let results = stay.lock().expect("no holder panics");
+    let results = stay.lock().unwrap();
     assert_eq!(results.len(), racers.len());
     let winners: Vec<_> = results
         .iter()
@@ -105,13 +98,13 @@ async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture
             // Register as soon as the exit is observable.
             let registration = Registration::new(NAMES, "k", context.id());
             let response = registry.register(registration).await;
-            *seen.lock().expect("no holder panics") = Some(response.map(|returned| returned.fresh));
+            *seen.lock().unwrap() = Some(response.map(|returned| returned.fresh));
             std::future::pending::<()>().await;
         });
     fixture.bench.settle().await;
     fixture.exit("p", p, ExitReason::failed("gone")).await;
     fixture.bench.settle().await;
-    assert_eq!(*result.lock().expect("no holder panics"), Some(Ok(true)));
+    assert_eq!(*result.lock().unwrap(), Some(Ok(true)));
     assert_eq!(fixture.holder("k"), Some(q));
     fixture.assert_no_entries(p);
 }
@@ -201,7 +194,7 @@ impl Drop for RegisterOnDrop {
         let registration = Registration::new(NAMES, "late", self.parent);
         let result = poll_once(self.registry.register(registration));
         let rejected = result.and_then(Result::err);
-        *self.result.lock().expect("no holder panics") = rejected;
+        *self.result.lock().unwrap() = rejected;
     }
 }
 
@@ -234,14 +227,14 @@ async fn exiting_process_cannot_register(fixture: Fixture) {
                     let _guard = guard;
                     std::future::pending::<()>().await;
                 });
-            child.expect("the process may have children");
+            child.unwrap();
             std::future::pending::<()>().await;
         });
     fixture.bench.settle().await;
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
     let expected = Some(RegistryError::NoProcess { process: p });
-    assert_eq!(*result.lock().expect("no holder panics"), expected);
+    assert_eq!(*result.lock().unwrap(), expected);
     assert_eq!(fixture.holder("late"), None);
 }
 
@@ -332,11 +325,7 @@ async fn registering_again_replaces_metadata(fixture: Fixture) {
         .register_with("k", p, Metadata::new().with("old", 1))
         .await;
     let registration = Registration::new(NAMES, "k", p).metadata(Metadata::new().with("new", 2));
-    let again = fixture
-        .registry
-        .register(registration)
-        .await
-        .expect("it is its own name");
+    let again = fixture.registry.register(registration).await.unwrap();
     assert!(!again.fresh);
     assert_eq!(again.entry.metadata, Metadata::new().with("new", 2));
     assert_eq!(fixture.entries(), [again.entry]);

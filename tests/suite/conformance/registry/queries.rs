@@ -117,8 +117,11 @@ async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture)
         .register_with("w/q", q, Metadata::new().with("tier", 1))
         .await;
     let query = Query::all().is("tier", 1);
-    let gone = fixture.registry.unregister_matching(NAMES, &query, p).await;
-    let gone = gone.expect("the scope is open");
+    let gone = fixture
+        .registry
+        .unregister_matching(NAMES, &query, p)
+        .await
+        .unwrap();
     assert_eq!(gone.len(), 13);
     assert!(
         gone.iter()

@@ -80,11 +80,7 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
     }
     let limit = Duration::from_secs(2);
     let start = fixture.bench.now();
-    let cleared = fixture
-        .registry
-        .clear_scope("test", limit)
-        .await
-        .expect("the scope is open");
+    let cleared = fixture.registry.clear_scope("test", limit).await.unwrap();
     let elapsed = fixture.bench.now().since(start);
     assert!(elapsed >= limit && elapsed < limit * 2, "{elapsed:?}");
     let counts = (cleared.stopped, cleared.killed, cleared.entries);

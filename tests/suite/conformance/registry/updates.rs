@@ -73,7 +73,7 @@ async fn default_mode_allows_changes_by_others(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
-    let updated = fixture.registry.update(update).await.expect("anyone may");
+    let updated = fixture.registry.update(update).await.unwrap();
     assert_eq!(updated.before, tier(1));
     let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
     assert_eq!(gone.map(|entry| entry.process), Ok(p));
@@ -94,8 +94,7 @@ async fn update_function_runs_once_and_returns_old_and_new_metadata(fixture: Fix
         counted.fetch_add(1, Ordering::Relaxed);
         before.clone().with("tier", 2)
     });
-    let updated = fixture.registry.update(add.of(p)).await;
-    let updated = updated.expect("p holds k");
+    let updated = fixture.registry.update(add.of(p)).await.unwrap();
     assert_eq!(calls.load(Ordering::Relaxed), 1);
     assert_eq!(updated.before, tier(1));
     assert_eq!(updated.entry.metadata, tier(2));

@@ -48,8 +48,7 @@ fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
 
 /// Subscribes to the name scope, which must be empty.
 fn watch(fixture: &Fixture) -> RegistrySubscription {
-    let subscription = fixture.registry.watch(NAMES, Query::all());
-    let mut subscription = subscription.expect("the scope is open");
+    let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), []);
     subscription
 }
@@ -83,16 +82,13 @@ async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixtur
     fixture.register_with("k", p, tier(1)).await;
     let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
     assert!(fixture.registry.update(update).await.is_ok());
-    let mut subscription = fixture
-        .registry
-        .watch(NAMES, Query::all())
-        .expect("it is open");
+    let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), fixture.entries());
     let gone = fixture
         .registry
         .unregister(Removal::new(NAMES, "k").of(p))
         .await;
-    let entry = gone.expect("p holds k");
+    let entry = gone.unwrap();
     assert_eq!(entry.metadata, tier(2));
     assert_eq!(fixture.holder("k"), None);
     let cause = Cause::Unregistered;
@@ -184,10 +180,10 @@ async fn duplicate_filter_is_removed_by_one_call(fixture: Fixture) {
 async fn subscriber_receives_its_own_registration(fixture: Fixture) {
     let results = fixture
         .race(1, |context: Context, registry| async move {
-            let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
+            let mut subscription = registry.watch(NAMES, Query::all()).unwrap();
             assert!(snapshot(&mut subscription).is_empty());
             let registration = Registration::new(NAMES, "k", context.id());
-            let result = registry.register(registration).await.expect("k is free");
+            let result = registry.register(registration).await.unwrap();
             (result.entry, batches(&mut subscription))
         })
         .await;
@@ -201,10 +197,7 @@ async fn exit_is_delivered_as_one_batch_per_partition(fixture: Fixture) {
     for number in 0..30 {
         fixture.register(&format!("k{number:02}"), p).await;
     }
-    let mut subscription = fixture
-        .registry
-        .watch(NAMES, Query::all())
-        .expect("it is open");
+    let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription).len(), 30);
     fixture.exit("p", p, ExitReason::Killed).await;
     let received = batches(&mut subscription);
@@ -284,7 +277,7 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
                 .register(Registration::new(NAMES, name.clone(), context.id()))
                 .await;
             assert!(result.is_ok(), "{result:?}");
-            let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
+            let mut subscription = registry.watch(NAMES, Query::all()).unwrap();
             let mut seen = snapshot(&mut subscription);
             let registration = Registration::new(NAMES, format!("{name}b"), context.id());
             assert!(registry.register(registration).await.is_ok());
@@ -297,7 +290,7 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
                     }
                     RegistryChange::Unregistered { entry, .. } => {
                         let known = seen.iter().position(|seen| *seen == entry);
-                        seen.remove(known.expect("only what was delivered can go"));
+                        seen.remove(known.unwrap());
                     }
                     RegistryChange::Updated { entry, .. } => {
                         panic!("unexpected update of {entry:?}")
@@ -305,10 +298,7 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
                 }
             }
             seen.sort_by(|a, b| a.key.cmp(&b.key));
-            (
-                seen,
-                registry.select(NAMES, &Query::all()).expect("it is open"),
-            )
+            (seen, registry.select(NAMES, &Query::all()).unwrap())
         })
         .await;
     for (seen, current) in received {

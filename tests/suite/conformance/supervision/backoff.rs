@@ -184,7 +184,7 @@ async fn stop_interrupts_backoff_immediately(bench: Bench) {
     }
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
-    top.start_child(bench.worker("a")).await.expect("it starts");
+    top.start_child(bench.worker("a")).await.unwrap();
     let mark = bench.mark();
     bench.command("a", Command::Panic("boom"));
     restart_scheduled(&bench, mark).await;
@@ -213,5 +213,5 @@ async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
         .assert_log(top.id(), mark, &["exit a: panic: boom"])
         .await;
     assert_eq!(bench.summary(mark), "!a ~a ^a");
-    top.restart_child("a").await.expect("it starts");
+    top.restart_child("a").await.unwrap();
 }

@@ -29,7 +29,7 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
         .child(bench.worker("t").restart(Restart::Temporary))
         .child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
-    let count = async || top.count_children().await.expect("the supervisor responds");
+    let count = async || top.count_children().await.unwrap();
     let initial = ChildCount {
         specs: 4,
         active: 4,
@@ -56,7 +56,7 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
         workers: 2,
     };
     assert_eq!(count().await, remaining);
-    top.terminate_child("inner").await.expect("it stops");
+    top.terminate_child("inner").await.unwrap();
     let active = 1;
     assert_eq!(
         count().await,
@@ -70,14 +70,14 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
 async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
-    let count = async || top.count_children().await.expect("the supervisor responds");
+    let count = async || top.count_children().await.unwrap();
     let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
     for child in [
         bench.worker("a"),
         bench.worker("t").restart(Restart::Temporary),
         ChildSpec::supervisor("inner", inner),
     ] {
-        top.start_child(child).await.expect("it starts");
+        top.start_child(child).await.unwrap();
     }
     let initial = ChildCount {
         specs: 3,
@@ -130,14 +130,14 @@ async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
                 .restart(restart)
                 .trap_exit(true)
         };
-        top.start_child(child()).await.expect("it starts");
-        dynamic.start_child(child()).await.expect("it starts");
+        top.start_child(child()).await.unwrap();
+        dynamic.start_child(child()).await.unwrap();
         bench.settle().await;
         // One reference here, and one for each child that can be restarted.
         let holders = if kept { 3 } else { 1 };
         assert_eq!(Arc::strong_count(&argument), holders);
         if restart == Restart::Temporary {
-            top.terminate_child("a").await.expect("it stops");
+            top.terminate_child("a").await.unwrap();
         }
     }
 }
@@ -150,9 +150,7 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     let top = bench.supervise_dynamic(spec).await;
     let full = Some(StartChildError::MaxChildren { limit: 2 });
     for name in ["a", "b"] {
-        top.start_child(bench.worker(name))
-            .await
-            .expect("there is room");
+        top.start_child(bench.worker(name)).await.unwrap();
     }
     let rejected = top.start_child(bench.worker("c")).await.err();
     assert_eq!(rejected, full);
@@ -160,7 +158,7 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     // A restarting child still counts toward the limit.
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     let restarting = |status| status == ChildStatus::Restarting;
     let waiting = children.iter().filter(|child| restarting(child.status));
     assert_eq!(waiting.count(), 1);
@@ -168,20 +166,17 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     assert_eq!(rejected, full);
 
     // A terminated child does not.
-    let process = children.iter().find_map(|child| child.process);
-    let process = process.expect("the other one runs");
-    top.terminate_child(process).await.expect("it stops");
-    top.start_child(bench.worker("c"))
-        .await
-        .expect("there is room");
+    let process = children.iter().find_map(|child| child.process).unwrap();
+    top.terminate_child(process).await.unwrap();
+    top.start_child(bench.worker("c")).await.unwrap();
     let rejected = top.start_child(bench.worker("d")).await.err();
     assert_eq!(rejected, full);
 }
 
 async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
-    top.start_child(bench.worker("a")).await.expect("it starts");
-    top.start_child(bench.worker("b")).await.expect("it starts");
+    top.start_child(bench.worker("a")).await.unwrap();
+    top.start_child(bench.worker("b")).await.unwrap();
     let mark = bench.mark();
     bench.script_starts("a", [OnStart::Ignore]);
     bench.command("a", Command::Panic("boom"));
@@ -195,7 +190,7 @@ async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
     });
     let removed = removed.await;
     bench.sleep(Duration::from_secs(60)).await;
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     assert_eq!(children.len(), 1);
     assert!(children[0].id != removed && children[0].status == ChildStatus::Running);
     assert_eq!(bench.summary(mark), "!a#1 ~a#1 -a#1 oa#1 ]a#1");
@@ -207,7 +202,7 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
         .backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     for (backoffs, by_id) in [(1, false), (2, false), (3, false), (2, true)] {
-        let started = top.start_child(bench.worker("a")).await.expect("it starts");
+        let started = top.start_child(bench.worker("a")).await.unwrap();
         for backoff in 0..backoffs {
             if backoff > 0 {
                 bench.sleep(LONG + Duration::from_secs(1)).await;
@@ -215,7 +210,7 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
             bench.command("a", Command::Panic("boom"));
             bench.settle().await;
         }
-        let listed = top.which_children().await.expect("it responds").remove(0);
+        let listed = top.which_children().await.unwrap().remove(0);
         assert_eq!(listed.status, ChildStatus::Restarting);
         assert_eq!(listed.starts, backoffs);
         let stopped = if by_id {

@@ -63,8 +63,8 @@ fn panic_reason() -> ExitReason {
 
 /// The process of a child that runs.
 async fn process_of(top: &SupervisorRef, id: &str) -> ProcessId {
-    let child = top.which_child(id).await.expect("it is there");
-    child.process.expect("it runs")
+    let child = top.which_child(id).await.unwrap();
+    child.process.unwrap()
 }
 
 async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
@@ -127,7 +127,7 @@ async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
     assert_eq!(bench.incidents(mark), []);
 
     // During a restart there is no caller.
-    top.start_child(bench.worker("a")).await.expect("it starts");
+    top.start_child(bench.worker("a")).await.unwrap();
     bench.script_starts("a", [OnStart::Panic("no luck")]);
     let mark = bench.mark();
     bench.command("a", Command::Exit(ExitReason::Normal));
@@ -244,7 +244,7 @@ async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
 async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench) {
     let (journal, control) = (bench.clone(), bench.control().clone());
     let child = ChildSpec::worker("a", move |context: Context| {
-        let parent = journal.parent_of(context.id()).expect("it has a parent");
+        let parent = journal.parent_of(context.id()).unwrap();
         context.link(parent);
         context.link(parent);
         control
@@ -270,14 +270,14 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
 async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
     let spec = || SupervisorSpec::new(Strategy::OneForAll).intensity(100, LONG);
     let old = Supervisor::start(bench.node(), "old", spec().child(bench.worker("b"))).await;
-    let old = old.expect("it starts");
-    let new = Supervisor::start(bench.node(), "new", spec()).await;
-    let new = new.expect("it starts");
-    old.start_child(bench.worker("a")).await.expect("it starts");
+    let old = old.unwrap();
+    let new = Supervisor::start(bench.node(), "new", spec())
+        .await
+        .unwrap();
+    old.start_child(bench.worker("a")).await.unwrap();
     assert_eq!(old.terminate_child("a").await, Ok(()));
     assert_eq!(old.delete_child("a").await, Ok(()));
-    let moved = new.start_child(bench.worker("a")).await;
-    let moved = moved.expect("it starts").process;
+    let moved = new.start_child(bench.worker("a")).await.unwrap().process;
 
     let mark = bench.mark();
     bench.command("a", Command::Panic("boom"));
@@ -332,7 +332,7 @@ async fn each_monitor_delivers_its_own_signal(bench: Bench) {
             control.settle().await;
             while let Some(Signal::Down { monitor, .. }) = context.try_signal() {
                 let index = monitors.iter().position(|known| *known == monitor);
-                monitors.remove(index.expect("it is one of ours, once"));
+                monitors.remove(index.unwrap());
             }
             assert!(monitors.is_empty());
         })

@@ -67,10 +67,10 @@ async fn panic_before_first_poll_is_a_child_panic(bench: Bench) {
     assert_eq!(failed, Some(expected));
     // Without an acknowledgement, a child counts as started once it is spawned.
     let child = ChildSpec::worker("a", body).restart(Restart::Temporary);
-    let process = top.start_child(child).await.expect("it starts").process;
+    let process = top.start_child(child).await.unwrap().process;
     assert_eq!(bench.exit_of(process).await, panicked("no body"));
     bench.settle().await;
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!(count.specs, 0);
 }
 
@@ -204,21 +204,21 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
             .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child.clone()))
             .await;
         bench.settle().await;
-        let ended = top.which_child("a").await.expect("it is there").process;
+        let ended = top.which_child("a").await.unwrap().process;
         assert_eq!(top.terminate_child("a").await, Ok(()));
-        let ended = ended.expect("it runs");
+        let ended = ended.unwrap();
         assert_eq!(drops.take(), [(ended, false)]);
 
         // A child that ignores its stop request is killed and still dropped.
         let trapping = top
             .start_child(records_drop(&bench, "deaf", &drops).trap_exit(true))
             .await;
-        let trapping = trapping.expect("it starts").process;
+        let trapping = trapping.unwrap().process;
         bench.settle().await;
         assert_eq!(top.terminate_child("deaf").await, Ok(()));
         assert_eq!(drops.take(), [(trapping, false)]);
 
-        let again = top.restart_child("a").await.expect("it starts").process;
+        let again = top.restart_child("a").await.unwrap().process;
         bench.settle().await;
         bench.node().kill(top.id());
         bench.exit_of(top.id()).await;
@@ -233,8 +233,7 @@ async fn process_killed_repeatedly_exits_once(bench: Bench) {
         .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
         .await;
     bench.settle().await;
-    let process = top.which_child("a").await.expect("it is there").process;
-    let process = process.expect("it runs");
+    let process = top.which_child("a").await.unwrap().process.unwrap();
     let mark = bench.mark();
     for _ in 0..3 {
         bench.node().kill(process);
@@ -255,8 +254,7 @@ async fn kill_overrides_a_stop_in_progress(bench: Bench) {
             .restart(Restart::Temporary),
     );
     let top = bench.supervise(spec).await;
-    let process = top.which_child("a").await.expect("it is there").process;
-    let process = process.expect("it runs");
+    let process = top.which_child("a").await.unwrap().process.unwrap();
     bench.node().exit(process, &ExitReason::SHUTDOWN);
     bench.settle().await;
     assert!(bench.node().is_alive(process));

@@ -100,9 +100,7 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().intensity(1, SECOND);
     let top = bench.supervise_dynamic(spec).await;
     for name in ["a", "b"] {
-        top.start_child(bench.worker(name))
-            .await
-            .expect("it starts");
+        top.start_child(bench.worker(name)).await.unwrap();
     }
     // All children share one window.
     bench.command("a", Command::Panic("boom"));
@@ -161,9 +159,7 @@ async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
         .await;
     // The new supervisor starts with an empty window, so it escalates after two more
     // failures. That is the parent's second failure, which exceeds its limit.
-    let inner = *started_processes(&bench, top.id(), "inner")
-        .last()
-        .expect("it runs");
+    let inner = *started_processes(&bench, top.id(), "inner").last().unwrap();
     let mark = bench.mark();
     bench.command("a", Command::Panic("boom"));
     bench
@@ -281,7 +277,7 @@ async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
     for tries in [2, 3] {
         bench.sleep(2 * SECOND).await;
         let child = bench.worker("a").restart(Restart::Transient);
-        top.start_child(child).await.expect("it starts");
+        top.start_child(child).await.unwrap();
         bench.script_starts("a", vec![OnStart::Fail("no"); tries]);
         bench.command("a", Command::Panic("boom"));
         bench.settle().await;
@@ -307,14 +303,14 @@ async fn restarting_child_is_counted_but_not_active(bench: Bench) {
     let top = bench.supervise(spec).await;
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
-    let info = top.which_child("a").await.expect("it is there");
+    let info = top.which_child("a").await.unwrap();
     assert_eq!(info.status, ChildStatus::Restarting);
     assert_eq!(info.process, None);
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!((count.specs, count.active), (2, 1));
     assert_eq!((count.workers, count.supervisors), (2, 0));
 
     bench.sleep(LONG).await;
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!((count.specs, count.active), (2, 2));
 }

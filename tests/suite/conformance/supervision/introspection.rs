@@ -48,8 +48,8 @@ async fn which_child_reports_the_current_state(bench: Bench) {
         .child(bench.worker("a"))
         .child(bench.worker("b").restart(Restart::Transient));
     let top = bench.supervise(spec).await;
-    let running = top.which_child("b").await.expect("it is there");
-    let process = running.process.expect("it runs");
+    let running = top.which_child("b").await.unwrap();
+    let process = running.process.unwrap();
     let path = bench.node().path(process).map(|path| path.to_string());
     assert_eq!(path.as_deref(), Some("top/b"));
     let described = ChildInfo {
@@ -83,11 +83,10 @@ async fn children_are_listed_newest_first(bench: Bench) {
         .child(bench.worker("b"))
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
-    let listed = || async { ids(&top.which_children().await.expect("the supervisor responds")) };
+    let listed = || async { ids(&top.which_children().await.unwrap()) };
     assert_eq!(listed().await, owned(&["c", "b", "a"]));
 
-    let started = top.start_child(bench.worker("d")).await;
-    started.expect("it starts");
+    top.start_child(bench.worker("d")).await.unwrap();
     assert_eq!(listed().await, owned(&["d", "c", "b", "a"]));
 
     // Neither a restart nor a stop moves a child.
@@ -101,8 +100,7 @@ async fn children_are_listed_newest_first(bench: Bench) {
 
     assert_eq!(top.delete_child("b").await, Ok(()));
     assert_eq!(listed().await, owned(&["d", "c", "a"]));
-    let started = top.start_child(bench.worker("b")).await;
-    started.expect("it starts");
+    top.start_child(bench.worker("b")).await.unwrap();
     assert_eq!(listed().await, owned(&["b", "d", "c", "a"]));
 }
 
@@ -111,16 +109,16 @@ async fn dynamic_children_are_listed_newest_first(bench: Bench) {
     let mut processes = Vec::new();
     for name in ["a", "b", "a"] {
         let started = top.start_child(bench.worker(name)).await;
-        processes.push(started.expect("it starts").process);
+        processes.push(started.unwrap().process);
     }
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     assert_eq!(ids(&children), owned(&["a#3", "b#2", "a#1"]));
     let listed: Vec<_> = children.iter().rev().map(|child| child.process).collect();
     let expected: Vec<_> = processes.iter().copied().map(Some).collect();
     assert_eq!(listed, expected);
 
     assert_eq!(top.terminate_child(processes[1]).await, Ok(()));
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     assert_eq!(ids(&children), owned(&["a#3", "a#1"]));
 }
 
@@ -176,7 +174,7 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
             let mut last = None;
             while !is_done.load(Ordering::Relaxed) {
                 let mark = observer.mark();
-                let returned = top.which_child("a").await.expect("it is there").process;
+                let returned = top.which_child("a").await.unwrap().process;
                 let known = last_start(&observer, mark, "a");
                 // Later processes have higher numbers.
                 assert!(returned.is_none() || returned >= known, "{returned:?}");
@@ -218,7 +216,7 @@ async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {
         }
         let starts = top.which_child("a").await.map(|child| child.starts);
         assert_eq!(starts, Ok(11));
-        top.stop(LONG).await.expect("it stops");
+        top.stop(LONG).await.unwrap();
     }
 }
 
@@ -246,7 +244,7 @@ async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
 
 async fn find(top: &SupervisorRef) -> SupervisorRef {
     let found = top.child_supervisor("inner").await;
-    found.expect("it runs")
+    found.unwrap()
 }
 
 async fn task_supervisor_handle_follows_restarts(bench: Bench) {
@@ -257,7 +255,7 @@ async fn task_supervisor_handle_follows_restarts(bench: Bench) {
         .child(child);
     let top = bench.supervise(spec).await;
     for _ in 0..10 {
-        let (mark, old) = (bench.mark(), tasks.id().expect("it runs"));
+        let (mark, old) = (bench.mark(), tasks.id().unwrap());
         bench.node().kill(old);
         let new = restart_of(&bench, mark, "tasks").await;
         assert_eq!(tasks.id(), Some(new));
@@ -303,7 +301,7 @@ async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
     let looping = |entries: &[JournalEntry]| (failures(entries) >= 3).then_some(());
     bench.until("the loop", looping).await;
     assert_restarting(&bench, &top).await;
-    top.start_child(bench.worker("b")).await.expect("it starts");
+    top.start_child(bench.worker("b")).await.unwrap();
     assert_eq!(top.terminate_child("a").await, Ok(()));
     let failed = bench.since(Mark::default(), failures);
     assert!(failed < FAILURES as usize, "the loop was over");
@@ -317,9 +315,9 @@ async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
 /// Asserts that every call that would start `a` fails while it is restarting.
 async fn assert_restarting(bench: &Bench, top: &SupervisorRef) {
     let started = top.start_child(bench.worker("a")).await;
-    let error = started.expect_err("the id is in use");
+    let error = started.unwrap_err();
     assert_eq!(error, StartChildError::AlreadyPresent);
     let restarted = top.restart_child("a").await;
-    let error = restarted.expect_err("it is being restarted");
+    let error = restarted.unwrap_err();
     assert_eq!(error, RestartChildError::Restarting);
 }

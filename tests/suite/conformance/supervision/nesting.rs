@@ -94,7 +94,7 @@ async fn significant_inner_supervisor_shuts_down_the_outer_one(bench: Bench) {
         for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
             let change = |inner: ChildSpec| inner.restart(restart).significant(true);
             let top = two_levels(&bench, change, auto_shutdown).await;
-            let inner = top.child_supervisor("inner").await.expect("it runs");
+            let inner = top.child_supervisor("inner").await.unwrap();
             let mark = bench.mark();
             bench.command("a", Command::Exit(ExitReason::Normal));
             assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -115,7 +115,7 @@ async fn insignificant_inner_supervisor_leaves_the_outer_one_running(bench: Benc
     ] {
         let change = |inner: ChildSpec| inner.restart(Restart::Transient);
         let top = two_levels(&bench, change, auto_shutdown).await;
-        let inner = top.child_supervisor("inner").await.expect("it runs");
+        let inner = top.child_supervisor("inner").await.unwrap();
         let mark = bench.mark();
         bench.command("a", Command::Exit(ExitReason::Normal));
         bench
@@ -136,7 +136,7 @@ async fn permanent_inner_supervisor_restarts_after_auto_shutdown(bench: Bench) {
     bench
         .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
-    let inner = top.child_supervisor("inner").await.expect("it runs");
+    let inner = top.child_supervisor("inner").await.unwrap();
     bench
         .assert_log(inner.id(), mark, &["start a", "start a2"])
         .await;
@@ -224,6 +224,6 @@ async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
 
     bench.settle().await;
     assert_eq!(bench.live_processes(), before);
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!(count.specs, 1);
 }

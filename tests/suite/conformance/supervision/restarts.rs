@@ -40,8 +40,8 @@ fn supervisor_of(bench: &Bench, restart: Restart) -> SupervisorSpec {
 
 /// Kills a child's process directly, bypassing the supervisor.
 async fn kill(bench: &Bench, top: &SupervisorRef, child: &str) {
-    let info = top.which_child(child).await.expect("it is there");
-    bench.node().kill(info.process.expect("it runs"));
+    let info = top.which_child(child).await.unwrap();
+    bench.node().kill(info.process.unwrap());
 }
 
 async fn permanent_child_restarts_after_any_exit(bench: Bench) {
@@ -74,7 +74,7 @@ async fn transient_child_restarts_only_after_an_abnormal_exit(bench: Bench) {
             // The spec stays, without a process.
             let info = top.which_child("a").await.expect("the spec stays");
             assert_eq!(info.status, ChildStatus::Stopped);
-            top.restart_child("a").await.expect("it can be started");
+            top.restart_child("a").await.unwrap();
         } else {
             bench.assert_log(top.id(), mark, &[&exit, "start a"]).await;
         }
@@ -95,7 +95,7 @@ async fn temporary_child_never_restarts(bench: Bench) {
         bench.command("a", command);
         let exit = format!("exit a: {reason}");
         bench.assert_log(top.id(), mark, &[&exit]).await;
-        let count = top.count_children().await.expect("the supervisor responds");
+        let count = top.count_children().await.unwrap();
         assert_eq!(count.specs, 0);
         let again = bench.worker("a").restart(Restart::Temporary);
         top.start_child(again).await.expect("the id is free");
@@ -121,7 +121,7 @@ async fn group_restart_removes_a_temporary_sibling(bench: Bench) {
             )
             .await;
         assert_eq!(bench.summary(mark), "!a ~a .t -t ]t +a");
-        let children = top.which_children().await.expect("the supervisor responds");
+        let children = top.which_children().await.unwrap();
         let ids: Vec<_> = children.iter().map(|child| child.id.as_str()).collect();
         assert_eq!(ids, ["a"]);
     }

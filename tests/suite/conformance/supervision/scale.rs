@@ -22,17 +22,17 @@ async fn start_and_stop(bench: &Bench, children: usize) -> Work {
     let mut started = Vec::new();
     for _child in 0..children {
         let child = bench.worker("many").restart(Restart::Temporary);
-        started.push(top.start_child(child).await.expect("it starts").process);
+        started.push(top.start_child(child).await.unwrap().process);
     }
-    let listed = top.which_children().await.expect("the supervisor responds");
+    let listed = top.which_children().await.unwrap();
     let newest_first = started.iter().rev().copied().map(Some);
     assert!(newest_first.eq(listed.iter().map(|child| child.process)));
     for process in started.iter().step_by(10) {
-        top.terminate_child(*process).await.expect("it stops");
+        top.terminate_child(*process).await.unwrap();
     }
-    let rest = top.count_children().await.expect("the supervisor responds");
+    let rest = top.count_children().await.unwrap();
     assert_eq!(rest.active, children - children.div_ceil(10));
-    top.stop(STOP_LIMIT).await.expect("it stops");
+    top.stop(STOP_LIMIT).await.unwrap();
     assert_eq!(bench.node().process_count(), 0);
     Work {
         polls: bench.polls() - polls,

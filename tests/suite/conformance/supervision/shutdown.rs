@@ -128,15 +128,15 @@ async fn dynamic_children_stop_concurrently(bench: Bench) {
     for (name, seconds) in names.into_iter().zip(1..) {
         let child = bench.scripted(name, OnStop::ExitAfter(seconds * SECOND));
         let child = child.shutdown(ShutdownPolicy::Timeout(10 * SECOND));
-        top.start_child(child).await.expect("it starts");
+        top.start_child(child).await.unwrap();
     }
     // Add a child that times out and one that is killed immediately.
     let unresponsive = bench.scripted("f", OnStop::Ignore);
     let unresponsive = unresponsive.shutdown(ShutdownPolicy::Timeout(2 * SECOND));
-    top.start_child(unresponsive).await.expect("it starts");
+    top.start_child(unresponsive).await.unwrap();
     let brutal = bench.scripted("g", OnStop::Ignore);
     let brutal = brutal.shutdown(ShutdownPolicy::Brutal);
-    top.start_child(brutal).await.expect("it starts");
+    top.start_child(brutal).await.unwrap();
 
     let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
@@ -172,7 +172,7 @@ async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
     for command in own_exits() {
         for restart in [Restart::Permanent, Restart::Temporary] {
             let child = bench.scripted("a", OnStop::Exit).restart(restart);
-            let started = top.start_child(child).await.expect("it starts");
+            let started = top.start_child(child).await.unwrap();
             let mark = bench.mark();
             // The exit and the stop request race; the schedule decides which comes first.
             bench.command("a", command.clone());
@@ -181,7 +181,7 @@ async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
                 assert_eq!(stopped, Ok(()));
                 assert_eq!(top.delete_child("a").await, Ok(()));
             }
-            let count = top.count_children().await.expect("the supervisor responds");
+            let count = top.count_children().await.unwrap();
             assert_eq!(count.specs, 0);
             assert_eq!(times_observed(&bench, started.process), 1);
             assert!(errors(&bench, mark) <= 1);
@@ -199,7 +199,7 @@ async fn dynamic_exit_racing_with_a_stop_is_observed_once(bench: Bench) {
         let mut processes = Vec::new();
         for name in ["a", "b", "c"] {
             let child = bench.scripted(name, OnStop::Exit);
-            processes.push(top.start_child(child).await.expect("it starts").process);
+            processes.push(top.start_child(child).await.unwrap().process);
         }
         for name in ["a", "b", "c"] {
             bench.command(name, command.clone());
@@ -225,7 +225,7 @@ async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) 
         ("d", OnStop::ExitWith(ExitReason::Panic("boom".into()))),
     ] {
         let started = top.start_child(bench.scripted(name, on_stop)).await;
-        let StartedChild { process, .. } = started.expect("it starts");
+        let StartedChild { process, .. } = started.unwrap();
         processes.push(process);
     }
     let mark = bench.mark();
@@ -250,7 +250,7 @@ async fn child_that_unlinked_itself_is_still_stopped(bench: Bench) {
     let child = ChildSpec::worker("a", move |context: Context| {
         let bench = top_of.clone();
         async move {
-            let parent = bench.parent_of(context.id()).expect("it has a parent");
+            let parent = bench.parent_of(context.id()).unwrap();
             context.unlink(parent);
             context.exit_requested().await
         }

@@ -125,8 +125,8 @@ async fn any_significant_restarts_a_crashed_transient_child(bench: Bench) {
         bench.assert_log(top.id(), mark, &[exit, "start s1"]).await;
     }
     let mark = bench.mark();
-    let info = top.which_child("s1").await.expect("it is there");
-    bench.node().kill(info.process.expect("it runs"));
+    let info = top.which_child("s1").await.unwrap();
+    bench.node().kill(info.process.unwrap());
     bench
         .assert_log(top.id(), mark, &["exit s1: killed", "start s1"])
         .await;

@@ -108,7 +108,7 @@ async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
         let rejected = top.start_child(bench.worker("a").restart(restart)).await;
         assert_eq!(rejected.err(), Some(StartChildError::Ignored));
     }
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!(count.specs, 0);
     // A later stop is clean.
     let stopped = top.stop(STOP_LIMIT).await;
@@ -161,10 +161,7 @@ async fn failed_start_leaves_no_spec(bench: Bench) {
         assert_eq!(status(&top, "a").await, None);
         let rejected = dynamic.start_child(bench.worker("a")).await.err();
         assert_eq!(rejected, failed);
-        let count = dynamic
-            .count_children()
-            .await
-            .expect("the supervisor responds");
+        let count = dynamic.count_children().await.unwrap();
         assert_eq!(count.specs, 0);
     }
     let started = top.start_child(bench.worker("a")).await.map(|_| ());
@@ -193,8 +190,7 @@ async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
 
 async fn duplicate_child_id_is_rejected(bench: Bench) {
     let top = bench.supervise(empty().child(bench.worker("a"))).await;
-    let running = top.which_child("a").await.expect("it is there").process;
-    let running = running.expect("it runs");
+    let running = top.which_child("a").await.unwrap().process.unwrap();
     let mark = bench.mark();
     let rejected = top.start_child(bench.worker("a")).await.err();
     assert_eq!(rejected, Some(StartChildError::AlreadyStarted(running)));
@@ -244,7 +240,7 @@ async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
         );
     }
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    top.restart_child("a").await.expect("it starts");
+    top.restart_child("a").await.unwrap();
     assert_eq!(top.delete_child("a").await, Err(DeleteChildError::Running));
 }
 
@@ -283,8 +279,8 @@ async fn terminate_child_is_idempotent(bench: Bench) {
 async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
-    let a = top.start_child(bench.worker("a")).await.expect("it starts");
-    let b = top.start_child(bench.worker("b")).await.expect("it starts");
+    let a = top.start_child(bench.worker("a")).await.unwrap();
+    let b = top.start_child(bench.worker("b")).await.unwrap();
     let mark = bench.mark();
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
@@ -300,7 +296,7 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     let unknown = Err(TerminateChildError::NotFound);
     assert_eq!(top.terminate_child(a.process).await, unknown);
     assert_eq!(top.terminate_child(b.process).await, unknown);
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!(count.specs, 0);
 }
 

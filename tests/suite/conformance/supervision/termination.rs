@@ -57,10 +57,10 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
         ))
         .child(tasks);
     let top = bench.supervise(spec).await;
-    let pool = top.child_dynamic_supervisor("pool").await.expect("it runs");
+    let pool = top.child_dynamic_supervisor("pool").await.unwrap();
     for name in ["p", "q"] {
         let child = bench.scripted(name, slow.clone());
-        pool.start_child(child).await.expect("it starts");
+        pool.start_child(child).await.unwrap();
     }
     let tasks = started.clone();
     bench
@@ -72,7 +72,7 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
                     ctx.runtime().sleep(SECOND).await;
                     reason
                 });
-                task.expect("it starts");
+                task.unwrap();
             }
         })
         .await;
@@ -103,7 +103,7 @@ async fn stop_returns_after_all_descendants_exit(bench: Bench) {
 
 async fn terminating_a_nested_supervisor_stops_only_its_subtree(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
-    let inner = top.child_supervisor("inner").await.expect("it runs");
+    let inner = top.child_supervisor("inner").await.unwrap();
     let mark = bench.mark();
     assert_eq!(top.terminate_child("inner").await, Ok(()));
     let exits = bench.exits(mark);
@@ -154,7 +154,7 @@ async fn killing_a_supervisor_kills_all_descendants(bench: Bench) {
 
 async fn killed_subtree_exits_before_it_restarts(bench: Bench) {
     let (top, _) = start_tree(&bench).await;
-    let inner = top.child_supervisor("inner").await.expect("it runs");
+    let inner = top.child_supervisor("inner").await.unwrap();
     let mark = bench.mark();
     bench.node().kill(inner.id());
     bench
@@ -228,7 +228,7 @@ async fn stopping_supervisor_rejects_changes(bench: Bench) {
     let terminated = top.terminate_child("slow").await;
     assert_eq!(terminated, Err(stopping.into()));
     // Read-only calls are served until it exits.
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     assert_eq!(children.len(), 2);
 
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
@@ -242,7 +242,7 @@ async fn stopping_supervisor_rejects_changes(bench: Bench) {
 async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
     let top = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
-    let slow = top.start_child(slow).await.expect("it starts").process;
+    let slow = top.start_child(slow).await.unwrap().process;
     bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
     wait_until_stopping(&bench, top.id()).await;
     let mark = bench.mark();
@@ -287,8 +287,8 @@ async fn stop_cancels_a_start_in_progress(bench: Bench) {
 
 async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
     let tasks = TaskSupervisor::start(bench.node(), "tasks", TaskSupervisorOptions::default());
-    let tasks = tasks.expect("it starts");
-    let supervisor = tasks.id().expect("it runs");
+    let tasks = tasks.unwrap();
+    let supervisor = tasks.id().unwrap();
     let observer = bench.clone();
     bench
         .run_process(|context| async move {
@@ -298,7 +298,7 @@ async fn stopping_task_supervisor_rejects_tasks(bench: Bench) {
                 ctx.runtime().sleep(SECOND).await;
                 reason
             });
-            slow.expect("it starts");
+            slow.unwrap();
             observer.settle().await;
             context.exit(supervisor, &ExitReason::SHUTDOWN);
             wait_until_stopping(&observer, supervisor).await;
@@ -395,11 +395,11 @@ async fn mailbox_closes_when_its_last_address_is_dropped(bench: Bench) {
     bench.settle().await;
     let first = addresses.take_one();
     let second = first.clone();
-    first.try_send(1).expect("there is room");
+    first.try_send(1).unwrap();
     drop(first);
     bench.settle().await;
     assert!(bench.node().is_alive(receiver));
-    second.try_send(2).expect("there is room");
+    second.try_send(2).unwrap();
     drop(second);
     assert_eq!(bench.exit_of(receiver).await, ExitReason::Normal);
 }

@@ -58,7 +58,7 @@ fn reconfigurations(bench: &Bench, mark: Mark) -> usize {
 
 /// Returns the processes of all children, newest first.
 async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     children.iter().map(|child| child.process).collect()
 }
 
@@ -124,7 +124,7 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
     bench.command("b", Command::Panic("boom"));
     bench.command("a", Command::Panic("boom"));
     bench.settle().await;
-    let children = top.which_children().await.expect("the supervisor responds");
+    let children = top.which_children().await.unwrap();
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
     assert_eq!(ids, ["c".to_owned(), "a".to_owned()]);
 
@@ -149,7 +149,7 @@ async fn upgrade_adds_children_without_starting_them(bench: Bench) {
     let mark = bench.mark();
     assert_eq!(top.upgrade(upgrade).await, Ok(()));
     assert_eq!(bench.summary(mark), "reconfigured [a [d");
-    let new = top.which_child("d").await.expect("it is there");
+    let new = top.which_child("d").await.unwrap();
     assert_eq!((new.process, new.status), (None, ChildStatus::Stopped));
     let mut expected = vec![None];
     expected.extend(before);
@@ -269,13 +269,13 @@ async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
     let mut flags = spec.flags();
     let top = bench.supervise_dynamic(spec).await;
     for _ in 0..3 {
-        top.start_child(bench.worker("a")).await.expect("it starts");
+        top.start_child(bench.worker("a")).await.unwrap();
     }
     flags.max_children = 2;
     flags.limit.period = Duration::ZERO;
     let rejected = top.reconfigure(flags).await;
     assert_eq!(rejected, Err(SpecError::ZeroPeriod.into()));
-    top.start_child(bench.worker("b")).await.expect("it starts");
+    top.start_child(bench.worker("b")).await.unwrap();
 
     flags.limit = RestartLimit {
         intensity: 0,
@@ -283,7 +283,7 @@ async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
     };
     assert_eq!(top.reconfigure(flags).await, Ok(()));
     // Children above the new maximum keep running, but new ones are rejected.
-    let count = top.count_children().await.expect("the supervisor responds");
+    let count = top.count_children().await.unwrap();
     assert_eq!(count.active, 4);
     let full = top.start_child(bench.worker("c")).await.err();
     assert_eq!(full, Some(StartChildError::MaxChildren { limit: 2 }));

@@ -12,7 +12,7 @@ use super::harness::Bench;
 pub(super) fn task_supervisor(bench: &Bench) -> TaskSupervisorRef {
     let options = TaskSupervisorOptions::default();
     let started = TaskSupervisor::start(bench.node(), "tasks", options);
-    started.expect("it starts")
+    started.unwrap()
 }
 
 async fn forever() {

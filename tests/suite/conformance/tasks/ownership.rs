@@ -50,7 +50,7 @@ async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
                 ctx.runtime().sleep(SECOND).await;
                 ctx.id()
             });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             let (process, name) = (task.id(), task.name().to_string());
             assert_eq!(name, "answer");
             assert_eq!(journal.parent_of(process), tasks.id());
@@ -69,12 +69,14 @@ async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
     let (processes, started) = (SharedLog::default(), tasks.clone());
     let writer = processes.clone();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
-        let linked = started.spawn_async(&context, "linked", |_| forever());
-        let linked = linked.expect("it starts");
+        let linked = started
+            .spawn_async(&context, "linked", |_| forever())
+            .unwrap();
         writer.write(linked.id());
         linked.ignore();
-        let linked = started.spawn_async(&context, "linked", |_| forever());
-        let linked = linked.expect("it starts");
+        let linked = started
+            .spawn_async(&context, "linked", |_| forever())
+            .unwrap();
         writer.write(linked.id());
         forever().await;
         drop(linked);
@@ -98,7 +100,7 @@ async fn linked_task_panic_fails_its_caller(bench: Bench) {
     let mark = bench.mark();
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
-        let _never: Result<(), _> = task.expect("it starts").wait(LONG).await;
+        let _never: Result<(), _> = task.unwrap().wait(LONG).await;
     });
     assert_eq!(bench.exit_of(caller).await, boom());
     bench.settle().await;
@@ -113,7 +115,7 @@ async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
         .run_process(|context| async move {
             context.trap_exit(true);
             let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             let process = task.id();
             let result: Result<(), _> = task.wait(LONG).await;
             assert!(
@@ -140,9 +142,9 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
                 ctx.runtime().sleep(SECOND).await;
                 7
             });
-            let bystander = bystander.expect("it starts");
+            let bystander = bystander.unwrap();
             let bad = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-            let bad = bad.expect("it starts");
+            let bad = bad.unwrap();
             let expected = TaskError::Exited {
                 name: "bad".into(),
                 process: bad.id(),
@@ -164,7 +166,7 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
             let started = tasks.start_child(&context, "bad", |_| async {
                 Err::<(), _>(ExitReason::failed("no"))
             });
-            started.expect("it starts");
+            started.unwrap();
         })
         .await;
     bench.settle().await;
@@ -188,11 +190,11 @@ async fn task_sees_its_chain_of_callers(bench: Bench) {
             let inner = tasks.clone();
             let task = tasks.spawn_async(&context, "outer", |ctx| async move {
                 let below = inner.spawn_async(&ctx, "inner", |ctx| async move { callers_of(&ctx) });
-                let below = below.expect("it starts").wait(LONG).await;
+                let below = below.unwrap().wait(LONG).await;
                 (ctx.id(), callers_of(&ctx), below)
             });
-            let result = task.expect("it starts").wait(LONG).await;
-            let (process, outer, below) = result.expect("the supervisor responds");
+            let result = task.unwrap().wait(LONG).await;
+            let (process, outer, below) = result.unwrap();
             assert_eq!(outer, [caller]);
             assert_eq!(below, Ok(vec![process, caller]));
 
@@ -202,14 +204,12 @@ async fn task_sees_its_chain_of_callers(bench: Bench) {
             let child = tasks.start_child(&context, "child", |ctx| async move {
                 writer.write(callers_of(&ctx));
             });
-            context.node().exited(child.expect("it starts")).await;
+            context.node().exited(child.unwrap()).await;
             let options = StreamOptions::new(2);
             let work = |ctx: Context, _: u32| async move { callers_of(&ctx) };
-            let mut stream = tasks
-                .stream(&context, 0..3, options, work)
-                .expect("the options are valid");
+            let mut stream = tasks.stream(&context, 0..3, options, work).unwrap();
             while let Some(item) = stream.next().await {
-                seen.write(item.expect("the supervisor responds"));
+                seen.write(item.unwrap());
             }
             assert_eq!(seen.take(), vec![vec![caller]; 4]);
         })
@@ -218,7 +218,7 @@ async fn task_sees_its_chain_of_callers(bench: Bench) {
 
 async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let tasks = task_supervisor(&bench);
-    let supervisor = tasks.id().expect("it runs");
+    let supervisor = tasks.id().unwrap();
     let (started, results) = (tasks.clone(), SharedLog::default());
     let writer = results.clone();
     let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
@@ -228,10 +228,11 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
                 ctx.trap_exit(true);
                 forever().await;
             });
-            trapping.expect("it starts");
+            trapping.unwrap();
         }
-        let task = started.spawn_async_nolink(&context, "task", |_| forever());
-        let task = task.expect("it starts");
+        let task = started
+            .spawn_async_nolink(&context, "task", |_| forever())
+            .unwrap();
         let (name, process) = (task.name().clone(), task.id());
         let result = task.wait(LONG).await;
         assert_eq!(result, Err(TaskError::SupervisorEnded { name, process }));
@@ -262,8 +263,9 @@ async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
     bench
         .run_process(|context| async move {
             for _ in 0..5 {
-                let task = started.start_child(&context, "task", |_| forever());
-                task.expect("it starts");
+                started
+                    .start_child(&context, "task", |_| forever())
+                    .unwrap();
             }
         })
         .await;

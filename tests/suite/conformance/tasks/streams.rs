@@ -75,12 +75,10 @@ async fn stream_respects_max_concurrency(bench: Bench) {
                 }
             };
             let inputs = (0..40).map(|number| number % 7);
-            let mut stream = tasks
-                .stream(&context, inputs, options(4), work)
-                .expect("the options are valid");
+            let mut stream = tasks.stream(&context, inputs, options(4), work).unwrap();
             let mut seen = Vec::new();
             while let Some(item) = stream.next().await {
-                seen.push(item.expect("the supervisor responds"));
+                seen.push(item.unwrap());
             }
             assert_eq!(seen.len(), 40);
             assert_eq!(seen.into_iter().max(), Some(4));
@@ -97,10 +95,10 @@ async fn ordered_stream_yields_in_input_order(bench: Bench) {
             let started_at = observer.now();
             let mut stream = tasks
                 .stream(&context, [9, 1, 5, 2], options(2), work)
-                .expect("the options are valid");
+                .unwrap();
             let mut result = Vec::new();
             while let Some(item) = stream.next().await {
-                result.push(item.expect("the supervisor responds"));
+                result.push(item.unwrap());
             }
             assert_eq!(result, [9, 1, 5, 2]);
             // The first task runs concurrently with the other three.
@@ -119,11 +117,11 @@ async fn unordered_stream_yields_in_completion_order(bench: Bench) {
             let started_at = observer.now();
             let mut stream = tasks
                 .stream(&context, [9, 1, 5, 2], options(2).ordered(false), work)
-                .expect("the options are valid");
+                .unwrap();
             let mut result = Vec::new();
             while let Some(item) = stream.next().await {
                 let second = observer.now().since(started_at).as_secs();
-                result.push((item.expect("the supervisor responds"), second));
+                result.push((item.unwrap(), second));
             }
             assert_eq!(result, [(1, 1), (5, 6), (2, 8), (9, 9)]);
         })
@@ -143,7 +141,7 @@ async fn buffered_results_are_bounded(bench: Bench) {
             let inputs = std::iter::once(60).chain(std::iter::repeat_n(1, 100));
             let mut stream = tasks
                 .stream(&context, inputs, options(2).waiting_max(5), work)
-                .expect("the options are valid");
+                .unwrap();
             assert_eq!(stream.next().await, Some(Ok(60)));
             // The slow task, and five more whose results are buffered.
             assert_eq!(count.load(Ordering::Relaxed), 6);
@@ -166,9 +164,7 @@ async fn dropped_stream_stops_its_tasks_silently(bench: Bench) {
             context.trap_exit(true);
             for ordered in [true, false] {
                 let options = options(8).ordered(ordered);
-                let mut stream = tasks
-                    .stream(&context, 1.., options, work)
-                    .expect("the options are valid");
+                let mut stream = tasks.stream(&context, 1.., options, work).unwrap();
                 assert_eq!(stream.next().await, Some(Ok(1)));
                 assert_eq!(stream.next().await, Some(Ok(2)));
                 drop(stream);
@@ -189,7 +185,7 @@ async fn crashed_consumer_stops_the_remaining_tasks(bench: Bench) {
     let consumer = bench.start(ProcessSpec::new("consumer"), |context| async move {
         let mut stream = streaming
             .stream_nolink(&context, 1.., options(8), work)
-            .expect("the options are valid");
+            .unwrap();
         let first = stream.next().await;
         writer.write(streaming.task_count());
         assert!(first.is_none(), "{first:?}");
@@ -206,17 +202,15 @@ async fn exhausted_stream_leaves_no_task_or_signal(bench: Bench) {
     bench
         .run_process(|context| async move {
             context.trap_exit(true);
-            let mut stream = tasks
-                .stream(&context, 0..5, options(2), work)
-                .expect("the options are valid");
+            let mut stream = tasks.stream(&context, 0..5, options(2), work).unwrap();
             while let Some(item) = stream.next().await {
-                item.expect("the supervisor responds");
+                item.unwrap();
             }
             assert_eq!(tasks.task_count(), 0);
             assert_eq!(context.try_signal(), None);
             let mut empty = tasks
                 .stream(&context, std::iter::empty(), options(2), work)
-                .expect("the options are valid");
+                .unwrap();
             assert_eq!(empty.next().await, None);
         })
         .await;
@@ -235,7 +229,7 @@ async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
                 }
                 let mut stream = tasks
                     .stream(&context, [1, 50, 4, 60, 2], options, work)
-                    .expect("the options are valid");
+                    .unwrap();
                 let mut result = Vec::new();
                 while let Some(item) = stream.next().await {
                     result.push(item.map_err(|late| {
@@ -269,7 +263,7 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = streaming
             .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
-            .expect("the options are valid");
+            .unwrap();
         while stream.next().await.is_some() {}
         forever().await;
     });
@@ -287,7 +281,7 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
             context.trap_exit(true);
             let mut stream = tasks
                 .stream(&context, [1, 50, 2], StreamOptions::new(3), work)
-                .expect("the options are valid");
+                .unwrap();
             assert_eq!(stream.next().await, Some(Ok(1)));
             let late = stream.next().await;
             let is_late = matches!(
@@ -320,7 +314,7 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
             let options = options(1).keep_inputs();
             let mut stream = unlinked
                 .stream_nolink(&context, [1, 2, 3], options, fails_on_two)
-                .expect("the options are valid");
+                .unwrap();
             let mut result = Vec::new();
             while let Some(item) = stream.next().await {
                 result.push(item.map(|(_, number)| number).map_err(|failed| {
@@ -337,7 +331,7 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
     let caller = bench.start(ProcessSpec::new("caller"), |context| async move {
         let mut stream = tasks
             .stream(&context, [1, 2, 3], options(1), fails_on_two)
-            .expect("the options are valid");
+            .unwrap();
         while stream.next().await.is_some() {}
     });
     assert_eq!(bench.exit_of(caller).await, reason);

@@ -41,7 +41,7 @@ fn spawn_sleeper(
         ctx.runtime().sleep(number * SECOND).await;
         number
     });
-    task.expect("it starts")
+    task.unwrap()
 }
 
 async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
@@ -83,7 +83,7 @@ async fn late_result_is_discarded(bench: Bench) {
                 ctx.runtime().sleep(3 * SECOND).await;
                 7
             });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             let process = task.id();
             let result = task.wait(SECOND).await;
             assert!(
@@ -105,7 +105,7 @@ async fn zero_timeout_returns_an_available_result(bench: Bench) {
     bench
         .run_process(|context| async move {
             let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             observer.settle().await;
             assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
         })
@@ -141,7 +141,7 @@ async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
         .run_process(|context| async move {
             let mut task = tasks
                 .spawn_async(&context, "quick", |_| async { 7 })
-                .expect("it starts");
+                .unwrap();
             let monitor = context.monitor(task.id());
             observer.exit_of(task.id()).await;
             observer.settle().await;
@@ -151,7 +151,7 @@ async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
 
             let mut bad = tasks
                 .spawn_async_nolink(&context, "bad", |_| async { panic!("boom") })
-                .expect("it starts");
+                .unwrap();
             observer.exit_of(bad.id()).await;
             observer.settle().await;
             let result: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
@@ -174,7 +174,7 @@ async fn shutdown_returns_an_available_result(bench: Bench) {
                 ShutdownPolicy::Infinite,
             ] {
                 let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
-                let task = task.expect("it starts");
+                let task = task.unwrap();
                 observer.settle().await;
                 assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
             }
@@ -184,7 +184,7 @@ async fn shutdown_returns_an_available_result(bench: Bench) {
                 ctx.exit_requested().await;
                 8
             });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             observer.settle().await;
             let result = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
             assert_eq!(result, Ok(Some(8)));
@@ -202,8 +202,7 @@ async fn shutdown_without_a_result_returns_none(bench: Bench) {
                 (ShutdownPolicy::Timeout(SECOND), ExitReason::SHUTDOWN),
                 (ShutdownPolicy::Infinite, ExitReason::SHUTDOWN),
             ] {
-                let task = tasks.spawn_async(&context, "idle", |_| forever());
-                let task = task.expect("it starts");
+                let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
                 let process = task.id();
                 observer.settle().await;
                 assert_eq!(task.shutdown(policy).await, Ok(None));
@@ -223,7 +222,7 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
     bench
         .run_process(|context| async move {
             let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-            let task: Task<AnyRuntime, ()> = task.expect("it starts");
+            let task: Task<AnyRuntime, ()> = task.unwrap();
             let (name, process) = (task.name().clone(), task.id());
             observer.settle().await;
             let result = task.shutdown(ShutdownPolicy::Infinite).await;
@@ -240,7 +239,7 @@ async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
                 let reason = ctx.exit_requested().await;
                 assert!(reason.is_abnormal(), "not now");
             });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             let (name, process) = (task.name().clone(), task.id());
             observer.settle().await;
             let result = task.shutdown(ShutdownPolicy::Infinite).await;
@@ -266,7 +265,7 @@ async fn shutdown_timeout_kills_the_task(bench: Bench) {
                 ctx.trap_exit(true);
                 forever().await;
             });
-            let task = task.expect("it starts");
+            let task = task.unwrap();
             let (name, process) = (task.name().clone(), task.id());
             observer.settle().await;
             let started_at = observer.now();
