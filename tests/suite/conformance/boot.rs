@@ -4,7 +4,7 @@ use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
 
-use super::harness::{Bench, Command, LONG, Mark, OnStart, STOP_LIMIT, cases};
+use super::harness::{Bench, LONG, Mark, OnStart, STOP_LIMIT, cases};
 
 cases! {
     dependency_cycle_is_rejected_with_its_path,
@@ -127,8 +127,7 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
         assert_eq!(boot_log(&bench, mark), words(started));
 
         let mark = bench.mark();
-        let stopped = boot.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(boot.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         let stopped = "-web -search -orders -clock -store -disk -mail";
         assert_eq!(boot_log(&bench, mark), words(stopped));
         assert_eq!(bench.node().process_count(), 0);
@@ -174,7 +173,7 @@ async fn crashed_service_restarts_only_with_its_dependents(bench: Bench) {
         .await
         .unwrap();
     let mark = bench.mark();
-    bench.command("store", Command::Panic("boom"));
+    bench.crash("store");
     bench.settle().await;
     let expected = "-store -web -search -orders +store +orders +search +web";
     assert_eq!(boot_log(&bench, mark), words(expected));

@@ -15,7 +15,8 @@ use steadfast::{Context, System, SystemBuilder, SystemError};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{Test, TestError, World, test};
 
-const SECOND: Duration = Duration::from_secs(1);
+use super::harness::SECOND;
+
 const LIMIT: Duration = Duration::from_secs(5);
 /// The time of the partition in tests that have one.
 const CUT: Duration = Duration::from_secs(10);
@@ -61,7 +62,7 @@ async fn handle(request: Request, count: &mut usize) -> Result<(), ExitReason> {
         Request::Text(len, reply) => reply.answer(" ".repeat(len)),
         Request::Ignore(reply) => drop(reply),
         Request::Hang => pending().await,
-        Request::Fail => return Err("told to fail".into()),
+        Request::Fail => return Err("requested failure".into()),
     }
     Ok(())
 }
@@ -188,7 +189,7 @@ fn local_and_remote_receivers_give_the_same_results() {
             let process = to.process(LIMIT).await?;
             let monitor = cluster.monitor(process);
             to.cast(LIMIT, Request::Fail).await?;
-            assert_eq!(monitor.await, Down::Exited("told to fail".into()));
+            assert_eq!(monitor.await, Down::Exited("requested failure".into()));
             let again = cluster.monitor(process).await;
             assert_eq!(again, Down::Exited(ExitReason::NoProcess));
             world.sleep(SECOND).await;
@@ -356,7 +357,7 @@ fn children_are_started_once_given_up_revived_and_removed() {
             child.send(LIMIT, Request::Fail).await?;
             world.sleep(SECOND / 2).await;
         }
-        let given_up = Rejection::GivenUp("error: told to fail".into());
+        let given_up = Rejection::GivenUp("error: requested failure".into());
         assert_eq!(rejection(child.send(LIMIT, add(0)).await), given_up);
         start().await?;
         let monitor = cluster.monitor(child.process(LIMIT).await?);

@@ -66,8 +66,7 @@ async fn unrelated_writes_do_not_release_waiters(fixture: Fixture) {
     let waiting = spawn_waiter(&fixture).await;
     fixture.settle().await;
     let key = fixture.keys().await.remove(0);
-    let entry = fixture.store.get(key.as_str()).await.unwrap();
-    let entry = entry.unwrap();
+    let entry = fixture.store.get(key.as_str()).await.unwrap().unwrap();
     for _ in 0..3 {
         // Rewrite the key with the same value, and create and delete neighbouring keys.
         let beside = format!("{key}-other");

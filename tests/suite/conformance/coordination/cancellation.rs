@@ -7,9 +7,8 @@ use std::time::Duration;
 use steadfast::coordination::{DoubleBarrier, Election, LockError, Mutex};
 use steadfast::event::{CoordinationEvent, ElectionEvent};
 
-use super::candidates::coordination_events;
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{coordination_cases, coordination_events, elect};
 
 coordination_cases! {
     dropped_lock_request_does_not_block_other_sessions,
@@ -88,7 +87,7 @@ async fn timed_out_lock_request_leaves_no_key(fixture: Fixture) {
 async fn dropped_candidate_is_never_elected(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
     for steps in 0..STEPS {
-        let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+        let first = elect(&a, "a").await;
         poll_then_drop(&fixture, Election::new(&b, "x").campaign("b", LONG), steps).await;
         first.resign().await.unwrap();
         let next = Election::new(&c, "x");

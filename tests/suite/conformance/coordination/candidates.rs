@@ -6,12 +6,13 @@ use steadfast::coordination::{
     Coordinator, CoordinatorOptions, Election, ElectionError, FencingToken, ReleaseError, Session,
     SessionError, SessionOptions,
 };
-use steadfast::event::{CoordinationEvent, ElectionEvent, Event};
+use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::store::LeaseId;
 
-use super::coordination_cases;
 use super::engines::Engine;
 use super::fixture::{Fixture, JoinHandle, LONG, TTL};
+use super::{coordination_cases, coordination_events, elect};
+use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
     next_candidate_is_elected_and_a_second_resign_has_no_effect,
@@ -25,7 +26,7 @@ coordination_cases! {
 
 async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
-    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    let first = elect(&a, "a").await;
     let mut waiting = Vec::new();
     for session in [b, c] {
         let election = Election::new(&session, "x");
@@ -43,17 +44,11 @@ async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fi
 
 async fn restarted_candidate_waits_for_its_old_lease_to_expire(fixture: Fixture) {
     let [before, after] = fixture.sessions().await;
-    let first = Election::new(&before, "x")
-        .campaign("me", LONG)
-        .await
-        .unwrap();
+    let first = elect(&before, "me").await;
     before.orphan();
     let election = Election::new(&after, "x");
     let early = election.campaign("me", TTL / 8).await;
-    assert!(
-        matches!(early, Err(ElectionError::TimedOut { .. })),
-        "{early:?}"
-    );
+    assert_matches!(early, Err(ElectionError::TimedOut { .. }));
     let second = election.campaign("me", TTL * 2).await;
     let second = second.expect("the old lease has expired");
     assert!(second.term() > first.term() && !first.is_leading());
@@ -70,10 +65,7 @@ async fn take_turns(
         candidates.push(fixture.spawn(async move {
             let mut terms = Vec::new();
             for _ in 0..rounds {
-                let leadership = Election::new(&session, "x")
-                    .campaign("turn", LONG)
-                    .await
-                    .unwrap();
+                let leadership = elect(&session, "turn").await;
                 terms.push(leadership.term());
                 leadership.resign().await.unwrap();
             }
@@ -125,41 +117,18 @@ async fn session_on_an_unavailable_store_fails_cleanly(fixture: Fixture) {
         .await
         .unwrap();
     let none = alone.session(SessionOptions::ttl(TTL)).await;
-    assert!(matches!(none, Err(SessionError::Lease(_))), "{none:?}");
+    assert_matches!(none, Err(SessionError::Lease(_)));
     // The bench checks for a graceful shutdown when it finishes.
-}
-
-/// Returns the coordination events emitted so far.
-pub(super) fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
-    fixture.bench.since(Default::default(), |entries| {
-        let entries = entries.iter().filter_map(|entry| match &entry.event {
-            Event::Coordination(event) => Some(event.clone()),
-            Event::Process(_)
-            | Event::Supervision(_)
-            | Event::Boot(_)
-            | Event::Membership(_)
-            | Event::Store(_)
-            | Event::Registry(_)
-            | Event::Failure(_) => None,
-        });
-        entries.collect()
-    })
 }
 
 async fn election_events_never_show_two_leaders(fixture: Fixture) {
     let sessions = fixture.sessions().await;
     take_turns(&fixture, sessions, 3).await;
     let [dying, next] = fixture.sessions().await;
-    let lost = Election::new(&dying, "x")
-        .campaign("dying", LONG)
-        .await
-        .unwrap();
+    let lost = elect(&dying, "dying").await;
     dying.orphan();
     lost.lost().await;
-    let next = Election::new(&next, "x")
-        .campaign("next", LONG)
-        .await
-        .unwrap();
+    let next = elect(&next, "next").await;
     next.resign().await.unwrap();
     let mut leading = BTreeMap::<LeaseId, FencingToken>::new();
     let mut elected = 0;
@@ -197,10 +166,7 @@ async fn terms_increase_across_store_restarts(fixture: Fixture) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let session = fixture.session().await;
-        let leadership = Election::new(&session, "x")
-            .campaign("me", LONG)
-            .await
-            .unwrap();
+        let leadership = elect(&session, "me").await;
         terms.push(leadership.term());
         leadership.resign().await.unwrap();
         fixture.supervisor.terminate_child("store").await.unwrap();

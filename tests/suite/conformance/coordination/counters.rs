@@ -3,9 +3,9 @@
 use steadfast::coordination::{Counter, CounterError};
 use steadfast::event::{CoordinationEvent, CounterEvent};
 
-use super::candidates::coordination_events;
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
+use super::{coordination_cases, coordination_events};
+use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
     concurrent_increments_each_count_once,
@@ -73,16 +73,13 @@ async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     let counter = hits(&fixture);
     assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
     let full = counter.add(1, LONG).await;
-    assert!(
-        matches!(
-            full,
-            Err(CounterError::Overflow {
-                value: i64::MAX,
-                by: 1,
-                ..
-            })
-        ),
-        "{full:?}"
+    assert_matches!(
+        full,
+        Err(CounterError::Overflow {
+            value: i64::MAX,
+            by: 1,
+            ..
+        })
     );
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
     assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));

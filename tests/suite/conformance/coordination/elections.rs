@@ -4,8 +4,9 @@ use steadfast::coordination::{
     Election, ElectionError, FencingToken, LossCause, ReleaseError, SessionEnd,
 };
 
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{coordination_cases, elect};
+use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
     one_candidate_is_elected_and_all_sessions_agree,
@@ -63,7 +64,7 @@ async fn leader_that_campaigns_again_updates_its_value_in_the_same_term(fixture:
 
 async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
-    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    let first = elect(&a, "a").await;
     let record = first.record().unwrap();
     a.orphan();
     let resumed = Election::new(&b, "x").resume(&record, "b").await;
@@ -76,10 +77,7 @@ async fn recorded_leadership_resumes_under_another_session(fixture: Fixture) {
     assert_eq!((leader.term, leader.session), (record.term(), Some(b.id())));
     resumed.resign().await.unwrap();
     let gone = Election::new(&c, "x").resume(&record, "c").await;
-    assert!(
-        matches!(gone, Err(ElectionError::NotLeader { .. })),
-        "{gone:?}"
-    );
+    assert_matches!(gone, Err(ElectionError::NotLeader { .. }));
     fixture.assert_no_keys().await;
 }
 
@@ -87,13 +85,13 @@ async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixt
     let [a, b, c] = fixture.sessions().await;
     let mut early = Election::new(&c, "x").observe();
     assert_eq!(early.next().await.unwrap().leader, None);
-    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    let first = elect(&a, "a").await;
     let mut late = Election::new(&c, "x").observe();
     let leader = late.next().await.unwrap().leader;
     assert_eq!(leader.map(|leader| leader.term), Some(first.term()));
     first.proclaim("still a").await.unwrap();
     first.resign().await.unwrap();
-    let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
+    let second = elect(&b, "b").await;
     let observation = |term: FencingToken, value: &str| (term, value.to_owned());
     let expected = [
         observation(first.term(), "a"),
@@ -113,29 +111,20 @@ async fn observer_sees_the_current_leader_and_each_change_in_order(fixture: Fixt
 async fn leader_query_without_a_leader_fails(fixture: Fixture) {
     let election = Election::new(&fixture.session().await, "x");
     let none = election.leader().await;
-    assert!(
-        matches!(none, Err(ElectionError::NoLeader { .. })),
-        "{none:?}"
-    );
+    assert_matches!(none, Err(ElectionError::NoLeader { .. }));
     let leadership = election.campaign("a", LONG).await.unwrap();
     leadership.resign().await.unwrap();
     let none = election.leader().await;
-    assert!(
-        matches!(none, Err(ElectionError::NoLeader { .. })),
-        "{none:?}"
-    );
+    assert_matches!(none, Err(ElectionError::NoLeader { .. }));
 }
 
 async fn former_leader_cannot_proclaim(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    let first = elect(&a, "a").await;
     first.resign().await.unwrap();
-    let second = Election::new(&b, "x").campaign("b", LONG).await.unwrap();
+    let second = elect(&b, "b").await;
     let late = first.proclaim("late").await;
-    assert!(
-        matches!(late, Err(ElectionError::NotLeader { .. })),
-        "{late:?}"
-    );
+    assert_matches!(late, Err(ElectionError::NotLeader { .. }));
     let leader = Election::new(&a, "x").leader().await.unwrap();
     assert_eq!((leader.term, leader.value), (second.term(), "b".into()));
 }
@@ -158,7 +147,7 @@ async fn elections_with_a_common_name_prefix_are_independent(fixture: Fixture) {
 
 async fn leader_detects_the_loss_of_its_session_before_a_successor_is_elected(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
-    let first = Election::new(&a, "x").campaign("a", LONG).await.unwrap();
+    let first = elect(&a, "a").await;
     let on_b = Election::new(&b, "x");
     let waiting = fixture.spawn(async move { on_b.campaign("b", LONG).await });
     fixture.settle().await;

@@ -68,54 +68,15 @@ fn over_etcd(runtime: &AnyRuntime) -> (ChildSpec, Store) {
 /// Generates tests of the named cases for every engine and runtime.
 macro_rules! coordination_cases {
     ($($case:ident),+ $(,)?) => {
-        $crate::conformance::coordination::engines::coordination_cases_on! {
-            local Local 10;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            local, $crate::conformance::coordination::engines::Engine::Local, 10; $($case),+
         }
-        $crate::conformance::coordination::engines::coordination_cases_on! {
-            raft Raft 2;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            raft, $crate::conformance::coordination::engines::Engine::Raft, 2; $($case),+
         }
-        $crate::conformance::coordination::engines::coordination_cases_on! {
-            etcd Etcd 2;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            etcd, $crate::conformance::coordination::engines::Engine::Etcd, 2; $($case),+
         }
     };
 }
 pub(super) use coordination_cases;
-
-/// Generates tests of the named cases for one engine, with the given number of simulated
-/// schedules.
-macro_rules! coordination_cases_on {
-    ($module:ident $engine:ident $schedules:literal; $($case:ident),+) => {
-        mod $module {
-            use $crate::conformance::coordination::engines::Engine;
-            use $crate::conformance::harness;
-
-            mod tokio {
-                use super::*;
-
-                $(
-                    #[test]
-                    fn $case() {
-                        let case = harness::boxed(super::super::$case);
-                        harness::on_tokio(&Engine::$engine.case(case));
-                    }
-                )+
-            }
-
-            mod simulation {
-                use super::*;
-
-                $(
-                    #[test]
-                    fn $case() {
-                        let case = harness::boxed(super::super::$case);
-                        harness::in_simulation_under($schedules, &Engine::$engine.case(case));
-                    }
-                )+
-            }
-        }
-    };
-}
-pub(super) use coordination_cases_on;

@@ -10,6 +10,7 @@ use steadfast::coordination::{
 
 use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
     contended_lock_is_exclusive_and_all_clients_finish,
@@ -55,8 +56,7 @@ async fn try_lock_on_a_held_lock_fails_and_leaves_no_key(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     let rejected = Mutex::new(&b, "x").try_lock().await;
-    let locked = matches!(rejected, Err(LockError::Locked { ahead: 1, .. }));
-    assert!(locked, "{rejected:?}");
+    assert_matches!(rejected, Err(LockError::Locked { ahead: 1, .. }));
     assert_eq!(fixture.keys().await.len(), 1);
     held.release().await.unwrap();
     let acquired = Mutex::new(&b, "x").try_lock().await;
@@ -67,8 +67,7 @@ async fn reentrant_lock_fails_with_would_deadlock(fixture: Fixture) {
     let session = fixture.session().await;
     let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     let again = Mutex::new(&session, "x").lock(LONG).await;
-    let deadlock = matches!(again, Err(LockError::WouldDeadlock { .. }));
-    assert!(deadlock, "{again:?}");
+    assert_matches!(again, Err(LockError::WouldDeadlock { .. }));
     assert!(held.is_held());
     drop(held);
     let again = Mutex::new(&session, "x").lock(LONG).await;

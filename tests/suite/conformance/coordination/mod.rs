@@ -16,4 +16,29 @@ mod semaphores;
 mod sessions;
 mod sharing;
 
+use steadfast::coordination::{Election, Leadership, Session};
+use steadfast::event::{CoordinationEvent, Event};
+
 use engines::coordination_cases;
+use fixture::{Fixture, LONG};
+
+/// Campaigns in the election `x` until `session` is elected.
+async fn elect(session: &Session, value: &str) -> Leadership {
+    Election::new(session, "x")
+        .campaign(value, LONG)
+        .await
+        .unwrap()
+}
+
+/// Returns the coordination events emitted so far.
+fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
+    fixture.bench.since(Default::default(), |entries| {
+        let entries = entries.iter().filter_map(|entry| {
+            let Event::Coordination(event) = &entry.event else {
+                return None;
+            };
+            Some(event.clone())
+        });
+        entries.collect()
+    })
+}

@@ -3,9 +3,8 @@
 use steadfast::coordination::{Mutex, SessionEnd, SessionOptions};
 use steadfast::event::{CoordinationEvent, SessionEvent};
 
-use super::candidates::coordination_events;
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{coordination_cases, coordination_events};
 
 coordination_cases! {
     close_releases_keys_immediately_and_orphan_at_expiry,

@@ -1,13 +1,12 @@
 //! Conflicting registrations of one name.
 
-use std::time::Duration;
-
 use steadfast::process::ExitReason;
 use steadfast::registry::replicated::Resolver;
 use steadfast::registry::{Registration, RegistryError};
 use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 
 use super::fixture::{Fixture, NAMES, Setup, cluster_cases, nodes};
+use crate::conformance::harness::SECOND;
 
 cluster_cases! {
     two_concurrent_registrations_converge_on_one_holder: nodes(3).lossy(),
@@ -20,8 +19,6 @@ cluster_cases! {
     winner_exit_during_a_merge_leaves_no_stale_entry: partitioned(3),
     three_way_partition_converges_on_one_holder: fully_partitioned(),
 }
-
-const SECOND: Duration = Duration::from_secs(1);
 
 fn partitioned(count: u32) -> Setup {
     nodes(count).split(&[1], &[2, 3], 15)

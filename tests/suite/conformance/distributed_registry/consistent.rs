@@ -15,7 +15,8 @@ use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::trace::Capture;
 use steadfast_sim::{Outcome, SimRuntime, TestError, World, run_plan};
 
-const SECOND: Duration = Duration::from_secs(1);
+use crate::conformance::harness::{SECOND, assert_matches};
+
 /// Timeout for a change.
 const LIMIT: Duration = Duration::from_secs(3);
 const NODES: u32 = 3;
@@ -86,10 +87,7 @@ fn minority_times_out_while_the_majority_stays_available() {
             world.sleep_until(SECOND * 4).await;
             let start = world.time();
             let rejected = register(&world, 3, "k").await;
-            assert!(
-                matches!(rejected, Err(RegistryError::Unavailable { .. })),
-                "{rejected:?}"
-            );
+            assert_matches!(rejected, Err(RegistryError::Unavailable { .. }));
             assert!(world.time() <= start + LIMIT);
             // A leader in the minority has to be replaced first.
             let mut holder = register(&world, 1, "k").await;

@@ -73,12 +73,8 @@ impl Setup {
 
     /// Adds a fault with a start time and a duration, in milliseconds.
     pub(super) fn at(mut self, start: u64, fault: Fault, target: Target, duration: u64) -> Self {
-        self.faults.push(Episode {
-            fault,
-            target,
-            start: Start::At(Duration::from_millis(start)),
-            duration: Some(Duration::from_millis(duration)),
-        });
+        let time = Duration::from_millis(start)..Duration::from_millis(start + duration);
+        self.faults.push(Episode::during(fault, target, time));
         self
     }
 
@@ -108,12 +104,9 @@ impl Setup {
                 window,
             },
         ] {
-            self.faults.push(Episode {
-                fault,
-                target: Target::All,
-                start: Start::At(Duration::ZERO),
-                duration: Some(Duration::from_secs(60)),
-            });
+            let minute = Duration::ZERO..Duration::from_secs(60);
+            self.faults
+                .push(Episode::during(fault, Target::All, minute));
         }
         self
     }
@@ -202,6 +195,14 @@ impl Fixture {
     pub(super) fn up(&self) -> Vec<u32> {
         let all = 1..=self.nodes;
         all.filter(|node| self.world.is_up(NodeId(*node))).collect()
+    }
+
+    /// Adds `process` to the group `g`, through the registry of its own node.
+    pub(super) async fn join(&self, process: ProcessId) {
+        let registration = Registration::new(GROUPS, "g", process);
+        self.register_with(process.node.0, registration)
+            .await
+            .unwrap();
     }
 
     /// Returns the holder of a name if all nodes agree on it.

@@ -2,11 +2,12 @@
 
 use std::time::Duration;
 
-use steadfast::registry::{Registration, RegistryError};
+use steadfast::registry::RegistryError;
 use steadfast::runtime::NodeId;
 use steadfast_sim::fault::{Fault, Target};
 
 use super::fixture::{CONVERGENCE, Fixture, GROUPS, Setup, cluster_cases, nodes};
+use crate::conformance::harness::assert_matches;
 
 cluster_cases! {
     late_joiner_receives_all_entries: nodes(3).lossy().crash(3, 10),
@@ -53,11 +54,7 @@ async fn late_joiner_receives_all_entries(fixture: Fixture) {
         let name = format!("k{number}");
         let process = fixture.register(1 + number % 2, &name).await.unwrap();
         held.push((name, process));
-        let registration = Registration::new(GROUPS, "g", process);
-        fixture
-            .register_with(1 + number % 2, registration)
-            .await
-            .unwrap();
+        fixture.join(process).await;
     }
     fixture.sleep_secs(12).await;
     for (name, process) in held {
@@ -172,8 +169,7 @@ async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture)
 
 async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
     let process = fixture.process(1);
-    let registration = Registration::new(GROUPS, "g", process);
-    fixture.register_with(1, registration).await.unwrap();
+    fixture.join(process).await;
     let size = |node| {
         fixture
             .handles(node)
@@ -214,8 +210,7 @@ async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
 
 async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
     let process = fixture.register(1, "k").await.unwrap();
-    let put = fixture.handles(1).registry.put_meta("f", 1).await;
-    assert!(put.is_ok(), "{put:?}");
+    fixture.handles(1).registry.put_meta("f", 1).await.unwrap();
     fixture.converge_on("k", Some(process)).await;
     let value = |node| fixture.handles(node).registry.meta("f");
     let known = fixture
@@ -225,8 +220,7 @@ async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
     fixture.world.note("split");
     fixture.sleep_secs(8).await;
     fixture.unregister(1, "k").await;
-    let deleted = fixture.handles(2).registry.delete_meta("f").await;
-    assert!(deleted.is_ok(), "{deleted:?}");
+    fixture.handles(2).registry.delete_meta("f").await.unwrap();
     fixture.sleep_secs(20).await;
     fixture.converge_on("k", None).await;
     assert_eq!([1, 2, 3].map(value), [None, None, None]);
@@ -242,8 +236,7 @@ async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
     assert!(fixture.world.until(CONVERGENCE, gone).await);
     // It keeps running alone and keeps its registrations.
     assert_eq!(fixture.holder(3, "k"), Some(process));
-    let joined = membership.join(NodeId(1));
-    assert!(joined.is_ok(), "{joined:?}");
+    membership.join(NodeId(1)).unwrap();
     fixture.converge_on("k", Some(process)).await;
 }
 
@@ -256,13 +249,9 @@ async fn drained_node_sees_the_new_holders_after_rejoining(fixture: Fixture) {
     let next = fixture.register(1, "k").await.unwrap();
     let left = handles.membership.leave(CONVERGENCE).await;
     assert_eq!(left, Ok(()));
-    let joined = handles.membership.join(NodeId(2));
-    assert!(joined.is_ok(), "{joined:?}");
+    handles.membership.join(NodeId(2)).unwrap();
     fixture.converge_on("k", Some(next)).await;
     // A node that hands over is shutting down and accepts no more registrations.
     let late = fixture.register(3, "late").await;
-    assert!(
-        matches!(late, Err(RegistryError::Unavailable { .. })),
-        "{late:?}"
-    );
+    assert_matches!(late, Err(RegistryError::Unavailable { .. }));
 }

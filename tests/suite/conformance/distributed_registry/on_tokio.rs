@@ -4,21 +4,20 @@
 //! The other distributed cases need partitions, loss, delay or crashes, so they run only in
 //! simulation.
 
-use std::future::Future;
 use std::time::Duration;
 
 use steadfast::membership::MembershipConfig;
 use steadfast::process::{Node, ProcessId, ProcessSpec};
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{
-    BackendConfig, Keys, Metadata, MetadataUpdate, MetadataValue, Notice, Query, Registration,
-    Registry, RegistryChange, RegistryConfig, RegistryError, Removal, Update,
+    BackendConfig, Keys, Metadata, MetadataValue, Notice, Query, Registration, Registry,
+    RegistryChange, RegistryConfig, RegistryError, Removal, Update,
 };
 use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast::runtime::{Clock as _, NodeId, timeout};
 
 use super::fixture::{GROUPS, NAMES};
-use crate::conformance::harness::paused_executor;
+use crate::conformance::harness::on_local_network;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -50,8 +49,7 @@ impl TestNode {
     }
 
     fn holder(&self, name: &str) -> Option<ProcessId> {
-        let holder = self.registry.whereis(NAMES, name);
-        holder.unwrap()
+        self.registry.whereis(NAMES, name).unwrap()
     }
 
     /// Waits until a condition holds.
@@ -68,8 +66,11 @@ impl TestNode {
     }
 }
 
-fn run<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
-    paused_executor().block_on(case(LocalNetwork::new()));
+async fn start_pair(network: &LocalNetwork) -> [TestNode; 2] {
+    [
+        TestNode::start(network, 1).await,
+        TestNode::start(network, 2).await,
+    ]
 }
 
 async fn finish(test_nodes: [TestNode; 2]) {
@@ -85,11 +86,8 @@ async fn finish(test_nodes: [TestNode; 2]) {
 
 #[test]
 fn registration_is_replicated_once_with_its_metadata() {
-    run(|network| async move {
-        let (one, other) = (
-            TestNode::start(&network, 1).await,
-            TestNode::start(&network, 2).await,
-        );
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
         let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
         assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
         let process = one.register("k").await.unwrap();
@@ -121,7 +119,7 @@ fn registration_is_replicated_once_with_its_metadata() {
 
 #[test]
 fn late_joiner_receives_all_entries() {
-    run(|network| async move {
+    on_local_network(|network| async move {
         let one = TestNode::start(&network, 1).await;
         let mut held = Vec::new();
         for number in 0..50 {
@@ -140,11 +138,8 @@ fn late_joiner_receives_all_entries() {
 
 #[test]
 fn registrations_before_first_contact_converge_on_one_holder() {
-    run(|network| async move {
-        let (one, other) = (
-            TestNode::start(&network, 1).await,
-            TestNode::start(&network, 2).await,
-        );
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
         let both = [one.register("k").await, other.register("k").await];
         let [Ok(first), Ok(second)] = both else {
             panic!("{both:?}: the nodes had not synchronized yet");
@@ -166,16 +161,13 @@ fn registrations_before_first_contact_converge_on_one_holder() {
 
 #[test]
 fn changes_of_one_node_are_replicated_in_order() {
-    run(|network| async move {
-        let (one, other) = (
-            TestNode::start(&network, 1).await,
-            TestNode::start(&network, 2).await,
-        );
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
         let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
         for _ in 0..5 {
             one.register("k").await.unwrap();
             let metadata = Metadata::new().with("v", 1);
-            let update = Update::new(NAMES, "k", MetadataUpdate::Replace(metadata));
+            let update = Update::replace(NAMES, "k", metadata);
             one.registry.update(update).await.unwrap();
             let removal = Removal::new(NAMES, "k");
             one.registry.unregister(removal).await.unwrap();
@@ -200,11 +192,8 @@ fn changes_of_one_node_are_replicated_in_order() {
 
 #[test]
 fn closed_scope_and_empty_group_are_removed_on_peers() {
-    run(|network| async move {
-        let (one, other) = (
-            TestNode::start(&network, 1).await,
-            TestNode::start(&network, 2).await,
-        );
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
         one.registry
             .open_scope(GROUPS, Keys::Duplicate)
             .await
@@ -229,11 +218,8 @@ fn closed_scope_and_empty_group_are_removed_on_peers() {
 
 #[test]
 fn registry_values_and_their_deletion_are_replicated() {
-    run(|network| async move {
-        let (one, other) = (
-            TestNode::start(&network, 1).await,
-            TestNode::start(&network, 2).await,
-        );
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
         let put = one.registry.put_meta("f", 1).await;
         assert_eq!(put, Ok(None));
         let value = Some(MetadataValue::Int(1));

@@ -5,11 +5,10 @@ use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 use steadfast::process::{FullPolicy, ProcessSpec};
-use steadfast::registry::{
-    Metadata, MetadataUpdate, Outcome, Query, Registration, RegistryError, Update,
-};
+use steadfast::registry::{Metadata, Outcome, Query, Registration, RegistryError, Update};
 
 use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
+use crate::conformance::harness::assert_matches;
 
 cluster_cases! {
     address_of_a_remote_holder_fails_with_not_local: nodes(2),
@@ -28,18 +27,12 @@ async fn address_of_a_remote_holder_fails_with_not_local(fixture: Fixture) {
     let address = registry.address::<u32>(NAMES, "k");
     assert_eq!(address.map(drop), Err(RegistryError::NotLocal { process }));
     let own = fixture.handles(2).registry.address::<u32>(NAMES, "k");
-    assert!(
-        matches!(own, Err(RegistryError::NoHandle { .. })),
-        "{own:?}"
-    );
+    assert_matches!(own, Err(RegistryError::NoHandle { .. }));
 }
 
 async fn dispatch_reports_remote_members(fixture: Fixture) {
     let remote = fixture.process(2);
-    let joined = fixture
-        .register_with(2, Registration::new(GROUPS, "g", remote))
-        .await;
-    assert!(joined.is_ok(), "{joined:?}");
+    fixture.join(remote).await;
     let last_message = Arc::new(AtomicU32::new(0));
     let (registry, writer) = (fixture.handles(1).registry, last_message.clone());
     let started = fixture
@@ -116,7 +109,7 @@ async fn indexes_match_a_scan_during_and_after_a_partition(fixture: Fixture) {
             {
                 let metadata = Metadata::new().with("tier", 3 - i64::from(step % 2));
                 let name = format!("k{}", step % 8);
-                let update = Update::new(NAMES, name, MetadataUpdate::Replace(metadata));
+                let update = Update::replace(NAMES, name, metadata);
                 // Fails if the holder is remote.
                 drop(fixture.handles(node).registry.update(update).await);
             }

@@ -4,13 +4,14 @@ use std::time::Duration;
 
 use steadfast::registry::replicated::ReplicatedConfig;
 use steadfast::registry::{
-    Keys, Metadata, MetadataUpdate, MetadataValue, Notice, Query, Registration, RegistryChange,
+    Keys, Metadata, MetadataValue, Notice, Query, Registration, RegistryChange,
     RegistrySubscription, Update,
 };
 use steadfast::runtime::{Network as _, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
 use super::fixture::{Fixture, GROUPS, NAMES, Setup, cluster_cases, nodes};
+use crate::conformance::harness::assert_matches;
 
 cluster_cases! {
     registration_is_replicated_once_with_its_metadata: nodes(2),
@@ -31,7 +32,7 @@ fn one_way() -> Setup {
     let cut = Fault::Cut { in_flight: false };
     let (from, to) = (vec![NodeId(1)], vec![NodeId(2), NodeId(3)]);
     let target = Target::OneWay { from, to };
-    nodes(3).on("deaf", cut, target, 12)
+    nodes(3).on("cut", cut, target, 12)
 }
 
 fn reordering() -> Setup {
@@ -56,7 +57,7 @@ fn watch(fixture: &Fixture, node: u32) -> RegistrySubscription {
         .watch(NAMES, Query::all())
         .unwrap();
     let first = subscription.try_next();
-    assert!(matches!(first, Some(Notice::Snapshot(_))), "{first:?}");
+    assert_matches!(first, Some(Notice::Snapshot(_)));
     subscription
 }
 
@@ -111,7 +112,7 @@ async fn one_way_partition_loses_no_entries(fixture: Fixture) {
         let name = format!("k{node}");
         held.push((fixture.register(node, &name).await.unwrap(), name));
     }
-    fixture.world.note("deaf");
+    fixture.world.note("cut");
     fixture.sleep_secs(20).await;
     for (process, name) in held {
         fixture.converge_on(&name, Some(process)).await;
@@ -123,9 +124,8 @@ async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
     for _ in 0..10 {
         fixture.register(1, "k").await.unwrap();
         let metadata = Metadata::new().with("v", 1);
-        let update = Update::new(NAMES, "k", MetadataUpdate::Replace(metadata));
-        let updated = fixture.handles(1).registry.update(update).await;
-        assert!(updated.is_ok(), "{updated:?}");
+        let update = Update::replace(NAMES, "k", metadata);
+        fixture.handles(1).registry.update(update).await.unwrap();
         fixture.unregister(1, "k").await;
         let words = next_changes(&fixture, &mut subscription, 3).await;
         assert_eq!(words, ["registered", "updated", "unregistered"]);
@@ -135,12 +135,14 @@ async fn changes_of_one_node_are_replicated_in_order(fixture: Fixture) {
 async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
     fixture.world.note("crash 2");
     for number in 0..200_u32 {
-        fixture.register(1, &format!("k{number}")).await.unwrap();
+        let name = format!("k{number}");
+        fixture.register(1, &name).await.unwrap();
     }
     // The other node restarts during this loop, and fetches a snapshot.
     for number in 0..200_u32 {
         fixture.unregister(1, &format!("k{number}")).await;
-        fixture.register(1, &format!("n{number}")).await.unwrap();
+        let name = format!("n{number}");
+        fixture.register(1, &name).await.unwrap();
         fixture.world.sleep(Duration::from_millis(40)).await;
     }
     for number in 0..200_u32 {
@@ -151,8 +153,7 @@ async fn changes_that_overtake_a_snapshot_converge(fixture: Fixture) {
 
 async fn closing_a_scope_removes_only_its_entries_on_peers(fixture: Fixture) {
     let process = fixture.register(1, "k").await.unwrap();
-    let registration = Registration::new(GROUPS, "g", process);
-    fixture.register_with(1, registration).await.unwrap();
+    fixture.join(process).await;
     fixture.converge_on("k", Some(process)).await;
     let closed = fixture.handles(1).registry.close_scope(NAMES).await;
     assert_eq!(closed, Ok(1));
@@ -244,8 +245,7 @@ async fn redundant_or_unreachable_joins_change_nothing(fixture: Fixture) {
     fixture.converge_on("k", Some(process)).await;
     let mut subscription = watch(&fixture, 2);
     for node in [1, 1, 2, 9] {
-        let joined = fixture.handles(2).membership.join(NodeId(node));
-        assert!(joined.is_ok(), "{joined:?}");
+        fixture.handles(2).membership.join(NodeId(node)).unwrap();
         fixture.sleep_secs(2).await;
     }
     fixture.converge_on("k", Some(process)).await;

@@ -10,6 +10,9 @@ use steadfast_sim::trace::Record;
 use super::child_control::{ChildControl, Command, OnStart};
 use super::journal::{Journal, JournalEntry, Mark};
 
+/// Tolerance for the simulated time that polling takes.
+pub(crate) const STEP: Duration = Duration::from_millis(1);
+
 /// One node, its event journal and the control of its scripted children. Cheap to clone.
 #[derive(Clone)]
 pub(crate) struct Bench {
@@ -46,6 +49,11 @@ impl Bench {
         self.control.command(name, command);
     }
 
+    /// Makes a scripted child panic with the message `boom`.
+    pub(crate) fn crash(&self, name: &str) {
+        self.command(name, Command::Panic("boom"));
+    }
+
     /// Discards a child's pending commands.
     pub(crate) fn clear_commands(&self, name: &str) {
         self.control.clear_commands(name);
@@ -64,7 +72,17 @@ impl Bench {
         self.node.runtime().now()
     }
 
-    /// Lets time pass.
+    /// Asserts that `expected` has passed since `start`, with a tolerance of [`STEP`].
+    #[track_caller]
+    pub(crate) fn assert_elapsed(&self, start: Timestamp, expected: Duration) {
+        let elapsed = self.now().since(start);
+        assert!(
+            (expected..expected + STEP).contains(&elapsed),
+            "{elapsed:?}"
+        );
+    }
+
+    /// Sleeps on the node's clock.
     pub(crate) async fn sleep(&self, time: Duration) {
         self.node.runtime().sleep(time).await;
     }

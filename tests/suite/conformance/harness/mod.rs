@@ -12,14 +12,27 @@ mod runners;
 mod shared_log;
 mod task;
 
-pub(crate) use bench::Bench;
+pub(crate) use bench::{Bench, STEP};
 pub(crate) use child_control::{Command, OnStart, OnStop};
 pub(crate) use cluster::{Cluster, SCHEDULES};
 pub(crate) use journal::{JournalEntry, Mark};
 pub(crate) use peer::{Peer, cases_with_a_peer, in_simulation_with_a_peer, on_tokio_with_a_peer};
-pub(crate) use processes::{LONG, LONG_BACKOFF, STOP_LIMIT};
+pub(crate) use processes::{
+    LONG, LONG_BACKOFF, SECOND, STOP_LIMIT, STRATEGIES, one_for_one, panicked, process_of,
+};
 pub(crate) use runners::{
-    Case, boxed, cases, cases_on_threads, in_simulation, in_simulation_under, on_threads, on_tokio,
-    on_tokio_counting, paused_executor,
+    Case, boxed, cases, cases_on, cases_on_threads, in_simulation, in_simulation_under,
+    on_local_network, on_threads, on_tokio, on_tokio_counting,
 };
 pub(crate) use shared_log::SharedLog;
+
+/// Asserts that a value matches a pattern, and prints the value if it does not.
+macro_rules! assert_matches {
+    ($value:expr, $pattern:pat $(if $guard:expr)? $(,)?) => {
+        match &$value {
+            $pattern $(if $guard)? => {}
+            other => panic!("{other:?} does not match {}", stringify!($pattern)),
+        }
+    };
+}
+pub(crate) use assert_matches;

@@ -8,13 +8,22 @@ use steadfast::event::{Event, FailureEvent, ProcessEvent, SupervisionEvent};
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, IntoExit, ProcessId, ProcessSpec};
 use steadfast::supervision::{
-    Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Supervisor,
-    SupervisorRef, SupervisorSpec,
+    Backoff, ChildSpec, DynamicSupervisor, DynamicSupervisorRef, DynamicSupervisorSpec, Strategy,
+    Supervisor, SupervisorRef, SupervisorSpec,
 };
 
 use super::bench::Bench;
 use super::child_control::OnStop;
 use super::journal::{JournalEntry, Mark};
+
+pub(crate) const SECOND: Duration = Duration::from_secs(1);
+
+/// The restart strategies of OTP.
+pub(crate) const STRATEGIES: [Strategy; 3] = [
+    Strategy::OneForOne,
+    Strategy::OneForAll,
+    Strategy::RestForOne,
+];
 
 /// Start timeout of a scripted child. By default it starts immediately.
 pub(crate) const START_LIMIT: Duration = Duration::from_secs(10);
@@ -33,6 +42,26 @@ pub(crate) const LONG_BACKOFF: Backoff = Backoff {
     jitter: 0.0,
     reset_after: Duration::MAX,
 };
+
+/// Returns a one-for-one supervisor without children.
+pub(crate) fn one_for_one() -> SupervisorSpec {
+    SupervisorSpec::new(Strategy::OneForOne)
+}
+
+/// Returns the exit reason of a process that panicked with `message`.
+pub(crate) fn panicked(message: &'static str) -> ExitReason {
+    ExitReason::Panic(message.into())
+}
+
+/// Returns the process of a running child.
+pub(crate) async fn process_of(supervisor: &SupervisorRef, child: &str) -> ProcessId {
+    supervisor
+        .which_child(child)
+        .await
+        .unwrap()
+        .process
+        .unwrap()
+}
 
 impl Bench {
     /// Returns a scripted child with default settings. It acknowledges its start, as OTP
@@ -57,8 +86,7 @@ impl Bench {
 
     /// Starts a supervisor at the top of the node.
     pub(crate) async fn supervise(&self, spec: SupervisorSpec) -> SupervisorRef {
-        let started = Supervisor::start(self.node(), "top", spec).await;
-        started.unwrap()
+        Supervisor::start(self.node(), "top", spec).await.unwrap()
     }
 
     /// Starts a dynamic supervisor at the top of the node.
@@ -88,9 +116,7 @@ impl Bench {
             })
         })
     }
-}
 
-impl Bench {
     /// Starts a process without a supervisor.
     pub(crate) fn start<B, F>(&self, spec: ProcessSpec, body: B) -> ProcessId
     where
@@ -98,8 +124,14 @@ impl Bench {
         F: Future + Send + 'static,
         F::Output: IntoExit,
     {
-        let started = self.node().start(spec, body);
-        started.unwrap()
+        self.node().start(spec, body).unwrap()
+    }
+
+    /// Starts a scripted process without a supervisor.
+    pub(crate) fn start_scripted(&self, name: &'static str) -> ProcessId {
+        let control = self.control().clone();
+        let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
+        self.start(ProcessSpec::new(name), body)
     }
 
     /// Runs `body` as a process, which must exit normally.
@@ -274,6 +306,33 @@ impl Bench {
         let lines = self.since(Mark::default(), log);
         let expected: Vec<_> = expected.iter().map(|line| (*line).to_owned()).collect();
         assert_eq!(lines, expected);
+    }
+
+    /// Crashes `child`, and asserts that `supervisor` logs its exit followed by `then`. Returns
+    /// the mark before the crash.
+    pub(crate) async fn assert_crash(
+        &self,
+        supervisor: &SupervisorRef,
+        child: &str,
+        then: &[&str],
+    ) -> Mark {
+        let (mark, exit) = (self.mark(), format!("exit {child}: panic: boom"));
+        self.crash(child);
+        let expected = [&[exit.as_str()], then].concat();
+        self.assert_log(supervisor.id(), mark, &expected).await;
+        mark
+    }
+
+    /// Counts the matching supervision events since `mark`.
+    pub(crate) fn count_supervision(
+        &self,
+        mark: Mark,
+        predicate: impl Fn(&SupervisionEvent) -> bool,
+    ) -> usize {
+        self.count(
+            mark,
+            |event| matches!(event, Event::Supervision(it) if predicate(it)),
+        )
     }
 
     /// Summarizes all supervision events since `mark`, including the supervisors' decisions.

@@ -42,6 +42,38 @@ macro_rules! cases {
 }
 pub(crate) use cases;
 
+/// Generates a module with a test of each named case on each runtime, for one store engine
+/// or registry backend. `$variant.case` supplies the fixture.
+macro_rules! cases_on {
+    ($module:ident, $variant:expr, $schedules:expr; $($case:ident),+) => {
+        mod $module {
+            mod tokio {
+                use $crate::conformance::harness::{boxed, on_tokio};
+
+                $(
+                    #[test]
+                    fn $case() {
+                        on_tokio(&$variant.case(boxed(super::super::$case)));
+                    }
+                )+
+            }
+
+            mod simulation {
+                use $crate::conformance::harness::{boxed, in_simulation_under};
+
+                $(
+                    #[test]
+                    fn $case() {
+                        let case = $variant.case(boxed(super::super::$case));
+                        in_simulation_under($schedules, &case);
+                    }
+                )+
+            }
+        }
+    };
+}
+pub(crate) use cases_on;
+
 /// Generates tests that run on two tokio threads in real time, for cases that neither
 /// measure time nor wait for quiescence.
 macro_rules! cases_on_threads {
@@ -74,7 +106,7 @@ where
 }
 
 /// Returns a single-threaded tokio executor whose clock advances only when no task can run.
-pub(crate) fn paused_executor() -> tokio::runtime::Runtime {
+pub(super) fn paused_executor() -> tokio::runtime::Runtime {
     tokio::runtime::Builder::new_current_thread()
         .enable_time()
         .start_paused(true)
@@ -184,4 +216,9 @@ pub(super) async fn on_first_node(world: World, case: Case) -> Result<(), String
     // The simulator checks its own, more complete trace.
     bench.finish().await;
     Ok(())
+}
+
+/// Runs a test that starts its own nodes on one network, on tokio with paused time.
+pub(crate) fn on_local_network<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
+    paused_executor().block_on(case(LocalNetwork::new()));
 }

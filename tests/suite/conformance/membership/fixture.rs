@@ -9,6 +9,7 @@ use steadfast::membership::{Member, Membership, MembershipConfig, PeerState};
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{Capture, Record, TraceEvent};
 use steadfast_sim::{Run, SimRuntime, World};
 
@@ -16,7 +17,7 @@ use crate::conformance::harness::Cluster;
 
 /// The membership and supervisor handles of all nodes.
 #[derive(Default)]
-pub(super) struct Views(Mutex<BTreeMap<NodeId, View>>);
+struct Views(Mutex<BTreeMap<NodeId, View>>);
 
 /// The handles of one node.
 #[derive(Clone)]
@@ -26,7 +27,7 @@ pub(super) struct View {
 }
 
 impl Views {
-    pub(super) fn of(&self, node: u32) -> View {
+    fn of(&self, node: u32) -> View {
         let views = self.0.lock().unwrap_or_else(PoisonError::into_inner);
         views
             .get(&NodeId(node))
@@ -39,6 +40,9 @@ impl Views {
         views.insert(node, view);
     }
 }
+
+pub(super) const MILLISECOND: Duration = Duration::from_millis(1);
+pub(super) const CUT: Fault = Fault::Cut { in_flight: true };
 
 /// The name under which the driver runs.
 pub(super) const DRIVER: &str = "membership";
@@ -60,6 +64,27 @@ impl Cluster {
             let config = configure(node.runtime().node());
             boot(node, config)
         })
+    }
+
+    /// Partitions `node` from all others at `from`, for `duration` or permanently.
+    pub(super) fn isolate(self, node: u32, from: Duration, duration: Option<Duration>) -> Self {
+        self.fault(CUT, Target::Node(NodeId(node)), from, duration)
+    }
+
+    /// Crashes `node` at `from`, for `duration` or permanently.
+    pub(super) fn crash(self, node: u32, from: Duration, duration: Option<Duration>) -> Self {
+        let crash = Fault::Crash { wipe_disk: false };
+        self.fault(crash, Target::Node(NodeId(node)), from, duration)
+    }
+
+    /// Drops each message with this probability throughout the run.
+    pub(super) fn lossy(self, probability: f64) -> Self {
+        self.fault(
+            Fault::Drop { probability },
+            Target::All,
+            Duration::ZERO,
+            None,
+        )
     }
 
     /// Runs one seed, which must pass, and returns its full trace.
@@ -166,4 +191,15 @@ pub(super) async fn converge(
         "no agreement: {}",
         seen.collect::<Vec<_>>().join("; ")
     ))
+}
+
+/// Returns the handles of a node.
+pub(super) fn view(world: &World, node: u32) -> View {
+    world.shared_state::<Views>().of(node)
+}
+
+/// Leaves the cluster gracefully, with a timeout of one second.
+pub(super) async fn leave(membership: &Membership<SimRuntime>) -> Result<(), String> {
+    let left = membership.leave(Duration::from_secs(1)).await;
+    left.map_err(|error| error.to_string())
 }

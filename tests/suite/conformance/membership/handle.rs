@@ -1,21 +1,16 @@
 //! Guarantees of the membership handle, even when its driver fails.
 
 use std::task::Poll;
-use std::time::Duration;
 
 use steadfast::event::{Event, FailureEvent, MembershipEvent};
 use steadfast::failure::Severity;
 use steadfast::membership::{LeaveError, MemberChange, MembershipConfig};
 use steadfast::runtime::{Clock as _, Network as _, NodeId};
 use steadfast_sim::World;
-use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::TraceEvent;
 
-use super::fixture::{DRIVER, History, Views, converge, converged};
-use crate::conformance::harness::Cluster;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MILLISECOND: Duration = Duration::from_millis(1);
+use super::fixture::{DRIVER, History, MILLISECOND, converge, converged, leave, view};
+use crate::conformance::harness::{Cluster, SECOND};
 
 /// Counts the incidents that contain `named`.
 fn incidents(history: &History, named: &str) -> usize {
@@ -32,7 +27,7 @@ fn incidents(history: &History, named: &str) -> usize {
 
 /// Kills the driver of a node.
 async fn kill_driver(world: &World, node: u32) -> Result<(), String> {
-    let supervisor = world.shared_state::<Views>().of(node).supervisor;
+    let supervisor = view(world, node).supervisor;
     let child = supervisor
         .which_child(DRIVER)
         .await
@@ -52,7 +47,7 @@ fn driver_crash_loses_no_member_or_subscriber() {
         .drive(|world| async move {
             let all = [1, 2, 3, 4, 5];
             converge(&world, &all, 2 * SECOND).await?;
-            let membership = world.shared_state::<Views>().of(3).membership;
+            let membership = view(&world, 3).membership;
             let mut changes = membership.subscribe();
             let before = membership.members();
             for _ in 0..5 {
@@ -71,11 +66,8 @@ fn driver_crash_loses_no_member_or_subscriber() {
                 return Err(format!("{change:?}, but nothing has changed"));
             }
             // It still receives updates.
-            let leaver = world.shared_state::<Views>().of(4).membership;
-            leaver
-                .leave(SECOND)
-                .await
-                .map_err(|error| error.to_string())?;
+            let leaver = view(&world, 4).membership;
+            leave(&leaver).await?;
             world.sleep(SECOND).await;
             match changes.try_next() {
                 Some(MemberChange::Left(member)) if member == leaver.own() => Ok(()),
@@ -85,17 +77,14 @@ fn driver_crash_loses_no_member_or_subscriber() {
     for seed in 0..10 {
         let observations = cluster.run(seed).observations();
         // No node declared a member down.
-        let early = observations
-            .iter()
-            .filter(|observation| observation.at < 12 * SECOND);
+        let early = observations.iter().filter(|it| it.at < 12 * SECOND);
         let down = |event: &MembershipEvent| matches!(event, MembershipEvent::MemberDown { .. });
         assert!(
-            !early.clone().any(|observation| down(&observation.event)),
+            !early.clone().any(|it| down(&it.event)),
             "{observations:#?}"
         );
-        let renewals = early.filter(|observation| {
-            observation.observer == NodeId(3)
-                && matches!(observation.event, MembershipEvent::IdentityRenewed { .. })
+        let renewals = early.filter(|it| {
+            it.observer == NodeId(3) && matches!(it.event, MembershipEvent::IdentityRenewed { .. })
         });
         assert_eq!(renewals.count(), 5, "seed {seed}");
     }
@@ -107,20 +96,15 @@ fn driver_crash_does_not_undo_a_leave() {
         .length(10 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let leaver = world.shared_state::<Views>().of(3).membership;
-            leaver
-                .leave(SECOND)
-                .await
-                .map_err(|error| error.to_string())?;
+            let leaver = view(&world, 3).membership;
+            leave(&leaver).await?;
             kill_driver(&world, 3).await?;
             world.sleep(3 * SECOND).await;
             converge(&world, &[1, 2], MILLISECOND).await?;
             leaver.join(NodeId(1)).map_err(|error| error.to_string())?;
             converge(&world, &[1, 2, 3], SECOND).await.map(drop)
         });
-    for seed in 0..10 {
-        cluster.run(seed);
-    }
+    cluster.passes(10);
 }
 
 #[test]
@@ -129,7 +113,7 @@ fn failed_leave_is_not_retried_by_the_next_driver() {
         .length(10 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let view = world.shared_state::<Views>().of(3);
+            let view = view(&world, 3);
             let child = view.supervisor.which_child(DRIVER).await;
             let driver = child.ok().and_then(|child| child.process);
             let driver = driver.ok_or("the driver does not run")?;
@@ -148,25 +132,18 @@ fn failed_leave_is_not_retried_by_the_next_driver() {
             world.sleep(3 * SECOND).await;
             converge(&world, &[1, 2, 3], MILLISECOND).await.map(drop)
         });
-    for seed in 0..10 {
-        cluster.run(seed);
-    }
+    cluster.passes(10);
 }
 
 #[test]
 fn unacknowledged_leave_returns_an_error() {
     let cluster = Cluster::membership(3)
-        .fault(
-            Fault::Cut { in_flight: true },
-            Target::Node(NodeId(3)),
-            3 * SECOND,
-            None,
-        )
+        .isolate(3, 3 * SECOND, None)
         .length(10 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
             world.sleep_until(3 * SECOND + MILLISECOND).await;
-            let leaver = world.shared_state::<Views>().of(3).membership;
+            let leaver = view(&world, 3).membership;
             match leaver.leave(100 * MILLISECOND).await {
                 Err(LeaveError::TimedOut { .. }) => {}
                 other => return Err(format!("{other:?} is too early")),
@@ -176,24 +153,17 @@ fn unacknowledged_leave_returns_an_error() {
                 other => Err(format!("{other:?}")),
             }
         });
-    for seed in 0..10 {
-        cluster.run(seed);
-    }
+    cluster.passes(10);
 }
 
 #[test]
 fn lagging_subscriber_receives_a_new_snapshot() {
     let cluster = Cluster::membership(5)
-        .fault(
-            Fault::Crash { wipe_disk: false },
-            Target::Node(NodeId(2)),
-            3 * SECOND,
-            None,
-        )
+        .crash(2, 3 * SECOND, None)
         .length(10 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3, 4, 5], 2 * SECOND).await?;
-            let membership = world.shared_state::<Views>().of(1).membership;
+            let membership = view(&world, 1).membership;
             let mut slow = membership.subscribe_with(2);
             let mut quick = membership.subscribe();
             world.sleep_until(9 * SECOND).await;
@@ -214,9 +184,7 @@ fn lagging_subscriber_receives_a_new_snapshot() {
                 Err(format!("{peers:?}; {all:?}"))
             }
         });
-    for seed in 0..10 {
-        cluster.run(seed);
-    }
+    cluster.passes(10);
 }
 
 #[test]
@@ -231,12 +199,7 @@ fn foreign_cluster_is_rejected_and_reported_once() {
             world.sleep_until(5 * SECOND).await;
             converge(&world, &[1, 2, 3], MILLISECOND).await?;
             converge(&world, &[4], MILLISECOND).await?;
-            let rejected = world
-                .shared_state::<Views>()
-                .of(1)
-                .membership
-                .counts()
-                .foreign;
+            let rejected = view(&world, 1).membership.counts().foreign;
             (rejected > 5)
                 .then_some(())
                 .ok_or(format!("only {rejected} were rejected"))
@@ -244,9 +207,10 @@ fn foreign_cluster_is_rejected_and_reported_once() {
     for seed in 0..5 {
         let history = cluster.run(seed);
         assert_eq!(incidents(&history, "n4 belongs to another cluster"), 1);
-        let named = history.observations().into_iter().filter(|observation| {
-            observation.event == MembershipEvent::ForeignCluster { peer: NodeId(4) }
-        });
+        let named = history
+            .observations()
+            .into_iter()
+            .filter(|it| it.event == MembershipEvent::ForeignCluster { peer: NodeId(4) });
         assert_eq!(named.count(), 1);
     }
 }
@@ -257,7 +221,7 @@ fn malformed_messages_are_counted_and_ignored() {
         .length(10 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let port = world.shared_state::<Views>().of(1).membership.config().port;
+            let port = view(&world, 1).membership.config().port;
             let sender = world.node(NodeId(2)).ok_or("n2 is down")?;
             for len in 0..200_usize {
                 for first in [1, 2, 77] {
@@ -271,7 +235,7 @@ fn malformed_messages_are_counted_and_ignored() {
                 sender.runtime().sleep(MILLISECOND).await;
             }
             world.sleep(SECOND).await;
-            let counts = world.shared_state::<Views>().of(1).membership.counts();
+            let counts = view(&world, 1).membership.counts();
             // The current version is 1. A message shorter than the envelope has no version.
             let envelope = 13;
             let expected = (3 * envelope + 200 - envelope, 2 * (200 - envelope));
@@ -288,25 +252,15 @@ fn malformed_messages_are_counted_and_ignored() {
     let downs = history
         .observations()
         .into_iter()
-        .filter(|observation| matches!(observation.event, MembershipEvent::MemberDown { .. }));
+        .filter(|it| matches!(it.event, MembershipEvent::MemberDown { .. }));
     assert_eq!(downs.count(), 0);
 }
 
 #[test]
 fn unreachable_peer_is_reported_once_per_outage() {
     let cluster = Cluster::membership(2)
-        .fault(
-            Fault::Crash { wipe_disk: false },
-            Target::Node(NodeId(2)),
-            3 * SECOND,
-            Some(3 * SECOND),
-        )
-        .fault(
-            Fault::Crash { wipe_disk: false },
-            Target::Node(NodeId(2)),
-            10 * SECOND,
-            Some(3 * SECOND),
-        )
+        .crash(2, 3 * SECOND, Some(3 * SECOND))
+        .crash(2, 10 * SECOND, Some(3 * SECOND))
         .length(15 * SECOND);
     for seed in 0..5 {
         let history = cluster.run(seed);
@@ -320,7 +274,7 @@ fn graceful_shutdown_is_seen_as_a_leave() {
         .length(8 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let supervisor = world.shared_state::<Views>().of(3).supervisor;
+            let supervisor = view(&world, 3).supervisor;
             supervisor
                 .stop(5 * SECOND)
                 .await
@@ -329,11 +283,8 @@ fn graceful_shutdown_is_seen_as_a_leave() {
         });
     for seed in 0..10 {
         let observations = cluster.run(seed).observations();
-        let early = observations
-            .iter()
-            .filter(|observation| observation.at < 7 * SECOND);
-        let left = early
-            .filter(|observation| matches!(observation.event, MembershipEvent::MemberLeft { .. }));
+        let early = observations.iter().filter(|it| it.at < 7 * SECOND);
+        let left = early.filter(|it| matches!(it.event, MembershipEvent::MemberLeft { .. }));
         assert_eq!(left.count(), 2, "seed {seed}: {observations:#?}");
     }
 }

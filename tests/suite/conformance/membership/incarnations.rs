@@ -7,11 +7,11 @@ use std::time::Duration;
 use steadfast::event::{Event, FailureEvent, SupervisionEvent};
 use steadfast::membership::{Membership, MembershipConfig};
 use steadfast::process::Node;
-use steadfast::runtime::tokio::{LocalNetwork, TcpNetwork, TokioBuilder, TokioRuntime};
+use steadfast::runtime::tokio::{TcpNetwork, TokioBuilder, TokioRuntime};
 use steadfast::runtime::{Clock as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorSpec};
 
-use crate::conformance::harness::paused_executor;
+use crate::conformance::harness::on_local_network;
 
 const LIMIT: Duration = Duration::from_secs(60);
 
@@ -81,8 +81,7 @@ impl TestNode {
 
 /// Restarts one of two nodes with a lower incarnation, after it left or crashed.
 fn rejoins_with_lower_incarnation(leaves: bool) {
-    paused_executor().block_on(async {
-        let network = LocalNetwork::new();
+    on_local_network(|network| async move {
         let start = async |node, incarnation| {
             let builder = TokioRuntime::builder(NodeId(node)).local_network(&network);
             let config = MembershipConfig::fast("duo").seeds([1, 2].map(NodeId));

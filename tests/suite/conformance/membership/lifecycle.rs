@@ -8,14 +8,11 @@ use steadfast::membership::MemberChange;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast_sim::fault::{Fault, Target};
 
-use super::fixture::{Observation, Views, converge};
-use crate::conformance::harness::Cluster;
+use super::fixture::{MILLISECOND, Observation, converge, leave, view};
+use crate::conformance::harness::{Cluster, SECOND};
 
-const SECOND: Duration = Duration::from_secs(1);
-const MILLISECOND: Duration = Duration::from_millis(1);
 const SEEDS: u64 = 20;
 const ALL: [u32; 5] = [1, 2, 3, 4, 5];
-const CUT: Fault = Fault::Cut { in_flight: true };
 
 /// Returns the kind and the member of an event about another node.
 fn about(event: &MembershipEvent) -> Option<(&'static str, NodeId, Incarnation)> {
@@ -54,10 +51,8 @@ fn observations_of(
 }
 
 fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
-    let early = observations
-        .iter()
-        .filter(|observation| observation.at < until);
-    let words = early.filter_map(|observation| about(&observation.event));
+    let early = observations.iter().filter(|it| it.at < until);
+    let words = early.filter_map(|it| about(&it.event));
     words.filter(|(kind, _, _)| *kind == word).count()
 }
 
@@ -65,12 +60,7 @@ fn count(observations: &[Observation], word: &str, until: Duration) -> usize {
 fn live_suspect_refutes_before_it_is_declared_down() {
     let end = 8 * SECOND;
     let cluster = Cluster::membership(5)
-        .fault(
-            CUT,
-            Target::Node(NodeId(3)),
-            3 * SECOND,
-            Some(900 * MILLISECOND),
-        )
+        .isolate(3, 3 * SECOND, Some(900 * MILLISECOND))
         .length(end)
         .drive(|world| async move {
             converge(&world, &ALL, 2 * SECOND).await?;
@@ -99,7 +89,7 @@ fn live_suspect_refutes_before_it_is_declared_down() {
 #[test]
 fn member_falsely_declared_down_rejoins_automatically() {
     let cluster = Cluster::membership(5)
-        .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(5 * SECOND))
+        .isolate(3, 3 * SECOND, Some(5 * SECOND))
         .length(20 * SECOND)
         .drive(|world| async move {
             converge(&world, &ALL, 2 * SECOND).await?;
@@ -110,10 +100,10 @@ fn member_falsely_declared_down_rejoins_automatically() {
         });
     for seed in 0..SEEDS {
         let observations = cluster.run(seed).observations();
-        let renewed = observations.iter().any(|observation| {
-            observation.observer == NodeId(3)
+        let renewed = observations.iter().any(|it| {
+            it.observer == NodeId(3)
                 && matches!(
-                    observation.event,
+                    it.event,
                     MembershipEvent::IdentityRenewed { generation: 1, .. }
                 )
         });
@@ -136,11 +126,10 @@ fn member_falsely_declared_down_rejoins_automatically() {
 
 #[test]
 fn restarted_member_replaces_its_old_incarnation() {
-    let crash = Fault::Crash { wipe_disk: false };
     for outage in [50 * MILLISECOND, 1_400 * MILLISECOND, 4 * SECOND] {
         let back = 3 * SECOND + outage;
         let cluster = Cluster::membership(5)
-            .fault(crash, Target::Node(NodeId(3)), 3 * SECOND, Some(outage))
+            .crash(3, 3 * SECOND, Some(outage))
             .length(20 * SECOND)
             .drive(move |world| async move {
                 converge(&world, &ALL, 2 * SECOND).await?;
@@ -172,11 +161,8 @@ fn graceful_leave_is_seen_without_suspicion() {
         .drive(|world| async move {
             converge(&world, &ALL, 2 * SECOND).await?;
             world.sleep_until(3 * SECOND).await;
-            let leaver = world.shared_state::<Views>().of(3).membership;
-            leaver
-                .leave(SECOND)
-                .await
-                .map_err(|error| error.to_string())?;
+            let leaver = view(&world, 3).membership;
+            leave(&leaver).await?;
             converge(&world, &[1, 2, 4, 5], SECOND).await?;
             if !leaver.members().is_empty() || leaver.is_up(NodeId(3)) {
                 return Err("the node that left is still a member".to_owned());
@@ -198,30 +184,25 @@ fn member_can_rejoin_after_leaving() {
         .length(8 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let leaver = world.shared_state::<Views>().of(3).membership;
-            leaver
-                .leave(SECOND)
-                .await
-                .map_err(|error| error.to_string())?;
+            let leaver = view(&world, 3).membership;
+            leave(&leaver).await?;
             converge(&world, &[1, 2], SECOND).await?;
             world.sleep(2 * SECOND).await;
             converge(&world, &[1, 2], MILLISECOND).await?;
             leaver.join(NodeId(2)).map_err(|error| error.to_string())?;
             converge(&world, &[1, 2, 3], SECOND).await.map(drop)
         });
-    for seed in 0..SEEDS {
-        cluster.run(seed);
-    }
+    cluster.passes(SEEDS);
 }
 
 #[test]
 fn member_changes_are_delivered_in_order() {
     let cluster = Cluster::membership(3)
-        .fault(CUT, Target::Node(NodeId(3)), 3 * SECOND, Some(4 * SECOND))
+        .isolate(3, 3 * SECOND, Some(4 * SECOND))
         .length(12 * SECOND)
         .drive(|world| async move {
             converge(&world, &[1, 2, 3], 2 * SECOND).await?;
-            let membership = world.shared_state::<Views>().of(1).membership;
+            let membership = view(&world, 1).membership;
             let mut changes = membership.subscribe();
             world.sleep_until(11 * SECOND).await;
             let first = changes.try_next();
@@ -259,9 +240,7 @@ fn member_changes_are_delivered_in_order() {
                 Err(format!("{rest:?}"))
             }
         });
-    for seed in 0..SEEDS {
-        cluster.run(seed);
-    }
+    cluster.passes(SEEDS);
 }
 
 #[test]
@@ -273,7 +252,7 @@ fn same_seed_gives_the_same_digest() {
             SECOND,
             Some(5 * SECOND),
         )
-        .fault(CUT, Target::Node(NodeId(2)), 3 * SECOND, Some(3 * SECOND))
+        .isolate(2, 3 * SECOND, Some(3 * SECOND))
         .length(10 * SECOND);
     let digests: Vec<_> = (0..10).map(|seed| cluster.run(seed).digest()).collect();
     let again: Vec<_> = (0..10).map(|seed| cluster.run(seed).digest()).collect();

@@ -11,9 +11,8 @@ use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
 use steadfast::runtime::{Clock as _, Incarnation, NodeId};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 
-use crate::conformance::harness::paused_executor;
+use crate::conformance::harness::{SECOND, on_local_network};
 
-const SECOND: Duration = Duration::from_secs(1);
 const LIMIT: Duration = Duration::from_secs(60);
 const DRIVER: &str = "membership";
 
@@ -74,10 +73,6 @@ async fn trio(network: &LocalNetwork) -> [TestNode; 3] {
     test_nodes
 }
 
-fn run<F: Future<Output = ()>>(case: impl FnOnce(LocalNetwork) -> F) {
-    paused_executor().block_on(case(LocalNetwork::new()));
-}
-
 /// Returns the changes received since the subscription began.
 fn received(changes: &mut MembershipSubscription<TokioRuntime>) -> Vec<MemberChange> {
     let received = std::iter::from_fn(|| changes.try_next());
@@ -94,7 +89,7 @@ const fn third(incarnation: u32) -> Member {
 
 #[test]
 fn restarted_member_replaces_its_old_incarnation() {
-    run(|network| async move {
+    on_local_network(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         assert!(three.node.stop(LIMIT).await);
@@ -114,7 +109,7 @@ fn restarted_member_replaces_its_old_incarnation() {
 
 #[test]
 fn graceful_leave_is_seen_without_suspicion() {
-    run(|network| async move {
+    on_local_network(|network| async move {
         let [one, two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         three.membership.leave(SECOND).await.unwrap();
@@ -130,7 +125,7 @@ fn graceful_leave_is_seen_without_suspicion() {
 
 #[test]
 fn member_changes_are_delivered_in_order() {
-    run(|network| async move {
+    on_local_network(|network| async move {
         let [one, _two, three] = trio(&network).await;
         let mut changes = one.membership.subscribe();
         three.top.terminate_child(DRIVER).await.unwrap();

@@ -6,23 +6,17 @@ use std::time::Duration;
 use steadfast::event::MembershipEvent;
 use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Fault, Target};
+use steadfast_sim::fault::Target;
 
-use super::fixture::{Observation, converge};
-use crate::conformance::harness::Cluster;
-
-const SECOND: Duration = Duration::from_secs(1);
-const MILLISECOND: Duration = Duration::from_millis(1);
-const CUT: Fault = Fault::Cut { in_flight: true };
+use super::fixture::{CUT, MILLISECOND, Observation, converge};
+use crate::conformance::harness::{Cluster, SECOND};
 
 fn nodes(range: std::ops::RangeInclusive<u32>) -> Vec<NodeId> {
     range.map(NodeId).collect()
 }
 
 fn downs(observations: &[Observation], until: Duration) -> usize {
-    let early = observations
-        .iter()
-        .filter(|observation| observation.at < until);
+    let early = observations.iter().filter(|it| it.at < until);
     let down = |observation: &&Observation| {
         matches!(observation.event, MembershipEvent::MemberDown { .. })
     };
@@ -46,9 +40,9 @@ fn indirect_probes_bridge_a_cut_link() {
             });
         for seed in 0..20 {
             let observations = cluster.run(seed).observations();
-            let suspicions = observations.iter().filter(|observation| {
-                let event = &observation.event;
-                observation.at < end
+            let suspicions = observations.iter().filter(|it| {
+                let event = &it.event;
+                it.at < end
                     && (matches!(event, MembershipEvent::MemberSuspected { .. })
                         || matches!(event, MembershipEvent::MemberDown { .. }))
             });
@@ -98,9 +92,7 @@ fn members_reconnect_after_a_long_partition() {
                     converge(&world, &all, MILLISECOND).await.map(drop)
                 }
             });
-        for seed in 0..10 {
-            cluster.run(seed);
-        }
+        cluster.passes(10);
     }
 }
 
@@ -119,9 +111,7 @@ fn members_reconnect_after_a_one_way_partition() {
             world.sleep_until(23 * SECOND).await;
             converge(&world, &all, 10 * SECOND).await.map(drop)
         });
-    for seed in 0..20 {
-        cluster.run(seed);
-    }
+    cluster.passes(20);
 }
 
 #[test]
@@ -129,18 +119,8 @@ fn lossy_network_detects_a_crash_without_false_positives() {
     for (size, seeds) in [(10, 5), (40, 2), (100, 1)] {
         let crash_time = 30 * SECOND;
         let cluster = Cluster::membership(size)
-            .fault(
-                Fault::Drop { probability: 0.05 },
-                Target::All,
-                Duration::ZERO,
-                None,
-            )
-            .fault(
-                Fault::Crash { wipe_disk: false },
-                Target::Node(NodeId(2)),
-                crash_time,
-                None,
-            )
+            .lossy(0.05)
+            .crash(2, crash_time, None)
             .length(45 * SECOND);
         for seed in 0..seeds {
             let observations = cluster.run(seed).observations();
@@ -150,10 +130,7 @@ fn lossy_network_detects_a_crash_without_false_positives() {
                 "{size} nodes, seed {seed}"
             );
             let mut seen = BTreeMap::new();
-            for observation in observations
-                .iter()
-                .filter(|observation| observation.at < 45 * SECOND)
-            {
+            for observation in observations.iter().filter(|it| it.at < 45 * SECOND) {
                 if let MembershipEvent::MemberDown { member } = observation.event {
                     assert_eq!(member.node, NodeId(2), "seed {seed}: {observation:?}");
                     seen.insert(observation.observer, observation.at - crash_time);
@@ -173,12 +150,7 @@ fn lossy_network_detects_a_crash_without_false_positives() {
 fn errors(preset: fn() -> MembershipConfig, probability: f64, seeds: u64) -> (usize, usize) {
     let cluster = Cluster::membership(5)
         .configured(move |_| preset().seeds([NodeId(1)]))
-        .fault(
-            Fault::Drop { probability },
-            Target::All,
-            Duration::ZERO,
-            None,
-        )
+        .lossy(probability)
         .length(30 * SECOND);
     let errors = (0..seeds).map(|seed| {
         let observations = cluster.run(seed).observations();

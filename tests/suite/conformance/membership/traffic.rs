@@ -1,17 +1,13 @@
 //! Size and rate of membership messages.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
 use steadfast::membership::MembershipConfig;
 use steadfast::runtime::NodeId;
-use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::trace::{NetEvent, TraceEvent};
 
 use super::fixture::{History, converge};
-use crate::conformance::harness::Cluster;
-
-const SECOND: Duration = Duration::from_secs(1);
+use crate::conformance::harness::{Cluster, SECOND};
 
 /// Counts the messages that each node sent in each second.
 fn sends(history: &History) -> BTreeMap<(NodeId, u64), u64> {
@@ -80,12 +76,7 @@ fn cluster_converges_within_a_tight_rate_limit() {
                 .seeds([NodeId(1)])
                 .sends_per_second_max(16)
         })
-        .fault(
-            Fault::Drop { probability: 0.1 },
-            Target::All,
-            Duration::ZERO,
-            None,
-        )
+        .lossy(0.1)
         .length(40 * SECOND)
         .drive(|world| async move {
             let all: Vec<_> = (1..=10).collect();

@@ -2,19 +2,17 @@
 //! when it stops or crashes.
 
 use std::sync::Arc;
-use std::time::Duration;
 
 use steadfast::process::{
     Address, CallError, Context, DeliveryError, DurableMailbox, ExitReason, FullPolicy, Next,
     ProcessId, ProcessSpec, Reply, Signal,
 };
 use steadfast::runtime::Clock as _;
-use steadfast::supervision::{
-    ChildSpec, Restart, RestartLimit, ShutdownPolicy, Strategy, SupervisorSpec,
-};
+use steadfast::supervision::{ChildSpec, Restart, RestartLimit, ShutdownPolicy, SupervisorSpec};
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStop, SharedLog, cases,
+    Bench, Command, LONG, LONG_BACKOFF, Mark, SECOND, STEP, STRATEGIES, SharedLog, assert_matches,
+    cases, one_for_one,
 };
 
 cases! {
@@ -28,10 +26,6 @@ cases! {
     messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted,
     undelivered_messages_are_reported_when_a_temporary_child_exits,
 }
-
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
 
 /// A message for the process under test.
 enum Request {
@@ -76,12 +70,7 @@ async fn record_inputs(
 /// Starts a process that is busy for a second, and queues messages, signals and an exit
 /// request for it, in this order.
 async fn busy(bench: &Bench) -> (ProcessId, SharedLog<String>, SharedLog<Address<u32>>) {
-    let target = bench.start(ProcessSpec::new("target"), |context| {
-        bench
-            .control()
-            .clone()
-            .run_child("target".into(), OnStop::Untrapped, context)
-    });
+    let target = bench.start_scripted("target");
     let (addresses, seen) = (SharedLog::default(), SharedLog::default());
     let (sender, writer) = (addresses.clone(), seen.clone());
     let spec = ProcessSpec::new("receiver").trap_exit(true);
@@ -121,7 +110,7 @@ async fn exit_requests_precede_signals_which_precede_messages(bench: Bench) {
         "message 3",
         "message 4",
     ];
-    assert_eq!(seen, expected.map(str::to_owned).to_vec());
+    assert_eq!(seen, expected);
 }
 
 async fn kill_preempts_queued_messages_and_signals(bench: Bench) {
@@ -186,16 +175,14 @@ async fn graceful_stop_drains_the_queue_and_rejects_new_messages(bench: Bench) {
     let child = ChildSpec::worker("a", body)
         .trap_exit(true)
         .shutdown(ShutdownPolicy::Timeout(10 * SECOND));
-    let top = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
-        .await;
+    let top = bench.supervise(one_for_one().child(child)).await;
     bench.settle().await;
     let address: Address<Request> = addresses.take_one();
     let limit = 5 * SECOND;
     let result = address
         .call(bench.node().runtime(), limit, Request::Call)
         .await;
-    assert!(matches!(result, Ok(7)), "{result:?}");
+    assert_matches!(result, Ok(7));
 
     // One is being handled, three are queued, and one waits for room.
     for number in 1..=4 {
@@ -260,11 +247,7 @@ fn handler(messages: DurableMailbox<u32>, handled: &SharedLog<(ProcessId, u32)>)
 }
 
 async fn durable_mailbox_loses_only_the_message_that_caused_the_crash(bench: Bench) {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in STRATEGIES {
         let handled = SharedLog::default();
         let messages = DurableMailbox::new(16, FullPolicy::Reject);
         let address = messages.address();
@@ -297,7 +280,7 @@ async fn durable_mailbox_survives_a_kill_and_accepts_messages_in_backoff(bench: 
     let handled = SharedLog::default();
     let messages = DurableMailbox::new(16, FullPolicy::Reject);
     let address = messages.address();
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .intensity(100, LONG)
         .backoff(LONG_BACKOFF)
         .child(handler(messages, &handled));
@@ -329,7 +312,7 @@ async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench:
     let (handled, undelivered) = (SharedLog::default(), SharedLog::default());
     let messages = durable(&undelivered);
     let address = messages.address();
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .intensity(1, LONG)
         .child(handler(messages, &handled));
     let top = bench.supervise(spec).await;
@@ -343,12 +326,11 @@ async fn undelivered_messages_are_reported_once_when_the_supervisor_exits(bench:
     for message in [13, 2, 3] {
         address.try_send(message).unwrap();
     }
-    let reason = bench.exit_of(top.id()).await;
-    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert_eq!(undelivered.take(), [vec![2, 3]]);
     assert_eq!(handled.take(), []);
     let late = address.try_send(4);
-    assert!(matches!(late, Err(DeliveryError::Closed(4))), "{late:?}");
+    assert_matches!(late, Err(DeliveryError::Closed(4)));
     drop(address);
     bench.settle().await;
     assert_eq!(undelivered.len(), 0);
@@ -362,7 +344,7 @@ async fn messages_of_an_abandoned_child_are_kept_until_its_spec_is_deleted(bench
         intensity: 0,
         period: LONG,
     };
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .intensity(100, LONG)
         .child(handler(messages, &handled).limit(limit));
     let top = bench.supervise(spec).await;
@@ -388,7 +370,7 @@ async fn undelivered_messages_are_reported_when_a_temporary_child_exits(bench: B
     let messages = durable(&undelivered);
     let address = messages.address();
     let child = handler(messages, &handled).restart(Restart::Temporary);
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
+    let spec = one_for_one().child(child);
     let top = bench.supervise(spec).await;
     for message in [1, 13, 2] {
         address.try_send(message).unwrap();

@@ -1,13 +1,11 @@
 //! Requests to a node that is lost while they are in flight.
 
-use std::time::Duration;
-
 use steadfast::process::{ExitReason, ProcessSpec};
 use steadfast::runtime::{
     Clock as _, Port, RequestError, RequestLimits, Requester, Responder, Timestamp,
 };
 
-use crate::conformance::harness::{Bench, LONG, Peer, SharedLog, cases_with_a_peer};
+use crate::conformance::harness::{Bench, LONG, Peer, SECOND, STEP, SharedLog, cases_with_a_peer};
 use crate::conformance::tasks::task_supervisor;
 
 cases_with_a_peer! {
@@ -16,9 +14,6 @@ cases_with_a_peer! {
     request_to_a_dead_peer_fails_immediately,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
 const RESPONSES: Port = Port(1);
 const REQUESTS: Port = Port(2);
 
@@ -77,8 +72,7 @@ async fn request_to_a_lost_peer_fails_with_no_connection(bench: Bench, peer: Pee
     assert!(bench.node().is_alive(caller), "it waits");
     let lost = bench.now();
     peer.crash().await;
-    let reason = bench.exit_of(caller).await;
-    assert_eq!(reason, ExitReason::Normal);
+    assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
     assert_detected(&results.take_one(), expected, lost);
 }
@@ -107,8 +101,7 @@ async fn task_awaiting_a_lost_peer_returns_no_connection(bench: Bench, peer: Pee
     assert_eq!(requests.len(), 1);
     let lost = bench.now();
     peer.crash().await;
-    let reason = bench.exit_of(caller).await;
-    assert_eq!(reason, ExitReason::Normal);
+    assert_eq!(bench.exit_of(caller).await, ExitReason::Normal);
     let expected = RequestError::NoConnection { peer: id };
     assert_detected(&results.take_one(), expected, lost);
     assert_eq!(counted.task_count(), 0);

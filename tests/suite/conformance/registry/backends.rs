@@ -57,65 +57,29 @@ impl Backend {
         } else {
             ("registry", config)
         };
-        let started = Registry::start(bench.node(), name, config).await;
-        started.unwrap()
+        Registry::start(bench.node(), name, config).await.unwrap()
     }
 }
 
 /// Generates tests of the named cases for every backend and runtime.
 macro_rules! registry_cases {
     ($($case:ident),+ $(,)?) => {
-        $crate::conformance::registry::backends::registry_cases_on! {
-            memory Memory;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            memory, $crate::conformance::registry::backends::Backend::Memory,
+            $crate::conformance::harness::SCHEDULES; $($case),+
         }
-        $crate::conformance::registry::backends::registry_cases_on! {
-            partitioned Partitioned;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            partitioned, $crate::conformance::registry::backends::Backend::Partitioned,
+            $crate::conformance::harness::SCHEDULES; $($case),+
         }
-        $crate::conformance::registry::backends::registry_cases_on! {
-            replicated Replicated;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            replicated, $crate::conformance::registry::backends::Backend::Replicated,
+            $crate::conformance::harness::SCHEDULES; $($case),+
         }
-        $crate::conformance::registry::backends::registry_cases_on! {
-            consistent Consistent;
-            $($case),+
+        $crate::conformance::harness::cases_on! {
+            consistent, $crate::conformance::registry::backends::Backend::Consistent,
+            $crate::conformance::harness::SCHEDULES; $($case),+
         }
     };
 }
 pub(super) use registry_cases;
-
-/// Makes the tests of the named cases on one backend.
-macro_rules! registry_cases_on {
-    ($module:ident $backend:ident; $($case:ident),+) => {
-        mod $module {
-            use $crate::conformance::registry::backends::Backend;
-            use $crate::conformance::harness;
-
-            mod tokio {
-                use super::*;
-
-                $(
-                    #[test]
-                    fn $case() {
-                        let case = harness::boxed(super::super::$case);
-                        harness::on_tokio(&Backend::$backend.case(case));
-                    }
-                )+
-            }
-
-            mod simulation {
-                use super::*;
-
-                $(
-                    #[test]
-                    fn $case() {
-                        let case = harness::boxed(super::super::$case);
-                        harness::in_simulation(&Backend::$backend.case(case));
-                    }
-                )+
-            }
-        }
-    };
-}
-pub(super) use registry_cases_on;

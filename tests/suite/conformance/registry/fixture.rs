@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
-use std::sync::{Arc, Mutex};
 
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec};
 use steadfast::registry::{
-    Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError,
+    Keys, Metadata, Query, Registered, Registration, Registry, RegistryEntry, RegistryError,
 };
 
 use super::backends::Backend;
-use crate::conformance::harness::{Bench, Command, Mark, OnStop};
+use crate::conformance::harness::{Bench, Command, Mark, SharedLog};
 
 /// The scope of unique names of every fixture.
 pub(super) const NAMES: &str = "names";
@@ -49,9 +48,7 @@ impl Fixture {
 
     /// Starts a scripted process that is controlled by `name`.
     pub(super) fn process(&self, name: &'static str) -> ProcessId {
-        let control = self.bench.control().clone();
-        let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
-        self.bench.start(ProcessSpec::new(name), body)
+        self.bench.start_scripted(name)
     }
 
     /// Makes a scripted process exit and waits for it.
@@ -72,12 +69,21 @@ impl Fixture {
         assert!(returned.is_ok(), "{name} to {process}: {returned:?}");
     }
 
+    /// Registers a name in any scope and returns the result.
+    pub(super) async fn try_register(
+        &self,
+        scope: &str,
+        name: &str,
+        process: ProcessId,
+    ) -> Result<Registered, RegistryError> {
+        self.registry
+            .register(Registration::new(scope, name, process))
+            .await
+    }
+
     /// Adds a process to a group.
     pub(super) async fn join(&self, group: &str, process: ProcessId) {
-        let joined = self
-            .registry
-            .register(Registration::new(GROUPS, group, process))
-            .await;
+        let joined = self.try_register(GROUPS, group, process).await;
         assert!(joined.is_ok(), "{process} into {group}: {joined:?}");
     }
 
@@ -130,15 +136,11 @@ impl Fixture {
     /// Returns the registry events since `mark`.
     pub(super) fn events(&self, mark: Mark) -> Vec<RegistryEvent> {
         self.bench.since(mark, |entries| {
-            let entries = entries.iter().filter_map(|entry| match &entry.event {
-                Event::Registry(event) => Some(event.clone()),
-                Event::Process(_)
-                | Event::Supervision(_)
-                | Event::Boot(_)
-                | Event::Membership(_)
-                | Event::Store(_)
-                | Event::Coordination(_)
-                | Event::Failure(_) => None,
+            let entries = entries.iter().filter_map(|entry| {
+                let Event::Registry(event) = &entry.event else {
+                    return None;
+                };
+                Some(event.clone())
             });
             entries.collect()
         })
@@ -154,22 +156,21 @@ impl Fixture {
         F: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        let results = Arc::new(Mutex::new(Vec::new()));
+        let results = SharedLog::default();
         let mut racers = BTreeSet::new();
         for _ in 0..count {
             let (registry, results, act) = (self.registry.clone(), results.clone(), act.clone());
             racers.insert(self.bench.start(ProcessSpec::new("racer"), move |context| {
                 let act = act(context, registry);
                 async move {
-                    let result = act.await;
-                    results.lock().unwrap().push(result);
+                    results.write(act.await);
                 }
             }));
         }
         for racer in racers {
             self.bench.exit_of(racer).await;
         }
-        std::mem::take(&mut *results.lock().unwrap())
+        results.take()
     }
 
     /// Opens an additional scope.
@@ -186,4 +187,9 @@ pub(super) fn assert_taken<T: std::fmt::Debug>(result: &Result<T, RegistryError>
         Err(RegistryError::AlreadyRegistered { holder, .. }) if *holder == by
     );
     assert!(taken, "{result:?}, but {by} holds it");
+}
+
+/// Returns metadata with only the field `tier`.
+pub(super) fn tier(tier: i64) -> Metadata {
+    Metadata::new().with("tier", tier)
 }

@@ -5,6 +5,7 @@ use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Remov
 
 use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
+use crate::conformance::harness::assert_matches;
 
 registry_cases! {
     each_join_adds_one_entry_and_each_leave_removes_one,
@@ -43,10 +44,7 @@ async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     assert_eq!(members(&fixture, "g"), [p]);
     let anonymous = Removal::new(GROUPS, "g");
     let result = fixture.registry.unregister(anonymous).await;
-    assert!(
-        matches!(result, Err(RegistryError::Unsupported { .. })),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(RegistryError::Unsupported { .. }));
     fixture.assert_consistent();
 }
 

@@ -9,7 +9,7 @@ use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::LONG;
+use crate::conformance::harness::{LONG, assert_matches};
 
 registry_cases! {
     dispatch_continues_past_full_or_closed_members,
@@ -66,7 +66,7 @@ async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
     assert_eq!(open_mailbox.try_receive(), Some(2));
     assert_eq!(full_mailbox.try_receive(), Some(1));
     assert_eq!(full_mailbox.try_receive(), None);
-    let empty = fixture.registry.dispatch(GROUPS, "nobody", &3_u32);
+    let empty = fixture.registry.dispatch(GROUPS, "unknown", &3_u32);
     assert_eq!(empty, Ok(Vec::new()));
 }
 
@@ -121,14 +121,11 @@ async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
         other => panic!("{other:?}"),
     }
     let sent = via.send_within(LONG, 7).await;
-    assert!(matches!(sent, Err(ViaError::Registry { .. })), "{sent:?}");
+    assert_matches!(sent, Err(ViaError::Registry { .. }));
     let p = fixture.process("p");
     fixture.register("k", p).await;
     let no_handle = via.resolve().err();
-    assert!(
-        matches!(no_handle, Some(RegistryError::NoHandle { .. })),
-        "{no_handle:?}"
-    );
+    assert_matches!(no_handle, Some(RegistryError::NoHandle { .. }));
 }
 
 async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
@@ -150,14 +147,13 @@ async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
     let (_p, mut mailbox, registration) = receiver(&fixture, "p", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
     let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
-    let unsupported = matches!(
+    assert_matches!(
         rejected,
         Err(ViaError::Registry {
             error: RegistryError::Unsupported { .. },
             message: 1
         })
     );
-    assert!(unsupported, "{rejected:?}");
     assert_eq!(mailbox.try_receive(), None);
 }
 

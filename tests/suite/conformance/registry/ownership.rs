@@ -3,6 +3,7 @@
 use std::sync::{Arc, Mutex};
 use std::task::{Context as TaskContext, Poll, Waker};
 
+use steadfast::event::RegistryEvent;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::registry::{
     Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError, RegistryKey,
@@ -11,7 +12,7 @@ use steadfast::registry::{
 
 use super::fixture::{Fixture, GROUPS, NAMES, assert_taken};
 use super::registry_cases;
-use crate::conformance::harness::Command;
+use crate::conformance::harness::{Command, SharedLog};
 
 registry_cases! {
     registering_a_free_name_succeeds,
@@ -53,22 +54,22 @@ async fn registering_a_held_name_fails_without_effect(fixture: Fixture) {
 }
 
 async fn one_concurrent_registration_wins_and_the_rest_see_the_holder(fixture: Fixture) {
-    let stay = Arc::new(Mutex::new(Vec::new()));
+    let results = SharedLog::default();
     let mut racers = Vec::new();
     for _ in 0..20 {
-        let (registry, results) = (fixture.registry.clone(), stay.clone());
+        let (registry, results) = (fixture.registry.clone(), results.clone());
         racers.push(fixture.bench.start(
             ProcessSpec::new("racer"),
             |context: Context| async move {
                 let registration = Registration::new(NAMES, "k", context.id());
                 let result = registry.register(registration).await;
-                results.lock().unwrap().push((context.id(), result));
+                results.write((context.id(), result));
                 std::future::pending::<()>().await;
             },
         ));
     }
     fixture.bench.settle().await;
-    let results = stay.lock().unwrap();
+    let results = results.take();
     assert_eq!(results.len(), racers.len());
     let winners: Vec<_> = results
         .iter()
@@ -90,9 +91,10 @@ async fn name_is_free_once_the_exit_of_its_holder_is_observable(fixture: Fixture
     let registry = fixture.registry.clone();
     let result = Arc::new(Mutex::new(None));
     let seen = result.clone();
+    let spec = ProcessSpec::new("q");
     let q = fixture
         .bench
-        .start(ProcessSpec::new("q"), move |context: Context| async move {
+        .start(spec, move |context: Context| async move {
             context.monitor(p);
             while !matches!(context.signal().await, Signal::Down { .. }) {}
             // Register as soon as the exit is observable.
@@ -145,7 +147,7 @@ async fn every_exit_reason_removes_all_entries(fixture: Fixture) {
     fixture.bench.exit_of(p).await;
     fixture.assert_no_entries(p);
     let left = fixture.select(&Query::all().is("tier", 1));
-    assert_eq!(Fixture::names_of(&left), ["other".to_owned()]);
+    assert_eq!(Fixture::names_of(&left), ["other"]);
 }
 
 /// Starts a process with 50 names and 50 memberships of one group.
@@ -165,9 +167,10 @@ async fn register_many(fixture: &Fixture) -> ProcessId {
 async fn kill_right_after_registration_leaves_no_entry(fixture: Fixture) {
     for number in 0..50 {
         let registry = fixture.registry.clone();
+        let spec = ProcessSpec::new("p");
         let p = fixture
             .bench
-            .start(ProcessSpec::new("p"), move |context: Context| async move {
+            .start(spec, move |context: Context| async move {
                 let name = format!("k{number}");
                 let result = registry
                     .register(Registration::new(NAMES, name, context.id()))
@@ -213,23 +216,21 @@ fn poll_once<T>(future: impl Future<Output = T>) -> Option<T> {
 async fn exiting_process_cannot_register(fixture: Fixture) {
     let result = Arc::new(Mutex::new(None));
     let guard = (fixture.registry.clone(), result.clone());
-    let p = fixture
-        .bench
-        .start(ProcessSpec::new("p"), |context: Context| async move {
-            let (registry, result) = guard;
-            let guard = RegisterOnDrop {
-                registry,
-                parent: context.id(),
-                result,
-            };
-            let child =
-                context.spawn_child(ProcessSpec::new("child"), move |_context| async move {
-                    let _guard = guard;
-                    std::future::pending::<()>().await;
-                });
-            child.unwrap();
+    let spec = ProcessSpec::new("p");
+    let p = fixture.bench.start(spec, |context: Context| async move {
+        let (registry, result) = guard;
+        let guard = RegisterOnDrop {
+            registry,
+            parent: context.id(),
+            result,
+        };
+        let child = context.spawn_child(ProcessSpec::new("child"), move |_context| async move {
+            let _guard = guard;
             std::future::pending::<()>().await;
         });
+        child.unwrap();
+        std::future::pending::<()>().await;
+    });
     fixture.bench.settle().await;
     fixture.bench.node().kill(p);
     fixture.bench.exit_of(p).await;
@@ -242,10 +243,7 @@ async fn dead_process_cannot_register(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.exit("p", p, ExitReason::Normal).await;
     for scope in [NAMES, GROUPS] {
-        let result = fixture
-            .registry
-            .register(Registration::new(scope, "k", p))
-            .await;
+        let result = fixture.try_register(scope, "k", p).await;
         assert_eq!(result, Err(RegistryError::NoProcess { process: p }));
     }
     fixture.assert_no_entries(p);
@@ -272,12 +270,10 @@ async fn entries_outlive_the_first_user_of_the_registry(fixture: Fixture) {
     let first = fixture.process("first");
     fixture.open("young", Keys::Unique).await;
     let registration = Registration::new("young", "first", first);
-    let result = fixture.registry.register(registration).await;
-    assert!(result.is_ok(), "{result:?}");
+    fixture.registry.register(registration).await.unwrap();
     let second = fixture.process("second");
     let registration = Registration::new("young", "second", second);
-    let result = fixture.registry.register(registration).await;
-    assert!(result.is_ok(), "{result:?}");
+    fixture.registry.register(registration).await.unwrap();
     fixture
         .exit("first", first, ExitReason::failed("gone"))
         .await;
@@ -290,33 +286,24 @@ async fn unregister_racing_with_an_exit_removes_the_name_once(fixture: Fixture) 
     let mark = fixture.bench.mark();
     for _ in 0..20 {
         let registry = fixture.registry.clone();
+        let spec = ProcessSpec::new("p");
         let p = fixture
             .bench
-            .start(ProcessSpec::new("p"), move |context: Context| async move {
+            .start(spec, move |context: Context| async move {
                 let result = registry
                     .register(Registration::new(NAMES, "k", context.id()))
                     .await;
                 assert!(result.is_ok(), "{result:?}");
                 context.node().kill(context.id());
                 let removal = Removal::new(NAMES, "k").of(context.id());
-                let gone = registry.unregister(removal).await;
-                assert!(gone.is_ok(), "{gone:?}");
+                registry.unregister(removal).await.unwrap();
             });
         fixture.bench.exit_of(p).await;
         fixture.assert_no_entries(p);
     }
-    let gone = |event: &steadfast::event::RegistryEvent| {
-        matches!(
-            event,
-            steadfast::event::RegistryEvent::NameUnregistered { .. }
-        )
-    };
-    let gone = fixture
-        .events(mark)
-        .iter()
-        .filter(|event| gone(event))
-        .count();
-    assert_eq!(gone, 20);
+    let mut events = fixture.events(mark);
+    events.retain(|event| matches!(event, RegistryEvent::NameUnregistered { .. }));
+    assert_eq!(events.len(), 20);
 }
 
 async fn registering_again_replaces_metadata(fixture: Fixture) {

@@ -1,6 +1,5 @@
 //! Query semantics, with and without indexes.
 
-use crate::conformance::harness::LONG;
 use steadfast::process::ExitReason;
 use steadfast::registry::{
     Condition, Keys, Metadata, MetadataUpdate, MetadataValue, Query, Registration, RegistryError,
@@ -9,6 +8,7 @@ use steadfast::registry::{
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
+use crate::conformance::harness::{LONG, assert_matches};
 
 registry_cases! {
     special_characters_in_names_are_literal,
@@ -128,17 +128,11 @@ async fn unregister_matching_removes_only_matching_own_entries(fixture: Fixture)
             .all(|entry| entry.process == p && query.matches(entry))
     );
     assert_eq!(fixture.entries().len(), 40 - 13 + 1);
-    assert_eq!(
-        Fixture::names_of(&fixture.select(&query)),
-        ["w/q".to_owned()]
-    );
+    assert_eq!(Fixture::names_of(&fixture.select(&query)), ["w/q"]);
     fixture.assert_consistent();
     let query = Query::all().limit(1);
     let limited = fixture.registry.unregister_matching(NAMES, &query, p).await;
-    assert!(
-        matches!(limited, Err(RegistryError::InvalidQuery { .. })),
-        "{limited:?}"
-    );
+    assert_matches!(limited, Err(RegistryError::InvalidQuery { .. }));
 }
 
 async fn invalid_query_is_rejected(fixture: Fixture) {
@@ -150,10 +144,7 @@ async fn invalid_query_is_rejected(fixture: Fixture) {
         Query::all().field("tier", Condition::NoneOf(Vec::new())),
     ];
     let rejected = |result: Option<RegistryError>| {
-        assert!(
-            matches!(result, Some(RegistryError::InvalidQuery { .. })),
-            "{result:?}"
-        );
+        assert_matches!(result, Some(RegistryError::InvalidQuery { .. }));
     };
     for query in invalid {
         rejected(fixture.registry.select(NAMES, &query).err());
@@ -188,7 +179,7 @@ async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
     let registry = &fixture.registry;
     let all = Query::all();
     let removal = Removal::new("nowhere", "k").of(p);
-    let update = Update::new("nowhere", "k", MetadataUpdate::Replace(Metadata::new()));
+    let update = Update::replace("nowhere", "k", Metadata::new());
     let results = [
         registry
             .register(Registration::new("nowhere", "k", p))
@@ -216,10 +207,7 @@ async fn every_call_rejects_an_unknown_scope(fixture: Fixture) {
     let again = registry.open_scope(NAMES, Keys::Unique).await;
     assert_eq!(again, Ok(()));
     let clash = registry.open_scope(NAMES, Keys::Duplicate).await;
-    assert!(
-        matches!(clash, Err(RegistryError::ScopeExists { .. })),
-        "{clash:?}"
-    );
+    assert_matches!(clash, Err(RegistryError::ScopeExists { .. }));
 }
 
 async fn statistics_count_entries_with_any_name(fixture: Fixture) {

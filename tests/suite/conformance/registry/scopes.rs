@@ -72,11 +72,7 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
         ("c", trapping[1]),
         ("d", trapping[1]),
     ] {
-        let result = fixture
-            .registry
-            .register(Registration::new("test", name, process))
-            .await;
-        assert!(result.is_ok(), "{result:?}");
+        fixture.try_register("test", name, process).await.unwrap();
     }
     let limit = Duration::from_secs(2);
     let start = fixture.bench.now();
@@ -105,11 +101,7 @@ async fn closing_a_scope_removes_its_entries(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.open("test", Keys::Duplicate).await;
     for _ in 0..3 {
-        let result = fixture
-            .registry
-            .register(Registration::new("test", "g", p))
-            .await;
-        assert!(result.is_ok(), "{result:?}");
+        fixture.try_register("test", "g", p).await.unwrap();
     }
     fixture.register("kept", p).await;
     assert_eq!(fixture.registry.close_scope("test").await, Ok(3));

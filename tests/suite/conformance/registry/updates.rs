@@ -9,8 +9,9 @@ use steadfast::registry::{
     RegistryKey, Removal, Update,
 };
 
-use super::fixture::{Fixture, GROUPS, NAMES};
+use super::fixture::{Fixture, GROUPS, NAMES, tier};
 use super::registry_cases;
+use crate::conformance::harness::assert_matches;
 
 registry_cases! {
     owner_only_mode_rejects_changes_by_others,
@@ -24,10 +25,6 @@ registry_cases! {
     unregistered_holder_is_never_returned_again,
     absent_registry_value_differs_from_null,
     oversized_keys_and_metadata_are_rejected_without_effect,
-}
-
-fn tier(tier: i64) -> Metadata {
-    Metadata::new().with("tier", tier)
 }
 
 async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
@@ -45,7 +42,7 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     for by in [Some(q), None] {
         let removal = Removal::new(NAMES, "k").by(by);
         assert_eq!(fixture.registry.unregister(removal).await, not_owner(by));
-        let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).by(by);
+        let update = Update::replace(NAMES, "k", tier(2)).by(by);
         let result = fixture
             .registry
             .update(update)
@@ -55,24 +52,19 @@ async fn owner_only_mode_rejects_changes_by_others(fixture: Fixture) {
     }
     let on_behalf = Registration::new(NAMES, "other", p).by(Some(q));
     let rejected = fixture.registry.register(on_behalf).await;
-    assert!(
-        matches!(rejected, Err(RegistryError::NotOwner { .. })),
-        "{rejected:?}"
-    );
+    assert_matches!(rejected, Err(RegistryError::NotOwner { .. }));
     assert_eq!(fixture.entries(), before);
-    let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2))).of(p);
+    let update = Update::replace(NAMES, "k", tier(2)).of(p);
     assert!(fixture.registry.update(update).await.is_ok());
-    let gone = fixture
-        .registry
-        .unregister(Removal::new(NAMES, "k").of(p))
-        .await;
+    let removal = Removal::new(NAMES, "k").of(p);
+    let gone = fixture.registry.unregister(removal).await;
     assert_eq!(gone.map(|entry| entry.metadata.clone()), Ok(tier(2)));
 }
 
 async fn default_mode_allows_changes_by_others(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
-    let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
+    let update = Update::replace(NAMES, "k", tier(2));
     let updated = fixture.registry.update(update).await.unwrap();
     assert_eq!(updated.before, tier(1));
     let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
@@ -109,10 +101,8 @@ async fn panicking_update_function_changes_nothing(fixture: Fixture) {
     fixture.register_with("k", p, tier(1)).await;
     let before = fixture.entries();
     let panics = MetadataUpdate::With(Box::new(|_before: &Metadata| panic!("no idea")));
-    let result = fixture
-        .registry
-        .update(Update::new(NAMES, "k", panics))
-        .await;
+    let update = Update::new(NAMES, "k", panics);
+    let result = fixture.registry.update(update).await;
     let expected = RegistryError::UpdatePanicked {
         key: RegistryKey::new(NAMES, "k"),
         text: "no idea".into(),
@@ -121,14 +111,9 @@ async fn panicking_update_function_changes_nothing(fixture: Fixture) {
     let heavy = MetadataUpdate::With(Box::new(|_before: &Metadata| {
         Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX))
     }));
-    let result = fixture
-        .registry
-        .update(Update::new(NAMES, "k", heavy))
-        .await;
-    assert!(
-        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
-        "{result:?}"
-    );
+    let update = Update::new(NAMES, "k", heavy);
+    let result = fixture.registry.update(update).await;
+    assert_matches!(result, Err(RegistryError::InvalidMetadata { .. }));
     assert_eq!(fixture.entries(), before);
     fixture.register("k2", p).await;
     fixture.assert_consistent();
@@ -170,19 +155,11 @@ async fn compare_and_set_fails_on_unexpected_metadata(fixture: Fixture) {
 async fn update_and_whereis_on_a_group_are_unsupported(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.join("g", p).await;
-    let result = fixture
-        .registry
-        .update(Update::new(GROUPS, "g", MetadataUpdate::Replace(tier(1))))
-        .await;
-    assert!(
-        matches!(result, Err(RegistryError::Unsupported { .. })),
-        "{result:?}"
-    );
+    let update = Update::replace(GROUPS, "g", tier(1));
+    let result = fixture.registry.update(update).await;
+    assert_matches!(result, Err(RegistryError::Unsupported { .. }));
     let whereis = fixture.registry.whereis(GROUPS, "g");
-    assert!(
-        matches!(whereis, Err(RegistryError::Unsupported { .. })),
-        "{whereis:?}"
-    );
+    assert_matches!(whereis, Err(RegistryError::Unsupported { .. }));
 }
 
 async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
@@ -190,18 +167,13 @@ async fn unregistered_holder_is_never_returned_again(fixture: Fixture) {
     for _ in 0..20 {
         fixture.register("k", p).await;
         assert_eq!(fixture.holder("k"), Some(p));
-        let gone = fixture
-            .registry
-            .unregister(Removal::new(NAMES, "k").of(p))
-            .await;
-        assert!(gone.is_ok(), "{gone:?}");
+        let removal = Removal::new(NAMES, "k").of(p);
+        fixture.registry.unregister(removal).await.unwrap();
         assert_eq!(fixture.holder("k"), None);
         fixture.register("k", q).await;
         assert_eq!(fixture.holder("k"), Some(q));
-        let not_p = fixture
-            .registry
-            .unregister(Removal::new(NAMES, "k").of(p))
-            .await;
+        let removal = Removal::new(NAMES, "k").of(p);
+        let not_p = fixture.registry.unregister(removal).await;
         assert!(not_p.is_err(), "{not_p:?}");
         let gone = fixture.registry.unregister(Removal::new(NAMES, "k")).await;
         assert!(gone.is_ok(), "{gone:?}");
@@ -229,10 +201,7 @@ async fn absent_registry_value_differs_from_null(fixture: Fixture) {
     assert_eq!(deleted, Ok(None));
     assert_eq!(fixture.registry.meta("field"), None);
     let unnamed = fixture.registry.put_meta("", 1).await;
-    assert!(
-        matches!(unnamed, Err(RegistryError::InvalidMetadata { .. })),
-        "{unnamed:?}"
-    );
+    assert_matches!(unnamed, Err(RegistryError::InvalidMetadata { .. }));
 }
 
 async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
@@ -253,10 +222,7 @@ async fn every_write_rejects_an_invalid_key(fixture: Fixture) {
                 .await
                 .err(),
         ] {
-            assert!(
-                matches!(error, Some(RegistryError::InvalidKey { .. })),
-                "{error:?}"
-            );
+            assert_matches!(error, Some(RegistryError::InvalidKey { .. }));
         }
     }
     fixture.register("a/b", p).await;
@@ -267,32 +233,18 @@ async fn oversized_keys_and_metadata_are_rejected_without_effect(fixture: Fixtur
     let p = fixture.process("p");
     let long = "x".repeat(RegistryKey::LEN_MAX + 1);
     for name in ["", "prefix/", &long] {
-        let result = fixture
-            .registry
-            .register(Registration::new(NAMES, name, p))
-            .await;
-        assert!(
-            matches!(result, Err(RegistryError::InvalidKey { .. })),
-            "{result:?}"
-        );
+        let result = fixture.try_register(NAMES, name, p).await;
+        assert_matches!(result, Err(RegistryError::InvalidKey { .. }));
     }
     let heavy = Metadata::new().with("text", "x".repeat(Metadata::WEIGHT_MAX));
     let result = fixture
         .registry
         .register(Registration::new(NAMES, "k", p).metadata(heavy.clone()))
         .await;
-    assert!(
-        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
-        "{result:?}"
-    );
+    assert_matches!(result, Err(RegistryError::InvalidMetadata { .. }));
     fixture.assert_no_entries(p);
     fixture.register("k", p).await;
-    let result = fixture
-        .registry
-        .update(Update::new(NAMES, "k", MetadataUpdate::Replace(heavy)))
-        .await;
-    assert!(
-        matches!(result, Err(RegistryError::InvalidMetadata { .. })),
-        "{result:?}"
-    );
+    let update = Update::replace(NAMES, "k", heavy);
+    let result = fixture.registry.update(update).await;
+    assert_matches!(result, Err(RegistryError::InvalidMetadata { .. }));
 }

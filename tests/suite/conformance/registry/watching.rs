@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason};
 use steadfast::registry::{
-    Cause, Metadata, MetadataUpdate, Notice, Query, Registration, RegistryChange, RegistryEntry,
-    RegistryError, RegistrySubscription, Removal, Update,
+    Cause, Notice, Query, Registration, RegistryChange, RegistryEntry, RegistryError,
+    RegistrySubscription, Removal, Update,
 };
 use steadfast::runtime::Clock as _;
 
-use super::fixture::{Fixture, GROUPS, NAMES};
+use super::fixture::{Fixture, GROUPS, NAMES, tier};
 use super::registry_cases;
-use crate::conformance::harness::LONG;
+use crate::conformance::harness::{LONG, assert_matches};
 
 registry_cases! {
     unregistration_is_delivered_once_with_the_last_metadata,
@@ -73,22 +73,15 @@ async fn unregister(fixture: &Fixture, name: &str) {
     assert!(gone.is_ok(), "{gone:?}");
 }
 
-fn tier(tier: i64) -> Metadata {
-    Metadata::new().with("tier", tier)
-}
-
 async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
-    let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
+    let update = Update::replace(NAMES, "k", tier(2));
     assert!(fixture.registry.update(update).await.is_ok());
     let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), fixture.entries());
-    let gone = fixture
-        .registry
-        .unregister(Removal::new(NAMES, "k").of(p))
-        .await;
-    let entry = gone.unwrap();
+    let removal = Removal::new(NAMES, "k").of(p);
+    let entry = fixture.registry.unregister(removal).await.unwrap();
     assert_eq!(entry.metadata, tier(2));
     assert_eq!(fixture.holder("k"), None);
     let cause = Cause::Unregistered;
@@ -100,7 +93,7 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
     let mut subscription = watch(&fixture);
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register_with("a", p, tier(1)).await;
-    let update = Update::new(NAMES, "a", MetadataUpdate::Replace(tier(2)));
+    let update = Update::replace(NAMES, "a", tier(2));
     assert!(fixture.registry.update(update).await.is_ok());
     unregister(&fixture, "a").await;
     fixture.register_with("a", q, tier(3)).await;
@@ -113,7 +106,7 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
         "held a {tier: 3}",
         "left a {tier: 3}",
     ];
-    assert_eq!(words(&received), expected.map(str::to_owned).to_vec());
+    assert_eq!(words(&received), expected);
     let holders: Vec<_> = received
         .iter()
         .flatten()
@@ -121,22 +114,18 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
         .collect();
     assert_eq!(holders, [p, p, p, q, q]);
     let last = received.last().and_then(|batch| batch.last());
-    let exited = matches!(
+    assert_matches!(
         last,
         Some(RegistryChange::Unregistered {
             cause: Cause::Exited,
             ..
         })
     );
-    assert!(exited, "{last:?}");
     // A no-op update produces no notification.
     fixture.register_with("b", p, tier(1)).await;
-    let update = Update::new(NAMES, "b", MetadataUpdate::Replace(tier(1)));
+    let update = Update::replace(NAMES, "b", tier(1));
     assert!(fixture.registry.update(update).await.is_ok());
-    assert_eq!(
-        words(&batches(&mut subscription)),
-        ["held b {tier: 1}".to_owned()]
-    );
+    assert_eq!(words(&batches(&mut subscription)), ["held b {tier: 1}"]);
 }
 
 async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
@@ -155,7 +144,7 @@ async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
     unregister(&fixture, "k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
     let received = words(&batches(&mut subscription));
-    assert_eq!(received, expected.map(str::to_owned).to_vec());
+    assert_eq!(received, expected);
     // The same name in another scope is another change.
     assert_eq!(subscription.add(GROUPS, Query::all()), Ok(()));
     assert_eq!(snapshot(&mut subscription), []);
@@ -219,8 +208,7 @@ async fn single_change_is_a_batch_of_one(fixture: Fixture) {
     }
     fixture.join("g", p).await;
     let rejected = fixture
-        .registry
-        .register(Registration::new(NAMES, "k0", fixture.process("q")))
+        .try_register(NAMES, "k0", fixture.process("q"))
         .await;
     assert!(rejected.is_err());
     let sizes: Vec<_> = batches(&mut subscription).iter().map(Vec::len).collect();

@@ -6,11 +6,12 @@ use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::runtime::Timestamp;
 use steadfast::supervision::{
-    Backoff, DynamicSupervisorSpec, RestartChildError, Strategy, SupervisorRef, SupervisorSpec,
+    Backoff, DynamicSupervisorSpec, RestartChildError, SupervisorRef, SupervisorSpec,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, cases,
+    Bench, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, SECOND, STEP, STOP_LIMIT, STRATEGIES,
+    cases, one_for_one,
 };
 
 cases! {
@@ -24,10 +25,6 @@ cases! {
     child_in_backoff_is_terminated_immediately,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
-
 fn exponential(factor: f64, jitter: f64) -> Backoff {
     Backoff {
         base: SECOND,
@@ -39,9 +36,7 @@ fn exponential(factor: f64, jitter: f64) -> Backoff {
 }
 
 fn with_backoff(backoff: Backoff) -> SupervisorSpec {
-    SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(1000, LONG)
-        .backoff(backoff)
+    one_for_one().intensity(1000, LONG).backoff(backoff)
 }
 
 /// Returns the next start time of `a` after `mark`, and the delay scheduled before it.
@@ -66,7 +61,7 @@ async fn next_start(bench: &Bench, mark: Mark) -> (Timestamp, Duration) {
 /// Crashes `a` and returns the delay before its restart.
 async fn crash_and_measure_delay(bench: &Bench) -> Duration {
     let (mark, started_at) = (bench.mark(), bench.now());
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     let (started, scheduled_delay) = next_start(bench, mark).await;
     let waited = started.since(started_at);
     // The actual delay matches the scheduled one.
@@ -84,8 +79,7 @@ async fn restart_delays(bench: &Bench, backoff: Backoff, times: usize) -> Vec<Du
     for _ in 0..times {
         delays.push(crash_and_measure_delay(bench).await);
     }
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     delays
 }
 
@@ -117,7 +111,7 @@ async fn failed_start_increases_the_delay_and_uptime_resets_it(bench: Bench) {
     bench.supervise(spec).await;
     bench.script_starts("a", [OnStart::Fail("no"), OnStart::Fail("no")]);
     let (mark, started_at) = (bench.mark(), bench.now());
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     let (started, last) = next_start(&bench, mark).await;
     assert_eq!(last, 4 * SECOND);
     let waited = started.since(started_at);
@@ -160,25 +154,20 @@ async fn restart_scheduled(bench: &Bench, mark: Mark) {
 
 async fn assert_stops_immediately(bench: &Bench, top: &SupervisorRef) {
     let started_at = bench.now();
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn stop_interrupts_backoff_immediately(bench: Bench) {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in STRATEGIES {
         let spec = SupervisorSpec::new(strategy)
             .backoff(LONG_BACKOFF)
             .child(bench.worker("a"))
             .child(bench.worker("b"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.command("a", Command::Panic("boom"));
+        bench.crash("a");
         restart_scheduled(&bench, mark).await;
         assert_stops_immediately(&bench, &top).await;
     }
@@ -186,21 +175,18 @@ async fn stop_interrupts_backoff_immediately(bench: Bench) {
     let top = bench.supervise_dynamic(spec).await;
     top.start_child(bench.worker("a")).await.unwrap();
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     restart_scheduled(&bench, mark).await;
     let started_at = bench.now();
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
 }
 
 async fn child_in_backoff_is_terminated_immediately(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .backoff(LONG_BACKOFF)
-        .child(bench.worker("a"));
+    let spec = one_for_one().backoff(LONG_BACKOFF).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     restart_scheduled(&bench, mark).await;
     let started_at = bench.now();
     let rejected = top.restart_child("a").await;

@@ -6,11 +6,12 @@ use std::time::Duration;
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{Context, ExitReason};
 use steadfast::supervision::{
-    ChildCount, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, StartChildError, Strategy,
-    SupervisorSpec,
+    ChildCount, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, StartChildError,
 };
 
-use crate::conformance::harness::{Bench, Command, LONG, LONG_BACKOFF, OnStart, cases};
+use crate::conformance::harness::{
+    Bench, Command, LONG, LONG_BACKOFF, OnStart, cases, one_for_one,
+};
 
 cases! {
     child_counts_track_exits_and_restarts,
@@ -22,8 +23,8 @@ cases! {
 }
 
 async fn child_counts_track_exits_and_restarts(bench: Bench) {
-    let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let inner = one_for_one().child(bench.worker("deep"));
+    let spec = one_for_one()
         .child(bench.worker("a"))
         .child(bench.worker("b").restart(Restart::Transient))
         .child(bench.worker("t").restart(Restart::Temporary))
@@ -40,14 +41,14 @@ async fn child_counts_track_exits_and_restarts(bench: Bench) {
 
     // A restarted child counts as before, one that stopped is no longer active, and
     // a temporary one is gone.
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     assert_eq!(count().await, initial);
     bench.command("b", Command::Exit(ExitReason::Normal));
     bench.settle().await;
     let active = 3;
     assert_eq!(count().await, ChildCount { active, ..initial });
-    bench.command("t", Command::Panic("boom"));
+    bench.crash("t");
     bench.settle().await;
     let remaining = ChildCount {
         specs: 3,
@@ -71,7 +72,7 @@ async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
     let spec = DynamicSupervisorSpec::new().backoff(LONG_BACKOFF);
     let top = bench.supervise_dynamic(spec).await;
     let count = async || top.count_children().await.unwrap();
-    let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("deep"));
+    let inner = one_for_one().child(bench.worker("deep"));
     for child in [
         bench.worker("a"),
         bench.worker("t").restart(Restart::Temporary),
@@ -86,7 +87,7 @@ async fn dynamic_child_counts_track_exits_and_restarts(bench: Bench) {
         workers: 2,
     };
     assert_eq!(count().await, initial);
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     let active = 2;
     assert_eq!(count().await, ChildCount { active, ..initial });
@@ -119,9 +120,7 @@ fn started_with(argument: Arc<()>) -> ChildSpec {
 }
 
 async fn temporary_child_start_arguments_are_not_retained(bench: Bench) {
-    let top = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne))
-        .await;
+    let top = bench.supervise(one_for_one()).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     for (restart, kept) in [(Restart::Temporary, false), (Restart::Permanent, true)] {
         let argument = Arc::new(());
@@ -156,7 +155,7 @@ async fn max_children_counts_running_and_restarting_children(bench: Bench) {
     assert_eq!(rejected, full);
 
     // A restarting child still counts toward the limit.
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     let children = top.which_children().await.unwrap();
     let restarting = |status| status == ChildStatus::Restarting;
@@ -179,7 +178,7 @@ async fn dynamic_child_that_ignores_its_restart_is_removed(bench: Bench) {
     top.start_child(bench.worker("b")).await.unwrap();
     let mark = bench.mark();
     bench.script_starts("a", [OnStart::Ignore]);
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     let removed = bench.until_since(mark, "the removal", |entries| {
         entries.iter().find_map(|entry| {
             let SupervisionEvent::ChildRemoved { child, .. } = entry.supervision()? else {
@@ -207,7 +206,7 @@ async fn dynamic_child_can_be_stopped_in_every_backoff(bench: Bench) {
             if backoff > 0 {
                 bench.sleep(LONG + Duration::from_secs(1)).await;
             }
-            bench.command("a", Command::Panic("boom"));
+            bench.crash("a");
             bench.settle().await;
         }
         let listed = top.which_children().await.unwrap().remove(0);

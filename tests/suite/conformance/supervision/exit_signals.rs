@@ -8,11 +8,12 @@ use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::supervision::{
     ChildSpec, Restart, RestartLimit, ShutdownPolicy, StartChildError, Strategy, Supervisor,
-    SupervisorRef, SupervisorSpec,
+    SupervisorSpec,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases,
+    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases, one_for_one,
+    panicked, process_of,
 };
 
 cases! {
@@ -57,20 +58,8 @@ impl Error for NoConfiguration {
     }
 }
 
-fn panic_reason() -> ExitReason {
-    ExitReason::Panic("boom".into())
-}
-
-/// The process of a child that runs.
-async fn process_of(top: &SupervisorRef, id: &str) -> ProcessId {
-    let child = top.which_child(id).await.unwrap();
-    child.process.unwrap()
-}
-
 async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, LONG)
-        .child(bench.worker("a"));
+    let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let chain = ExitReason::error(&NoConfiguration);
     assert_eq!(
@@ -88,7 +77,7 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
             ExitReason::Shutdown(Some("7 left".into())),
         ),
         (Some(Command::Exit(chain.clone())), chain),
-        (Some(Command::Panic("boom")), panic_reason()),
+        (Some(Command::Panic("boom")), panicked("boom")),
         (None, ExitReason::Killed),
     ] {
         let (mark, old) = (bench.mark(), process_of(&top, "a").await);
@@ -111,12 +100,12 @@ async fn supervisor_observes_each_exit_reason_once(bench: Bench) {
 }
 
 async fn panic_during_start_is_reported_with_its_message(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
+    let spec = one_for_one().intensity(100, LONG);
     let top = bench.supervise(spec).await;
     bench.script_starts("a", [OnStart::Panic("no luck")]);
     let mark = bench.mark();
     let failed = top.start_child(bench.worker("a")).await;
-    let reason = ExitReason::Panic("no luck".into());
+    let reason = panicked("no luck");
     let expected = Some(StartChildError::Failed(reason.clone()));
     assert_eq!(failed.err(), expected);
     let process = bench.spawned(mark, "top/a").await;
@@ -143,11 +132,11 @@ async fn panic_during_stop_is_reported_with_its_message(bench: Bench) {
         let reason = context.exit_requested().await;
         assert!(reason.is_abnormal(), "not now");
     });
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(child.trap_exit(true));
+    let spec = one_for_one().child(child.trap_exit(true));
     let top = bench.supervise(spec).await;
     let (mark, process) = (bench.mark(), process_of(&top, "a").await);
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    let reason = ExitReason::Panic("not now".into());
+    let reason = panicked("not now");
     assert_eq!(bench.observed_exits(process), [(top.id(), reason)]);
     let reported = bench.incidents(mark);
     assert_eq!(reported.len(), 1);
@@ -196,9 +185,7 @@ fn link_exit(process: ProcessId, reason: ExitReason) -> Signal {
 }
 
 async fn duplicate_link_delivers_one_signal(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, LONG)
-        .child(bench.worker("a"));
+    let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
     let (first, signals) = listener(&bench, move |context| {
@@ -212,21 +199,21 @@ async fn duplicate_link_delivers_one_signal(bench: Bench) {
         context.link(first);
     });
     bench.settle().await;
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.exit_of(target).await;
     bench.settle().await;
-    let once = vec![link_exit(target, panic_reason())];
+    let once = vec![link_exit(target, panicked("boom"))];
     assert_eq!(signals.take(), once);
     assert_eq!(other_signals.take(), once);
 
     // The restarted child is a new process without links.
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     assert_eq!(signals.take(), []);
 }
 
 async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let spec = one_for_one().child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
     let (_, signals) = listener(&bench, move |context| {
@@ -235,7 +222,7 @@ async fn one_unlink_removes_a_duplicate_link(bench: Bench) {
         context.unlink(target);
     });
     bench.settle().await;
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.exit_of(target).await;
     bench.settle().await;
     assert_eq!(signals.take(), []);
@@ -251,18 +238,16 @@ async fn exit_of_a_child_linked_to_its_supervisor_is_observed_once(bench: Bench)
             .clone()
             .run_child("a".into(), OnStop::Untrapped, context)
     });
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, LONG)
-        .child(child);
+    let spec = one_for_one().intensity(100, LONG).child(child);
     let top = bench.supervise(spec).await;
     bench.settle().await;
     for _ in 0..3 {
         let (mark, old) = (bench.mark(), process_of(&top, "a").await);
-        bench.command("a", Command::Panic("boom"));
+        bench.crash("a");
         bench
             .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
             .await;
-        assert_eq!(bench.observed_exits(old), [(top.id(), panic_reason())]);
+        assert_eq!(bench.observed_exits(old), [(top.id(), panicked("boom"))]);
         assert_eq!(bench.incidents(mark).len(), 1);
     }
 }
@@ -279,25 +264,20 @@ async fn moved_child_is_independent_of_its_old_supervisor(bench: Bench) {
     assert_eq!(old.delete_child("a").await, Ok(()));
     let moved = new.start_child(bench.worker("a")).await.unwrap().process;
 
-    let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
-    bench
-        .assert_log(new.id(), mark, &["exit a: panic: boom", "start a"])
-        .await;
+    let mark = bench.assert_crash(&new, "a", &["start a"]).await;
     bench.assert_log(old.id(), mark, &[]).await;
-    assert_eq!(bench.observed_exits(moved), [(new.id(), panic_reason())]);
+    assert_eq!(bench.observed_exits(moved), [(new.id(), panicked("boom"))]);
 
     let again = process_of(&new, "a").await;
     bench.node().kill(old.id());
     bench.exit_of(old.id()).await;
     bench.settle().await;
     assert!(bench.node().is_alive(again));
-    let stopped = new.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(new.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
 }
 
 async fn demonitor_removes_a_queued_signal(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let spec = one_for_one().child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
     let control = bench.clone();
@@ -311,7 +291,7 @@ async fn demonitor_removes_a_queued_signal(bench: Bench) {
             let notice = Signal::Down {
                 monitor: kept,
                 process: target,
-                reason: panic_reason(),
+                reason: panicked("boom"),
             };
             assert_eq!(context.signal().await, notice);
             assert_eq!(context.try_signal(), None);
@@ -320,7 +300,7 @@ async fn demonitor_removes_a_queued_signal(bench: Bench) {
 }
 
 async fn each_monitor_delivers_its_own_signal(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let spec = one_for_one().child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let target = process_of(&top, "a").await;
     let control = bench.clone();
@@ -348,7 +328,7 @@ fn signal_recorder(name: &'static str, signals: &SharedLog<Signal>) -> ChildSpec
 
 async fn restart_sends_no_signal_to_peers(bench: Bench) {
     let signals = SharedLog::default();
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .intensity(100, LONG)
         .child(signal_recorder("a", &signals).peers(["b"]))
         .child(bench.worker("b"));
@@ -356,15 +336,14 @@ async fn restart_sends_no_signal_to_peers(bench: Bench) {
     let mark = bench.mark();
     for _ in 0..3 {
         bench.script_starts("b", [OnStart::Fail("no")]);
-        bench.command("b", Command::Panic("boom"));
+        bench.crash("b");
         bench.settle().await;
     }
     let once = ["exit b: panic: boom", "fail b: error: no", "start b"];
     bench.assert_log(top.id(), mark, &once.repeat(3)).await;
     assert_eq!(signals.take(), []);
     // Stopping the supervisor sends no signal either.
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert_eq!(signals.take(), []);
 }
 
@@ -378,8 +357,8 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
     for (restart, own_limit, command, reason) in [
         (Restart::Transient, None, normal(), ExitReason::Normal),
         (Restart::Temporary, None, normal(), ExitReason::Normal),
-        (Restart::Temporary, None, panic(), panic_reason()),
-        (Restart::Permanent, Some(limit), panic(), panic_reason()),
+        (Restart::Temporary, None, panic(), panicked("boom")),
+        (Restart::Permanent, Some(limit), panic(), panicked("boom")),
         // Terminated on request.
         (Restart::Permanent, None, None, ExitReason::SHUTDOWN),
     ] {
@@ -393,7 +372,7 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
         if let Some(limit) = own_limit {
             b = b.limit(limit);
         }
-        let spec = SupervisorSpec::new(Strategy::OneForOne)
+        let spec = one_for_one()
             .intensity(100, LONG)
             .child(signal_recorder("a", &declared))
             .child(b)
@@ -416,34 +395,30 @@ async fn final_exit_signals_each_peer_once(bench: Bench) {
         assert_eq!(declared.take(), once);
         assert_eq!(declaring.take(), once);
         assert_eq!(unrelated.take(), []);
-        let stopped = top.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         assert_eq!(declared.take(), []);
     }
 }
 
 async fn peer_that_does_not_trap_exits_also_exits(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .intensity(100, LONG)
         .child(bench.worker("a").peers(["b"]))
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(bench.worker("c").shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     // It is a child like any other, so it is restarted.
     let expected = ["exit b: panic: boom", "exit a: panic: boom", "start a"];
     bench.assert_log(top.id(), mark, &expected).await;
-    let restarts = bench.since(Mark::default(), |entries| {
-        let events = entries.iter().filter_map(JournalEntry::supervision);
-        events
-            .filter(|event| matches!(event, SupervisionEvent::RestartScheduled { .. }))
-            .count()
+    let restarts = bench.count_supervision(Mark::default(), |event| {
+        matches!(event, SupervisionEvent::RestartScheduled { .. })
     });
     assert_eq!(restarts, 1);
 
     // A graceful exit propagates too, and a transient peer then stays stopped.
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(bench.worker("x").restart(Restart::Transient))
         .child(bench.worker("y").restart(Restart::Temporary).peers(["x"]));
     let top = bench.supervise(spec).await;

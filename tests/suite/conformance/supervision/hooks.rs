@@ -10,7 +10,8 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog, cases,
+    Bench, LONG, Mark, OnStart, OnStop, STEP, STOP_LIMIT, SharedLog, cases, one_for_one, panicked,
+    process_of,
 };
 
 cases! {
@@ -24,16 +25,9 @@ cases! {
     kill_overrides_a_stop_in_progress,
 }
 
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
-
-fn panicked(text: &'static str) -> ExitReason {
-    ExitReason::Panic(text.into())
-}
-
 async fn panic_in_first_start_fails_the_supervisor_start(bench: Bench) {
     bench.script_starts("b", [OnStart::Panic("no luck")]);
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(bench.worker("a"))
         .child(bench.worker("b"))
         .child(bench.worker("c"));
@@ -58,9 +52,7 @@ async fn panic_before_first_poll_is_a_child_panic(bench: Bench) {
     fn body(_: Context) -> std::future::Pending<()> {
         panic!("no body")
     }
-    let top = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne))
-        .await;
+    let top = bench.supervise(one_for_one()).await;
     let child = ChildSpec::worker("a", body).acknowledged(LONG);
     let failed = top.start_child(child).await.err();
     let expected = StartChildError::Failed(panicked("no body"));
@@ -82,7 +74,7 @@ async fn panics_during_restarts_exhaust_the_intensity(bench: Bench) {
     let top = bench.supervise(spec).await;
     bench.script_starts("b", (0..5).map(|_| OnStart::Panic("no luck")));
     let (mark, started_at) = (bench.mark(), bench.now());
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert!(bench.now().since(started_at) < STEP);
     let mut expected = vec!["exit b: panic: boom", "exit a: shutdown"];
@@ -102,10 +94,10 @@ async fn panics_during_stop_do_not_block_shutdown(bench: Bench) {
         let child = ChildSpec::worker(name, body).trap_exit(true);
         child.shutdown(ShutdownPolicy::Infinite)
     };
-    let inner = SupervisorSpec::new(Strategy::OneForOne)
+    let inner = one_for_one()
         .child(panics_on_stop("deep"))
         .child(panics_on_stop("deeper"));
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(panics_on_stop("a"))
         .child(bench.worker("b"))
         .child(ChildSpec::supervisor("inner", inner))
@@ -113,8 +105,7 @@ async fn panics_during_stop_do_not_block_shutdown(bench: Bench) {
     let top = bench.supervise(spec).await;
     bench.settle().await;
     let (mark, started_at) = (bench.mark(), bench.now());
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
     assert_eq!(bench.node().process_count(), 0);
     let expected = [
@@ -146,15 +137,14 @@ async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
         child.restart(Restart::Temporary)
     };
     for shutdown in [ShutdownPolicy::Brutal, ShutdownPolicy::Infinite] {
-        let spec = SupervisorSpec::new(Strategy::OneForOne)
+        let spec = one_for_one()
             .child(bench.worker("a"))
             .child(panics_on_drop("b").shutdown(shutdown))
             .child(panics_on_drop("c").shutdown(shutdown));
         let top = bench.supervise(spec).await;
         bench.settle().await;
         let (mark, started_at) = (bench.mark(), bench.now());
-        let stopped = top.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         assert!(bench.now().since(started_at) < STEP);
         let expected = [
             "exit c: panic: no way out",
@@ -164,7 +154,7 @@ async fn panicking_destructor_does_not_block_shutdown(bench: Bench) {
         bench.assert_log(top.id(), mark, &expected).await;
     }
     // The same holds when the supervisor is killed.
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(panics_on_drop("b"))
         .child(panics_on_drop("c"));
     let top = bench.supervise(spec).await;
@@ -200,9 +190,7 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
         ShutdownPolicy::Infinite,
     ] {
         let child = records_drop(&bench, "a", &drops).shutdown(shutdown);
-        let top = bench
-            .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child.clone()))
-            .await;
+        let top = bench.supervise(one_for_one().child(child.clone())).await;
         bench.settle().await;
         let ended = top.which_child("a").await.unwrap().process;
         assert_eq!(top.terminate_child("a").await, Ok(()));
@@ -211,11 +199,11 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
 
         // A child that ignores its stop request is killed and still dropped.
         let trapping = top
-            .start_child(records_drop(&bench, "deaf", &drops).trap_exit(true))
+            .start_child(records_drop(&bench, "trapping", &drops).trap_exit(true))
             .await;
         let trapping = trapping.unwrap().process;
         bench.settle().await;
-        assert_eq!(top.terminate_child("deaf").await, Ok(()));
+        assert_eq!(top.terminate_child("trapping").await, Ok(()));
         assert_eq!(drops.take(), [(trapping, false)]);
 
         let again = top.restart_child("a").await.unwrap().process;
@@ -229,11 +217,9 @@ async fn destructors_run_before_the_exit_is_published(bench: Bench) {
 async fn process_killed_repeatedly_exits_once(bench: Bench) {
     let drops = SharedLog::default();
     let child = records_drop(&bench, "a", &drops).restart(Restart::Temporary);
-    let top = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
-        .await;
+    let top = bench.supervise(one_for_one().child(child)).await;
     bench.settle().await;
-    let process = top.which_child("a").await.unwrap().process.unwrap();
+    let process = process_of(&top, "a").await;
     let mark = bench.mark();
     for _ in 0..3 {
         bench.node().kill(process);
@@ -249,12 +235,12 @@ async fn process_killed_repeatedly_exits_once(bench: Bench) {
 
 async fn kill_overrides_a_stop_in_progress(bench: Bench) {
     let slow = bench.scripted("a", OnStop::ExitAfter(LONG));
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(
+    let spec = one_for_one().child(
         slow.shutdown(ShutdownPolicy::Infinite)
             .restart(Restart::Temporary),
     );
     let top = bench.supervise(spec).await;
-    let process = top.which_child("a").await.unwrap().process.unwrap();
+    let process = process_of(&top, "a").await;
     bench.node().exit(process, &ExitReason::SHUTDOWN);
     bench.settle().await;
     assert!(bench.node().is_alive(process));

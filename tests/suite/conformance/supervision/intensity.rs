@@ -2,14 +2,16 @@
 
 use std::time::Duration;
 
-use steadfast::event::{Event, SupervisionEvent};
+use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, Strategy, SupervisorSpec,
 };
 
-use crate::conformance::harness::{Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, cases};
+use crate::conformance::harness::{
+    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, SECOND, STRATEGIES, cases, one_for_one,
+};
 
 cases! {
     exceeded_intensity_stops_children_in_reverse_order,
@@ -23,8 +25,6 @@ cases! {
     restarting_child_is_counted_but_not_active,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-
 fn two_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
     SupervisorSpec::new(strategy)
         .intensity(1, SECOND)
@@ -32,11 +32,8 @@ fn two_workers(bench: &Bench, strategy: Strategy) -> SupervisorSpec {
         .child(bench.worker("b"))
 }
 
-fn escalated(event: &Event) -> bool {
-    matches!(
-        event,
-        Event::Supervision(SupervisionEvent::IntensityExceeded { .. })
-    )
+fn escalated(event: &SupervisionEvent) -> bool {
+    matches!(event, SupervisionEvent::IntensityExceeded { .. })
 }
 
 async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
@@ -62,24 +59,23 @@ async fn exceeded_intensity_stops_children_in_reverse_order(bench: Bench) {
         let spec = two_workers(&bench, strategy).child(bench.worker("c"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
-        bench.command("a", Command::Panic("boom"));
+        bench.crash("a");
         let mut expected = vec!["exit a: panic: boom"];
         expected.extend(restart_log(strategy));
         bench.assert_log(top.id(), mark, &expected).await;
-        assert_eq!(bench.count(mark, escalated), 0);
+        assert_eq!(bench.count_supervision(mark, escalated), 0);
 
         let last = started_processes(&bench, top.id(), "a")[1];
         let mark = bench.mark();
-        bench.command("a", Command::Panic("boom"));
-        let reason = bench.exit_of(top.id()).await;
-        assert_eq!(reason, ExitReason::SHUTDOWN);
+        bench.crash("a");
+        assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
         let expected = [
             "exit a: panic: boom",
             "exit c: shutdown",
             "exit b: shutdown",
         ];
         bench.assert_log(top.id(), mark, &expected).await;
-        assert_eq!(bench.count(mark, escalated), 1);
+        assert_eq!(bench.count_supervision(mark, escalated), 1);
         assert_eq!(bench.node().process_count(), 0);
         assert_eq!(
             bench.summary(mark),
@@ -103,13 +99,12 @@ async fn exceeded_intensity_stops_a_dynamic_supervisor(bench: Bench) {
         top.start_child(bench.worker(name)).await.unwrap();
     }
     // All children share one window.
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
     let mark = bench.mark();
-    bench.command("b", Command::Panic("boom"));
-    let reason = bench.exit_of(top.id()).await;
-    assert_eq!(reason, ExitReason::SHUTDOWN);
+    bench.crash("b");
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     assert_eq!(bench.node().process_count(), 0);
     assert_eq!(
         bench.summary(mark),
@@ -146,14 +141,14 @@ fn started_processes(bench: &Bench, supervisor: ProcessId, name: &str) -> Vec<Pr
 
 async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
     let inner = ChildSpec::supervisor("inner", two_workers(&bench, Strategy::OneForOne));
-    let outer = SupervisorSpec::new(Strategy::OneForOne)
+    let outer = one_for_one()
         .intensity(1, Duration::from_secs(60))
         .child(inner);
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench
         .assert_log(top.id(), mark, &["exit inner: shutdown", "start inner"])
         .await;
@@ -161,13 +156,12 @@ async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
     // failures. That is the parent's second failure, which exceeds its limit.
     let inner = *started_processes(&bench, top.id(), "inner").last().unwrap();
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench
         .assert_log(inner, mark, &["exit a: panic: boom", "start a"])
         .await;
-    bench.command("a", Command::Panic("boom"));
-    let reason = bench.exit_of(top.id()).await;
-    assert_eq!(reason, ExitReason::SHUTDOWN);
+    bench.crash("a");
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     // The reason names each level down to the child that failed.
     let reason = top.ended().await.to_string();
     let nested = format!("child `inner` {inner} ended: shutdown: restart 2 within 1s");
@@ -180,12 +174,12 @@ async fn escalation_counts_as_one_failure_of_the_parent(bench: Bench) {
 async fn escalation_does_not_restart_a_transient_supervisor(bench: Bench) {
     // The exit reason is `shutdown`, which is not abnormal.
     let inner = ChildSpec::supervisor("inner", two_workers(&bench, Strategy::OneForOne));
-    let outer = SupervisorSpec::new(Strategy::OneForOne).child(inner.restart(Restart::Transient));
+    let outer = one_for_one().child(inner.restart(Restart::Transient));
     let top = bench.supervise(outer).await;
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     bench
         .assert_log(top.id(), mark, &["exit inner: shutdown"])
         .await;
@@ -196,11 +190,7 @@ async fn failures_spaced_wider_than_the_window_never_escalate(bench: Bench) {
         .supervise(two_workers(&bench, Strategy::OneForOne))
         .await;
     for _failure in 0..50 {
-        let mark = bench.mark();
-        bench.command("a", Command::Panic("boom"));
-        bench
-            .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
-            .await;
+        bench.assert_crash(&top, "a", &["start a"]).await;
         bench.sleep(SECOND).await;
     }
 }
@@ -212,34 +202,28 @@ async fn intensity_window_is_sliding(bench: Bench) {
     let spec = two_workers(&bench, Strategy::OneForOne).intensity(2, SECOND);
     let top = bench.supervise(spec).await;
     let fail_and_wait = async |tenths: u32| {
-        bench.command("a", Command::Panic("boom"));
+        bench.crash("a");
         bench.sleep(SECOND / 10 * tenths).await;
     };
     fail_and_wait(9).await;
     fail_and_wait(2).await;
     fail_and_wait(1).await;
-    assert_eq!(bench.count(Mark::default(), escalated), 0);
-    bench.command("a", Command::Panic("boom"));
-    let reason = bench.exit_of(top.id()).await;
-    assert_eq!(reason, ExitReason::SHUTDOWN);
-    assert_eq!(bench.count(Mark::default(), escalated), 1);
+    assert_eq!(bench.count_supervision(Mark::default(), escalated), 0);
+    bench.crash("a");
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
+    assert_eq!(bench.count_supervision(Mark::default(), escalated), 1);
 }
 
 async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in STRATEGIES {
         let spec = SupervisorSpec::new(strategy)
             .intensity(3, SECOND)
             .child(bench.worker("a"));
         let top = bench.supervise(spec).await;
         let mark = bench.mark();
         bench.script_starts("a", vec![OnStart::Fail("no"); 3]);
-        bench.command("a", Command::Panic("boom"));
-        let reason = bench.exit_of(top.id()).await;
-        assert_eq!(reason, ExitReason::SHUTDOWN);
+        bench.crash("a");
+        assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
         let reason = top.ended().await.to_string();
         assert!(reason.ends_with("failed to start: error: no"), "{reason}");
         let expected = [
@@ -255,13 +239,11 @@ async fn failed_restart_attempts_count_toward_intensity(bench: Bench) {
         );
     }
     // With one failure fewer, the child starts.
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(3, SECOND)
-        .child(bench.worker("a"));
+    let spec = one_for_one().intensity(3, SECOND).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     bench.script_starts("a", vec![OnStart::Fail("no"); 2]);
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     let expected = [
         "exit a: panic: boom",
         "fail a: error: no",
@@ -279,7 +261,7 @@ async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
         let child = bench.worker("a").restart(Restart::Transient);
         top.start_child(child).await.unwrap();
         bench.script_starts("a", vec![OnStart::Fail("no"); tries]);
-        bench.command("a", Command::Panic("boom"));
+        bench.crash("a");
         bench.settle().await;
         let ended = tries == 3;
         assert_eq!(bench.node().is_alive(top.id()), !ended);
@@ -289,19 +271,18 @@ async fn failed_dynamic_restart_attempts_count_toward_intensity(bench: Bench) {
             bench.settle().await;
         }
     }
-    let reason = bench.exit_of(top.id()).await;
-    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     let reason = top.ended().await.to_string();
     assert!(reason.ends_with("failed to start: error: no"), "{reason}");
 }
 
 async fn restarting_child_is_counted_but_not_active(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
         .child(bench.worker("b"));
     let top = bench.supervise(spec).await;
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     let info = top.which_child("a").await.unwrap();
     assert_eq!(info.status, ChildStatus::Restarting);

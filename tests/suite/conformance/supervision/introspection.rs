@@ -9,13 +9,13 @@ use steadfast::process::{ExitReason, ProcessId, ProcessSpec};
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions};
 use steadfast::supervision::{
     ChildInfo, ChildKind, ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart,
-    RestartChildError, StartChildError, Strategy, SupervisorCallError, SupervisorRef,
-    SupervisorSpec, WhichChildError,
+    RestartChildError, StartChildError, SupervisorCallError, SupervisorRef, SupervisorSpec,
+    WhichChildError,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, SharedLog, cases,
-    cases_on_threads,
+    Bench, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, STRATEGIES, SharedLog, cases,
+    cases_on_threads, one_for_one,
 };
 
 cases! {
@@ -44,7 +44,7 @@ fn ids(children: &[ChildInfo]) -> Vec<String> {
 }
 
 async fn which_child_reports_the_current_state(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(bench.worker("a"))
         .child(bench.worker("b").restart(Restart::Transient));
     let top = bench.supervise(spec).await;
@@ -78,30 +78,26 @@ async fn which_child_reports_the_current_state(bench: Bench) {
 }
 
 async fn children_are_listed_newest_first(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(bench.worker("a"))
         .child(bench.worker("b"))
         .child(bench.worker("c"));
     let top = bench.supervise(spec).await;
     let listed = || async { ids(&top.which_children().await.unwrap()) };
-    assert_eq!(listed().await, owned(&["c", "b", "a"]));
+    assert_eq!(listed().await, ["c", "b", "a"]);
 
     top.start_child(bench.worker("d")).await.unwrap();
-    assert_eq!(listed().await, owned(&["d", "c", "b", "a"]));
+    assert_eq!(listed().await, ["d", "c", "b", "a"]);
 
     // Neither a restart nor a stop moves a child.
-    let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
-    bench
-        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
-        .await;
+    bench.assert_crash(&top, "a", &["start a"]).await;
     assert_eq!(top.terminate_child("b").await, Ok(()));
-    assert_eq!(listed().await, owned(&["d", "c", "b", "a"]));
+    assert_eq!(listed().await, ["d", "c", "b", "a"]);
 
     assert_eq!(top.delete_child("b").await, Ok(()));
-    assert_eq!(listed().await, owned(&["d", "c", "a"]));
+    assert_eq!(listed().await, ["d", "c", "a"]);
     top.start_child(bench.worker("b")).await.unwrap();
-    assert_eq!(listed().await, owned(&["b", "d", "c", "a"]));
+    assert_eq!(listed().await, ["b", "d", "c", "a"]);
 }
 
 async fn dynamic_children_are_listed_newest_first(bench: Bench) {
@@ -112,18 +108,14 @@ async fn dynamic_children_are_listed_newest_first(bench: Bench) {
         processes.push(started.unwrap().process);
     }
     let children = top.which_children().await.unwrap();
-    assert_eq!(ids(&children), owned(&["a#3", "b#2", "a#1"]));
+    assert_eq!(ids(&children), ["a#3", "b#2", "a#1"]);
     let listed: Vec<_> = children.iter().rev().map(|child| child.process).collect();
     let expected: Vec<_> = processes.iter().copied().map(Some).collect();
     assert_eq!(listed, expected);
 
     assert_eq!(top.terminate_child(processes[1]).await, Ok(()));
     let children = top.which_children().await.unwrap();
-    assert_eq!(ids(&children), owned(&["a#3", "a#1"]));
-}
-
-fn owned(words: &[&str]) -> Vec<String> {
-    words.iter().map(|word| (*word).to_owned()).collect()
+    assert_eq!(ids(&children), ["a#3", "a#1"]);
 }
 
 /// Returns the last process started for `child` before `mark`.
@@ -155,15 +147,13 @@ async fn restart_of(bench: &Bench, mark: Mark, child: &str) -> ProcessId {
 /// Crashes `child` and waits for its restart event.
 async fn crash(bench: &Bench, child: &'static str) -> ProcessId {
     let mark = bench.mark();
-    bench.command(child, Command::Panic("boom"));
+    bench.crash(child);
     restart_of(bench, mark, child).await
 }
 
 async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench) {
     const CRASHES: usize = 30;
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, LONG)
-        .child(bench.worker("a"));
+    let spec = one_for_one().intensity(100, LONG).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let (is_done, results) = (Arc::new(AtomicBool::new(false)), SharedLog::default());
     let mut callers = Vec::new();
@@ -199,11 +189,7 @@ async fn which_child_never_returns_the_old_process_after_a_restart(bench: Bench)
 }
 
 async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {
-    for strategy in [
-        Strategy::OneForOne,
-        Strategy::OneForAll,
-        Strategy::RestForOne,
-    ] {
+    for strategy in STRATEGIES {
         let spec = SupervisorSpec::new(strategy)
             .intensity(100, LONG)
             .child(bench.worker("a"))
@@ -221,8 +207,8 @@ async fn which_child_returns_the_new_process_after_a_restart(bench: Bench) {
 }
 
 async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
-    let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let inner = one_for_one().child(bench.worker("a"));
+    let spec = one_for_one()
         .intensity(100, LONG)
         .child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
@@ -243,16 +229,13 @@ async fn restarted_nested_supervisor_has_a_new_handle(bench: Bench) {
 }
 
 async fn find(top: &SupervisorRef) -> SupervisorRef {
-    let found = top.child_supervisor("inner").await;
-    found.unwrap()
+    top.child_supervisor("inner").await.unwrap()
 }
 
 async fn task_supervisor_handle_follows_restarts(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .intensity(100, LONG)
-        .child(child);
+    let spec = one_for_one().intensity(100, LONG).child(child);
     let top = bench.supervise(spec).await;
     for _ in 0..10 {
         let (mark, old) = (bench.mark(), tasks.id().unwrap());
@@ -265,15 +248,9 @@ async fn task_supervisor_handle_follows_restarts(bench: Bench) {
 }
 
 async fn child_in_backoff_cannot_be_started_again(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .backoff(LONG_BACKOFF)
-        .child(bench.worker("a"));
+    let spec = one_for_one().backoff(LONG_BACKOFF).child(bench.worker("a"));
     let top = bench.supervise(spec).await;
-    let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
-    bench
-        .assert_log(top.id(), mark, &["exit a: panic: boom"])
-        .await;
+    let mark = bench.assert_crash(&top, "a", &[]).await;
     assert_restarting(&bench, &top).await;
     // None of these calls affected it.
     bench.sleep(LONG).await;
@@ -285,13 +262,13 @@ async fn child_in_backoff_cannot_be_started_again(bench: Bench) {
 async fn child_in_a_failing_restart_loop_cannot_be_started_again(bench: Bench) {
     /// More failures than can occur before the child is terminated.
     const FAILURES: u32 = 2000;
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .intensity(FAILURES, LONG)
         .child(bench.worker("a"));
     let top = bench.supervise(spec).await;
     let fails = (0..FAILURES).map(|_| OnStart::Fail("no"));
     bench.script_starts("a", fails);
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     let failures = |entries: &[JournalEntry]| {
         let events = entries.iter().filter_map(JournalEntry::supervision);
         events

@@ -8,7 +8,8 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, Mark, OnStart, STOP_LIMIT, SharedLog, cases,
+    Bench, Command, JournalEntry, LONG, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one,
+    panicked,
 };
 
 cases! {
@@ -32,15 +33,9 @@ async fn terminated_child_restarts_with_its_group(bench: Bench) {
             ]
         };
         for (strategy, expected) in [
-            (
-                Strategy::OneForAll,
-                &["exit b: panic: boom", "start a", "start b", "start c"][..],
-            ),
-            (
-                Strategy::RestForOne,
-                &["exit b: panic: boom", "start b", "start c"][..],
-            ),
-            (Strategy::OneForOne, &["exit b: panic: boom", "start b"][..]),
+            (Strategy::OneForAll, &["start a", "start b", "start c"][..]),
+            (Strategy::RestForOne, &["start b", "start c"][..]),
+            (Strategy::OneForOne, &["start b"][..]),
         ] {
             let children = spec().into_iter();
             let empty = SupervisorSpec::new(strategy).intensity(100, LONG);
@@ -48,11 +43,8 @@ async fn terminated_child_restarts_with_its_group(bench: Bench) {
             let top = bench.supervise(spec).await;
             assert_eq!(top.terminate_child("a").await, Ok(()));
             assert_eq!(top.terminate_child("c").await, Ok(()));
-            let mark = bench.mark();
-            bench.command("b", Command::Panic("boom"));
-            bench.assert_log(top.id(), mark, expected).await;
-            let stopped = top.stop(STOP_LIMIT).await;
-            assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+            bench.assert_crash(&top, "b", expected).await;
+            assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         }
     }
 }
@@ -64,11 +56,11 @@ async fn two_levels(
     auto_shutdown: AutoShutdown,
 ) -> SupervisorRef {
     let a = bench.worker("a").restart(Restart::Transient);
-    let inner = SupervisorSpec::new(Strategy::OneForOne)
+    let inner = one_for_one()
         .auto_shutdown(AutoShutdown::AnySignificant)
         .child(a.significant(true))
         .child(bench.worker("a2"));
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .auto_shutdown(auto_shutdown)
         .child(change(ChildSpec::supervisor("inner", inner)))
         .child(bench.worker("b"));
@@ -124,8 +116,7 @@ async fn insignificant_inner_supervisor_leaves_the_outer_one_running(bench: Benc
         assert_eq!(auto_shutdowns(&bench, mark), [inner.id()]);
         let status = top.which_child("inner").await.map(|child| child.status);
         assert_eq!(status, Ok(ChildStatus::Stopped));
-        let stopped = top.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     }
 }
 
@@ -173,7 +164,7 @@ async fn init_that_returns_ignore_starts_no_supervisor(bench: Bench) {
 async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench) {
     let duplicate = bench.worker("a");
     let init = move || {
-        let spec = SupervisorSpec::new(Strategy::OneForOne).child(duplicate.clone());
+        let spec = one_for_one().child(duplicate.clone());
         spec.child(duplicate).into()
     };
     let result = start_from_a_process(&bench, init).await;
@@ -182,7 +173,7 @@ async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench)
 
     // A failing child is also returned as an error, without a signal.
     bench.script_starts("b", [OnStart::Fail("no")]);
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(bench.worker("a"))
         .child(bench.worker("b"));
     let result = start_from_a_process(&bench, move || spec.into()).await;
@@ -195,13 +186,13 @@ async fn invalid_spec_or_failed_child_is_returned_without_a_signal(bench: Bench)
 
 async fn init_panic_is_returned_with_its_message(bench: Bench) {
     let result = start_from_a_process(&bench, || panic!("no plan")).await;
-    let reason = ExitReason::Panic("no plan".into());
+    let reason = panicked("no plan");
     assert_eq!(result, Some(StartError::Exited(reason)));
 }
 
 async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
     let top = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a")))
+        .supervise(one_for_one().child(bench.worker("a")))
         .await;
     let before = bench.live_processes();
     let ignoring = ChildSpec::supervisor_with("inner", || SupervisorInit::Ignore);
@@ -210,7 +201,7 @@ async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
 
     let unnamed = bench.worker("");
     let wrong = ChildSpec::supervisor_with("inner", move || {
-        let spec = SupervisorSpec::new(Strategy::OneForOne);
+        let spec = one_for_one();
         spec.child(unnamed.clone()).into()
     });
     let failed = top.start_child(wrong).await.err();
@@ -219,7 +210,7 @@ async fn nested_supervisor_that_cannot_start_is_a_failed_child(bench: Bench) {
 
     let panicking = ChildSpec::supervisor_with("inner", || panic!("no plan"));
     let failed = top.start_child(panicking).await.err();
-    let reason = ExitReason::Panic("no plan".into());
+    let reason = panicked("no plan");
     assert_eq!(failed, Some(StartChildError::Failed(reason)));
 
     bench.settle().await;

@@ -3,7 +3,9 @@
 use steadfast::process::ExitReason;
 use steadfast::supervision::{ChildStatus, Restart, Strategy, SupervisorRef, SupervisorSpec};
 
-use crate::conformance::harness::{Bench, Command, LONG, cases, cases_on_threads};
+use crate::conformance::harness::{
+    Bench, Command, LONG, cases, cases_on_threads, one_for_one, panicked, process_of,
+};
 
 cases! {
     permanent_child_restarts_after_any_exit,
@@ -27,21 +29,20 @@ fn exits() -> Vec<(Command, ExitReason)> {
         end(ExitReason::SHUTDOWN),
         end(ExitReason::Shutdown(Some("done".into()))),
         end(ExitReason::failed("no")),
-        (Command::Panic("boom"), ExitReason::Panic("boom".into())),
+        (Command::Panic("boom"), panicked("boom")),
     ]
 }
 
 /// Returns a supervisor with one child and a restart limit that no case reaches.
 fn supervisor_of(bench: &Bench, restart: Restart) -> SupervisorSpec {
-    SupervisorSpec::new(Strategy::OneForOne)
+    one_for_one()
         .intensity(100, LONG)
         .child(bench.worker("a").restart(restart))
 }
 
 /// Kills a child's process directly, bypassing the supervisor.
 async fn kill(bench: &Bench, top: &SupervisorRef, child: &str) {
-    let info = top.which_child(child).await.unwrap();
-    bench.node().kill(info.process.unwrap());
+    bench.node().kill(process_of(top, child).await);
 }
 
 async fn permanent_child_restarts_after_any_exit(bench: Bench) {
@@ -111,14 +112,8 @@ async fn group_restart_removes_a_temporary_sibling(bench: Bench) {
             .child(bench.worker("a"))
             .child(bench.worker("t").restart(Restart::Temporary));
         let top = bench.supervise(spec).await;
-        let mark = bench.mark();
-        bench.command("a", Command::Panic("boom"));
-        bench
-            .assert_log(
-                top.id(),
-                mark,
-                &["exit a: panic: boom", "exit t: shutdown", "start a"],
-            )
+        let mark = bench
+            .assert_crash(&top, "a", &["exit t: shutdown", "start a"])
             .await;
         assert_eq!(bench.summary(mark), "!a ~a .t -t ]t +a");
         let children = top.which_children().await.unwrap();

@@ -1,17 +1,16 @@
 //! Stopping children, and the errors reported for unclean stops.
 
-use std::time::Duration;
-
-use steadfast::event::{Event, FailureEvent, SupervisionEvent};
+use steadfast::event::SupervisionEvent;
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId};
 use steadfast::supervision::{
-    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild, Strategy,
-    SupervisorCallError, SupervisorSpec,
+    ChildSpec, ChildStatus, DynamicSupervisorSpec, Restart, ShutdownPolicy, StartedChild,
+    SupervisorCallError,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, Mark, OnStop, STOP_LIMIT, cases, cases_on_threads,
+    Bench, Command, LONG, Mark, OnStop, SECOND, STEP, STOP_LIMIT, cases, cases_on_threads,
+    one_for_one, panicked,
 };
 
 cases! {
@@ -31,43 +30,22 @@ cases_on_threads! {
     dynamic_exit_racing_with_a_stop_is_observed_once,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
-
-fn supervisor_of(child: ChildSpec) -> SupervisorSpec {
-    SupervisorSpec::new(Strategy::OneForOne).child(child)
-}
-
 /// Counts the errors reported since `mark`.
 fn errors(bench: &Bench, mark: Mark) -> usize {
-    bench.count(mark, |event| {
-        let Event::Failure(event) = event else {
-            return false;
-        };
-        matches!(
-            event,
-            FailureEvent::Incident {
-                severity: Severity::Error,
-                ..
-            }
-        )
-    })
+    let severities = bench.severities(mark).into_iter();
+    severities.filter(|it| *it == Severity::Error).count()
 }
 
 /// Counts how often a supervisor observed the exit of a process, expected or not.
-fn times_observed(bench: &Bench, ended: ProcessId) -> usize {
-    bench.count(Mark::default(), |event| {
-        let Event::Supervision(event) = event else {
-            return false;
-        };
-        matches!(event, SupervisionEvent::ChildExited { process, .. } if *process == ended)
+fn times_observed(bench: &Bench, exited: ProcessId) -> usize {
+    bench.count_supervision(Mark::default(), |event| {
+        matches!(event, SupervisionEvent::ChildExited { process, .. } if *process == exited)
     })
 }
 
 async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
     let child = bench.scripted("a", OnStop::Ignore);
-    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Brutal));
+    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Brutal));
     let top = bench.supervise(spec).await;
     let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.terminate_child("a").await, Ok(()));
@@ -82,12 +60,11 @@ async fn brutal_shutdown_kills_immediately_without_an_error(bench: Bench) {
 
 async fn child_that_ignores_its_stop_is_killed_at_the_timeout(bench: Bench) {
     let child = bench.scripted("a", OnStop::Ignore);
-    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
+    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
     let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.terminate_child("a").await, Ok(()));
-    let took = bench.now().since(started_at);
-    assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
+    bench.assert_elapsed(started_at, 3 * SECOND);
     bench.assert_log(top.id(), mark, &["exit a: killed"]).await;
     assert_eq!(errors(&bench, mark), 1);
     assert_eq!(bench.summary(mark), ".a ka -a");
@@ -97,7 +74,7 @@ async fn child_that_ignores_its_stop_is_killed_at_the_timeout(bench: Bench) {
 
 async fn child_that_stops_within_the_timeout_is_not_killed(bench: Bench) {
     let child = bench.scripted("a", OnStop::ExitAfter(3 * SECOND - STEP));
-    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
+    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Timeout(3 * SECOND)));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     assert_eq!(top.terminate_child("a").await, Ok(()));
@@ -109,12 +86,11 @@ async fn child_that_stops_within_the_timeout_is_not_killed(bench: Bench) {
 
 async fn infinite_shutdown_waits_for_the_child(bench: Bench) {
     let child = bench.scripted("a", OnStop::ExitAfter(LONG));
-    let spec = supervisor_of(child.shutdown(ShutdownPolicy::Infinite));
+    let spec = one_for_one().child(child.shutdown(ShutdownPolicy::Infinite));
     let top = bench.supervise(spec).await;
     let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    let took = bench.now().since(started_at);
-    assert!(took >= LONG && took < LONG + STEP, "{took:?}");
+    bench.assert_elapsed(started_at, LONG);
     bench
         .assert_log(top.id(), mark, &["exit a: shutdown"])
         .await;
@@ -140,9 +116,8 @@ async fn dynamic_children_stop_concurrently(bench: Bench) {
 
     let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
-    let took = bench.now().since(started_at);
     // The longest takes five seconds; one after the other they would take 17.
-    assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
+    bench.assert_elapsed(started_at, 5 * SECOND);
     assert_eq!(bench.node().process_count(), 0);
     let summary = bench.summary(mark);
     assert!(
@@ -167,7 +142,7 @@ fn own_exits() -> [Command; 3] {
 }
 
 async fn exit_racing_with_a_stop_is_observed_once(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).intensity(100, LONG);
+    let spec = one_for_one().intensity(100, LONG);
     let top = bench.supervise(spec).await;
     for command in own_exits() {
         for restart in [Restart::Permanent, Restart::Temporary] {
@@ -204,8 +179,7 @@ async fn dynamic_exit_racing_with_a_stop_is_observed_once(bench: Bench) {
         for name in ["a", "b", "c"] {
             bench.command(name, command.clone());
         }
-        let stopped = top.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         for process in processes {
             assert_eq!(times_observed(&bench, process), 1);
         }
@@ -222,7 +196,7 @@ async fn unclean_dynamic_stop_is_reported_and_siblings_still_stop(bench: Bench) 
         ("a", OnStop::Exit),
         ("b", OnStop::ExitWith(ExitReason::failed("no"))),
         ("c", OnStop::ExitAfter(SECOND)),
-        ("d", OnStop::ExitWith(ExitReason::Panic("boom".into()))),
+        ("d", OnStop::ExitWith(panicked("boom"))),
     ] {
         let started = top.start_child(bench.scripted(name, on_stop)).await;
         let StartedChild { process, .. } = started.unwrap();
@@ -255,7 +229,9 @@ async fn child_that_unlinked_itself_is_still_stopped(bench: Bench) {
             context.exit_requested().await
         }
     });
-    let top = bench.supervise(supervisor_of(child.trap_exit(true))).await;
+    let top = bench
+        .supervise(one_for_one().child(child.trap_exit(true)))
+        .await;
     bench.settle().await;
     let (mark, started_at) = (bench.mark(), bench.now());
     assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));

@@ -1,12 +1,12 @@
 //! Significant children, and supervisors that shut down with them.
 
-use steadfast::event::{Event, SupervisionEvent};
+use steadfast::event::SupervisionEvent;
 use steadfast::process::ExitReason;
 use steadfast::supervision::{
     AutoShutdown, ChildSpec, Restart, Strategy, SupervisorRef, SupervisorSpec,
 };
 
-use crate::conformance::harness::{Bench, Command, LONG, Mark, STOP_LIMIT, cases};
+use crate::conformance::harness::{Bench, Command, LONG, Mark, STOP_LIMIT, STRATEGIES, cases};
 
 cases! {
     any_significant_shuts_down_on_a_normal_transient_exit,
@@ -18,12 +18,6 @@ cases! {
     terminating_a_significant_child_causes_no_shutdown,
     group_restart_of_a_significant_child_causes_no_shutdown,
 }
-
-const STRATEGIES: [Strategy; 3] = [
-    Strategy::OneForOne,
-    Strategy::OneForAll,
-    Strategy::RestForOne,
-];
 
 fn significant(bench: &Bench, name: &'static str, restart: Restart) -> ChildSpec {
     bench.worker(name).restart(restart).significant(true)
@@ -47,8 +41,7 @@ fn with_significant_children(
 
 /// Asserts that the supervisor stopped its children and shut down automatically.
 async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, expected: &[&str]) {
-    let reason = bench.exit_of(top.id()).await;
-    assert_eq!(reason, ExitReason::SHUTDOWN);
+    assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     bench.assert_log(top.id(), mark, expected).await;
     assert_eq!(auto_shutdowns(bench, mark), 1);
     let summary = bench.summary(mark);
@@ -62,11 +55,8 @@ async fn assert_auto_shutdown(bench: &Bench, top: &SupervisorRef, mark: Mark, ex
 
 /// Counts the automatic shutdowns since `mark`.
 fn auto_shutdowns(bench: &Bench, mark: Mark) -> usize {
-    bench.count(mark, |event| {
-        matches!(
-            event,
-            Event::Supervision(SupervisionEvent::AutoShutdown { .. })
-        )
+    bench.count_supervision(mark, |event| {
+        matches!(event, SupervisionEvent::AutoShutdown { .. })
     })
 }
 
@@ -95,12 +85,8 @@ fn abnormal_exits() -> [(Command, &'static str); 2] {
 async fn any_significant_shuts_down_on_a_normal_transient_exit(bench: Bench) {
     for strategy in STRATEGIES {
         for (command, exit) in normal_exits() {
-            let spec = with_significant_children(
-                &bench,
-                strategy,
-                AutoShutdown::AnySignificant,
-                Restart::Transient,
-            );
+            let any = AutoShutdown::AnySignificant;
+            let spec = with_significant_children(&bench, strategy, any, Restart::Transient);
             let top = bench.supervise(spec).await;
             let mark = bench.mark();
             bench.command("s1", command);
@@ -159,7 +145,7 @@ async fn any_significant_ignores_insignificant_children(bench: Bench) {
     let mark = bench.mark();
     bench.command("x", Command::Exit(ExitReason::Normal));
     bench.settle().await;
-    bench.command("y", Command::Panic("boom"));
+    bench.crash("y");
     bench
         .assert_log(top.id(), mark, &["exit x: normal", "exit y: panic: boom"])
         .await;
@@ -222,8 +208,7 @@ async fn terminating_a_significant_child_causes_no_shutdown(bench: Bench) {
                 let expected = ["exit s1: shutdown", "exit s2: shutdown"];
                 bench.assert_log(top.id(), mark, &expected).await;
                 assert_eq!(auto_shutdowns(&bench, mark), 0);
-                let stopped = top.stop(STOP_LIMIT).await;
-                assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+                assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
             }
         }
     }
@@ -236,7 +221,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
                 let spec = with_significant_children(&bench, strategy, auto_shutdown, restart);
                 let top = bench.supervise(spec).await;
                 let mark = bench.mark();
-                bench.command("first", Command::Panic("boom"));
+                bench.crash("first");
                 let mut expected = vec![
                     "exit first: panic: boom",
                     "exit last: shutdown",
@@ -251,8 +236,7 @@ async fn group_restart_of_a_significant_child_causes_no_shutdown(bench: Bench) {
                 expected.push("start last");
                 bench.assert_log(top.id(), mark, &expected).await;
                 assert_eq!(auto_shutdowns(&bench, mark), 0);
-                let stopped = top.stop(STOP_LIMIT).await;
-                assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+                assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
             }
         }
     }

@@ -8,7 +8,7 @@ use steadfast::supervision::{
     ShutdownPolicy, SpecError, StartChildError, StartError, Strategy, Supervisor, SupervisorSpec,
 };
 
-use crate::conformance::harness::{Bench, LONG_BACKOFF, Mark, cases};
+use crate::conformance::harness::{Bench, LONG_BACKOFF, Mark, cases, one_for_one};
 
 cases! {
     spec_defaults_match_otp,
@@ -25,7 +25,7 @@ async fn spec_defaults_match_otp(_bench: Bench) {
     assert_eq!(worker.shutdown_policy(), five_seconds);
     assert!(!worker.is_significant());
 
-    let nested: SupervisorSpec = SupervisorSpec::new(Strategy::OneForOne);
+    let nested = one_for_one();
     for supervisor in [
         ChildSpec::supervisor("b", nested),
         ChildSpec::dynamic_supervisor("c", DynamicSupervisorSpec::new()),
@@ -46,7 +46,7 @@ async fn spec_defaults_match_otp(_bench: Bench) {
 /// Returns specs with one error each, and that error. Each begins with a valid child, which
 /// must not be started.
 fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
-    let spec = || SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
+    let spec = || one_for_one().child(bench.worker("good"));
     let any = || spec().auto_shutdown(AutoShutdown::AnySignificant);
     let too_many = RestartLimit::INTENSITY_MAX + 1;
     let significant = |restart| bench.worker("s").restart(restart).significant(true);
@@ -95,10 +95,10 @@ fn invalid_specs(bench: &Bench) -> Vec<(SupervisorSpec, SpecError)> {
             SpecError::SignificantPermanent { child: "s".into() },
         ),
         (
-            spec().child(bench.worker("b").peers(["nobody"])),
+            spec().child(bench.worker("b").peers(["unknown"])),
             SpecError::UnknownPeer {
                 child: "b".into(),
-                peer: "nobody".into(),
+                peer: "unknown".into(),
             },
         ),
     ]
@@ -117,7 +117,7 @@ async fn invalid_spec_is_rejected_and_starts_nothing(bench: Bench) {
 
 async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {
     for (inner, error) in invalid_specs(&bench) {
-        let outer = SupervisorSpec::new(Strategy::OneForOne)
+        let outer = one_for_one()
             .child(bench.worker("first"))
             .child(ChildSpec::supervisor("inner", inner));
         let nested = SpecError::Nested {
@@ -132,7 +132,7 @@ async fn invalid_nested_spec_fails_the_outer_start(bench: Bench) {
 }
 
 async fn invalid_child_is_rejected_and_siblings_keep_running(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("good"));
+    let spec = one_for_one().child(bench.worker("good"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     let rejected = top.start_child(bench.worker("")).await.err();
@@ -143,11 +143,6 @@ async fn invalid_child_is_rejected_and_siblings_keep_running(bench: Bench) {
     let under_never = SpecError::SignificantUnderNever { child: "s".into() };
     assert_eq!(rejected, Some(StartChildError::Invalid(under_never)));
     bench.assert_log(top.id(), mark, &[]).await;
-    let added = |event: &Event| {
-        let Event::Supervision(event) = event else {
-            return false;
-        };
-        matches!(event, SupervisionEvent::ChildAdded { .. })
-    };
-    assert_eq!(bench.count(mark, added), 0);
+    let added = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildAdded { .. });
+    assert_eq!(bench.count_supervision(mark, added), 0);
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use steadfast::process::{Context, ExitReason};
 use steadfast::supervision::{
     ChildSpec, ChildStatus, DeleteChildError, DynamicSupervisorSpec, Restart, RestartChildError,
-    StartChildError, StartedChild, Strategy, SupervisorCallError, SupervisorRef, SupervisorSpec,
-    TerminateChildError, WhichChildError,
+    StartChildError, StartedChild, SupervisorCallError, SupervisorRef, TerminateChildError,
+    WhichChildError,
 };
 
 use crate::conformance::harness::{
-    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog, cases,
+    Bench, Command, LONG, LONG_BACKOFF, Mark, OnStart, STOP_LIMIT, SharedLog, cases, one_for_one,
+    panicked, process_of,
 };
 
 cases! {
@@ -51,15 +52,11 @@ fn number(started: &StartedChild) -> Option<u64> {
     info.downcast::<u64>().map(|number| *number)
 }
 
-fn empty() -> SupervisorSpec {
-    SupervisorSpec::new(Strategy::OneForOne)
-}
-
 async fn ignored_start_keeps_a_permanent_or_transient_spec(bench: Bench) {
     for name in ["a", "b", "d"] {
         bench.script_starts(name, [OnStart::Ignore]);
     }
-    let spec = empty()
+    let spec = one_for_one()
         .child(bench.worker("a"))
         .child(bench.worker("b").restart(Restart::Transient))
         .child(bench.worker("c"));
@@ -91,7 +88,7 @@ async fn ignored_start_removes_a_temporary_spec(bench: Bench) {
     bench.script_starts("a", [OnStart::Ignore]);
     bench.script_starts("b", [OnStart::Ignore]);
     let temporary = |name| bench.worker(name).restart(Restart::Temporary);
-    let top = bench.supervise(empty().child(temporary("a"))).await;
+    let top = bench.supervise(one_for_one().child(temporary("a"))).await;
     assert_eq!(status(&top, "a").await, None);
     let rejected = top.start_child(temporary("b")).await.err();
     assert_eq!(rejected, Some(StartChildError::Ignored));
@@ -111,8 +108,7 @@ async fn ignored_start_removes_a_dynamic_child(bench: Bench) {
     let count = top.count_children().await.unwrap();
     assert_eq!(count.specs, 0);
     // A later stop is clean.
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
@@ -123,16 +119,12 @@ async fn start_info_is_returned_to_the_caller(bench: Bench) {
         OnStart::ReadyWith(3),
     ];
     bench.script_starts("a", numbers);
-    let top = bench.supervise(empty()).await;
+    let top = bench.supervise(one_for_one()).await;
     let started = top.start_child(bench.worker("a")).await;
     assert_eq!(started.ok().as_ref().and_then(number), Some(1));
 
     // The start info does not affect an automatic restart.
-    let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
-    bench
-        .assert_log(top.id(), mark, &["exit a: panic: boom", "start a"])
-        .await;
+    bench.assert_crash(&top, "a", &["start a"]).await;
 
     assert_eq!(top.terminate_child("a").await, Ok(()));
     let started = top.restart_child("a").await;
@@ -145,12 +137,12 @@ async fn start_info_is_returned_to_the_caller(bench: Bench) {
 }
 
 async fn failed_start_leaves_no_spec(bench: Bench) {
-    let top = bench.supervise(empty()).await;
+    let top = bench.supervise(one_for_one()).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     let late = ExitReason::failed("the start was not acknowledged in time");
     for (on_start, reason) in [
         (OnStart::Fail("no"), ExitReason::failed("no")),
-        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
+        (OnStart::Panic("boom"), panicked("boom")),
         (OnStart::Return, ExitReason::Normal),
         (OnStart::Hang, late),
     ] {
@@ -169,14 +161,16 @@ async fn failed_start_leaves_no_spec(bench: Bench) {
 }
 
 async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
-    let top = bench.supervise(empty().child(bench.worker("a"))).await;
+    let top = bench
+        .supervise(one_for_one().child(bench.worker("a")))
+        .await;
     assert_eq!(top.terminate_child("a").await, Ok(()));
     bench.script_starts("a", [OnStart::Ignore]);
     let ignored = top.restart_child("a").await.err();
     assert_eq!(ignored, Some(RestartChildError::Ignored));
     for (on_start, reason) in [
         (OnStart::Fail("no"), ExitReason::failed("no")),
-        (OnStart::Panic("boom"), ExitReason::Panic("boom".into())),
+        (OnStart::Panic("boom"), panicked("boom")),
     ] {
         bench.script_starts("a", [on_start]);
         let rejected = top.restart_child("a").await.err();
@@ -189,8 +183,10 @@ async fn failed_manual_restart_keeps_the_spec(bench: Bench) {
 }
 
 async fn duplicate_child_id_is_rejected(bench: Bench) {
-    let top = bench.supervise(empty().child(bench.worker("a"))).await;
-    let running = top.which_child("a").await.unwrap().process.unwrap();
+    let top = bench
+        .supervise(one_for_one().child(bench.worker("a")))
+        .await;
+    let running = process_of(&top, "a").await;
     let mark = bench.mark();
     let rejected = top.start_child(bench.worker("a")).await.err();
     assert_eq!(rejected, Some(StartChildError::AlreadyStarted(running)));
@@ -207,7 +203,7 @@ async fn duplicate_child_id_is_rejected(bench: Bench) {
 }
 
 async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
-    let spec = empty()
+    let spec = one_for_one()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
         .child(bench.worker("t").restart(Restart::Temporary));
@@ -218,9 +214,9 @@ async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
     assert_eq!(error(top.restart_child("a").await), running);
     assert_eq!(error(top.restart_child("t").await), running);
     let unknown = Some(RestartChildError::NotFound);
-    assert_eq!(error(top.restart_child("nobody").await), unknown);
+    assert_eq!(error(top.restart_child("unknown").await), unknown);
 
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     let restarting = Some(RestartChildError::Restarting);
     assert_eq!(error(top.restart_child("a").await), restarting);
@@ -233,7 +229,7 @@ async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
     // Deleting fails for the same reasons.
     let deleted = top.delete_child("a").await;
     assert_eq!(deleted, Err(DeleteChildError::Restarting));
-    for child in ["nobody", "t"] {
+    for child in ["unknown", "t"] {
         assert_eq!(
             top.delete_child(child).await,
             Err(DeleteChildError::NotFound)
@@ -245,7 +241,7 @@ async fn restart_and_delete_errors_reflect_the_child_state(bench: Bench) {
 }
 
 async fn terminate_child_is_idempotent(bench: Bench) {
-    let spec = empty()
+    let spec = one_for_one()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a"))
         .child(bench.worker("b"))
@@ -261,7 +257,7 @@ async fn terminate_child_is_idempotent(bench: Bench) {
         .await;
 
     // A child that is terminated while restarting stays stopped.
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     bench.settle().await;
     assert_eq!(status(&top, "b").await, Some(ChildStatus::Restarting));
     let mark = bench.mark();
@@ -282,7 +278,7 @@ async fn restarting_dynamic_child_can_be_terminated(bench: Bench) {
     let a = top.start_child(bench.worker("a")).await.unwrap();
     let b = top.start_child(bench.worker("b")).await.unwrap();
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.settle().await;
     // It is identified by its previous process.
     assert_eq!(top.terminate_child(a.process).await, Ok(()));
@@ -304,7 +300,7 @@ async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
     let supervisor = Arc::new(OnceLock::<SupervisorRef>::new());
     let writer = SharedLog::default();
     let (shared_supervisor, results) = (supervisor.clone(), writer.clone());
-    let caller = ChildSpec::worker("asks", move |context: Context| {
+    let caller = ChildSpec::worker("caller", move |context: Context| {
         let (supervisor, results) = (shared_supervisor.clone(), results.clone());
         async move {
             let idle = |id| ChildSpec::worker(id, |_context| std::future::pending::<()>());
@@ -319,10 +315,10 @@ async fn call_from_an_awaited_child_fails_with_would_deadlock(bench: Bench) {
         }
     });
     let caller = caller.acknowledged(LONG).trap_exit(true);
-    let top = bench.supervise(empty().child(caller)).await;
+    let top = bench.supervise(one_for_one().child(caller)).await;
     assert!(supervisor.set(top.clone()).is_ok());
     let started_at = bench.now();
-    assert_eq!(top.restart_group("asks").await, Ok(()));
+    assert_eq!(top.restart_group("caller").await, Ok(()));
     bench.settle().await;
     assert!(bench.now().since(started_at) < Duration::from_secs(1));
     let rejected = Some(StartChildError::Call(SupervisorCallError::WouldDeadlock));

@@ -2,7 +2,7 @@
 
 use steadfast::supervision::{Strategy, SupervisorSpec};
 
-use crate::conformance::harness::{Bench, Command, LONG, Mark, OnStart, cases, cases_on_threads};
+use crate::conformance::harness::{Bench, LONG, Mark, OnStart, cases, cases_on_threads};
 
 cases! {
     one_for_one_restarts_only_the_failed_child,
@@ -34,11 +34,7 @@ async fn one_for_one_restarts_only_the_failed_child(bench: Bench) {
         .await;
     let starts = ["start a", "start b", "start c"];
     bench.assert_log(top.id(), Mark::default(), &starts).await;
-    let mark = bench.mark();
-    bench.command("b", Command::Panic("boom"));
-    bench
-        .assert_log(top.id(), mark, &["exit b: panic: boom", "start b"])
-        .await;
+    let mark = bench.assert_crash(&top, "b", &["start b"]).await;
     assert_eq!(bench.summary(mark), "!b ~b +b");
 }
 
@@ -48,7 +44,7 @@ async fn one_for_all_stops_in_reverse_and_starts_in_order(bench: Bench) {
         .await;
     for (failed, others) in [("a", ["c", "b"]), ("b", ["c", "a"]), ("c", ["b", "a"])] {
         let mark = bench.mark();
-        bench.command(failed, Command::Panic("boom"));
+        bench.crash(failed);
         let exit = format!("exit {failed}: panic: boom");
         let [last, first] = others.map(|other| format!("exit {other}: shutdown"));
         let expected = [&exit, &last, &first, "start a", "start b", "start c"];
@@ -65,7 +61,7 @@ async fn one_for_all_restarts_every_child_after_a_failed_start(bench: Bench) {
         .await;
     let mark = bench.mark();
     bench.script_starts("b", [OnStart::Fail("no"), OnStart::Panic("no!")]);
-    bench.command("c", Command::Panic("boom"));
+    bench.crash("c");
     let expected = [
         "exit c: panic: boom",
         "exit b: shutdown",
@@ -92,7 +88,7 @@ async fn rest_for_one_restarts_only_later_children(bench: Bench) {
     let spec = three_workers(&bench, Strategy::RestForOne).child(bench.worker("d"));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     let expected = [
         "exit b: panic: boom",
         "exit d: shutdown",
@@ -103,11 +99,7 @@ async fn rest_for_one_restarts_only_later_children(bench: Bench) {
     ];
     bench.assert_log(top.id(), mark, &expected).await;
     assert_eq!(bench.summary(mark), "!b ~b .d -d .c -c +b +c +d");
-    let mark = bench.mark();
-    bench.command("d", Command::Panic("boom"));
-    bench
-        .assert_log(top.id(), mark, &["exit d: panic: boom", "start d"])
-        .await;
+    bench.assert_crash(&top, "d", &["start d"]).await;
 }
 
 async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) {
@@ -115,7 +107,7 @@ async fn rest_for_one_keeps_earlier_children_after_a_failed_start(bench: Bench) 
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
     bench.script_starts("c", [OnStart::Fail("no"), OnStart::Panic("no!")]);
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     let expected = [
         "exit b: panic: boom",
         "exit d: shutdown",

@@ -1,8 +1,6 @@
 //! Termination of whole trees (graceful, forced and automatic), and the operations rejected
 //! during it.
 
-use std::time::Duration;
-
 use steadfast::event::SupervisionEvent;
 use steadfast::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, SpawnError};
 use steadfast::runtime::Clock as _;
@@ -15,8 +13,8 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, OnStop, STOP_LIMIT, SharedLog,
-    cases,
+    Bench, Command, JournalEntry, LONG, LONG_BACKOFF, Mark, OnStart, OnStop, SECOND, STEP,
+    STOP_LIMIT, SharedLog, cases, one_for_one,
 };
 
 cases! {
@@ -36,10 +34,6 @@ cases! {
     mailbox_closes_when_its_last_address_is_dropped,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
-
 /// Starts a tree with every kind of descendant, each slow to stop.
 async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
     let slow = OnStop::ExitAfter(SECOND);
@@ -48,7 +42,7 @@ async fn start_tree(bench: &Bench) -> (SupervisorRef, TaskSupervisorRef) {
         .child(bench.scripted("b", slow.clone()))
         .child(ChildSpec::supervisor("deeper", deep));
     let (tasks, started) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .child(bench.scripted("a", slow.clone()))
         .child(ChildSpec::supervisor("inner", inner))
         .child(ChildSpec::dynamic_supervisor(
@@ -116,19 +110,17 @@ async fn terminating_a_nested_supervisor_stops_only_its_subtree(bench: Bench) {
 
 async fn stop_timeout_kills_all_descendants(bench: Bench) {
     let unresponsive = bench.scripted("b", OnStop::Ignore);
-    let inner = SupervisorSpec::new(Strategy::OneForOne)
+    let inner = one_for_one()
         .child(bench.worker("a"))
         .child(unresponsive.shutdown(ShutdownPolicy::Infinite));
-    let spec =
-        SupervisorSpec::new(Strategy::OneForOne).child(ChildSpec::supervisor("inner", inner));
+    let spec = one_for_one().child(ChildSpec::supervisor("inner", inner));
     let top = bench.supervise(spec).await;
     let started_at = bench.now();
     let stopped = top.stop(5 * SECOND).await;
     assert_eq!(bench.node().process_count(), 0);
     let limit = 5 * SECOND;
     assert_eq!(stopped, Err(StopError::Killed { limit }));
-    let took = bench.now().since(started_at);
-    assert!(took >= limit && took < limit + STEP, "{took:?}");
+    bench.assert_elapsed(started_at, limit);
     assert_eq!(top.stop(STOP_LIMIT).await, Err(StopError::Gone));
 }
 
@@ -209,9 +201,7 @@ fn spawns(bench: &Bench, mark: Mark) -> usize {
 
 async fn stopping_supervisor_rejects_changes(bench: Bench) {
     let slow = bench.scripted("slow", OnStop::ExitAfter(2 * SECOND));
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
-        .child(bench.worker("stopped"))
-        .child(slow);
+    let spec = one_for_one().child(bench.worker("stopped")).child(slow);
     let top = bench.supervise(spec).await;
     assert_eq!(top.terminate_child("stopped").await, Ok(()));
     bench.node().exit(top.id(), &ExitReason::SHUTDOWN);
@@ -255,7 +245,7 @@ async fn stopping_dynamic_supervisor_rejects_changes(bench: Bench) {
 }
 
 async fn stop_cancels_a_start_in_progress(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker("a"));
+    let spec = one_for_one().child(bench.worker("a"));
     let fixed = bench.supervise(spec).await;
     let dynamic = bench.supervise_dynamic(DynamicSupervisorSpec::new()).await;
     bench.script_starts("hung", [OnStart::Hang, OnStart::Hang]);
@@ -274,10 +264,8 @@ async fn stop_cancels_a_start_in_progress(bench: Bench) {
     bench.settle().await;
 
     let started_at = bench.now();
-    let stopped = fixed.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
-    let stopped = dynamic.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(fixed.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(dynamic.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert!(bench.now().since(started_at) < STEP);
     bench.settle().await;
     let cancelled = Some(StartChildError::Call(SupervisorCallError::Stopping));
@@ -334,19 +322,17 @@ async fn stopping_node_rejects_processes(bench: Bench) {
 }
 
 async fn stop_when_all_ended_stops_an_empty_supervisor(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne).stop_when_all_ended();
+    let spec = one_for_one().stop_when_all_ended();
     let top = bench.supervise(spec).await;
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
     // A supervisor with default settings keeps running.
-    let stays = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne))
-        .await;
+    let stays = bench.supervise(one_for_one()).await;
     bench.sleep(LONG).await;
     assert!(bench.node().is_alive(stays.id()));
 }
 
 async fn stop_when_all_ended_stops_after_the_last_child(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .stop_when_all_ended()
         .child(bench.worker("a").restart(Restart::Transient))
         .child(bench.worker("b").restart(Restart::Temporary))
@@ -358,18 +344,18 @@ async fn stop_when_all_ended_stops_after_the_last_child(bench: Bench) {
     assert_eq!(top.terminate_child("c").await, Ok(()));
     bench.settle().await;
     assert!(bench.node().is_alive(top.id()));
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
 async fn stop_when_all_ended_waits_for_a_restarting_child(bench: Bench) {
-    let spec = SupervisorSpec::new(Strategy::OneForOne)
+    let spec = one_for_one()
         .stop_when_all_ended()
         .backoff(LONG_BACKOFF)
         .child(bench.worker("a").restart(Restart::Transient));
     let top = bench.supervise(spec).await;
     let mark = bench.mark();
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("a");
     bench.sleep(LONG / 2).await;
     assert!(bench.node().is_alive(top.id()));
     bench.sleep(LONG).await;

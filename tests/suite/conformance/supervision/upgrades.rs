@@ -11,7 +11,7 @@ use steadfast::supervision::{
 };
 
 use crate::conformance::harness::{
-    Bench, Command, JournalEntry, LONG, Mark, OnStop, STOP_LIMIT, cases,
+    Bench, Command, LONG, Mark, OnStop, SECOND, STOP_LIMIT, cases, one_for_one,
 };
 
 cases! {
@@ -29,30 +29,18 @@ cases! {
     auto_shutdown_never_is_rejected_with_significant_children,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-
 fn three_workers(bench: &Bench) -> SupervisorSpec {
-    SupervisorSpec::new(Strategy::OneForOne)
+    one_for_one()
         .intensity(10, LONG)
         .child(bench.worker("a"))
         .child(bench.worker("b"))
         .child(bench.worker("c"))
 }
 
-/// Crashes `b` and asserts the supervisor's reaction.
-async fn assert_crash_of_b(bench: &Bench, top: &SupervisorRef, expected: &[&str]) {
-    let mark = bench.mark();
-    bench.command("b", Command::Panic("boom"));
-    bench.assert_log(top.id(), mark, expected).await;
-}
-
-/// Counts the settings events since `mark`.
+/// Counts the reconfigurations since `mark`.
 fn reconfigurations(bench: &Bench, mark: Mark) -> usize {
-    bench.since(mark, |entries| {
-        let events = entries.iter().filter_map(JournalEntry::supervision);
-        events
-            .filter(|event| matches!(event, SupervisionEvent::SupervisorReconfigured { .. }))
-            .count()
+    bench.count_supervision(mark, |event| {
+        matches!(event, SupervisionEvent::SupervisorReconfigured { .. })
     })
 }
 
@@ -64,7 +52,7 @@ async fn processes(top: &SupervisorRef) -> Vec<Option<ProcessId>> {
 
 async fn new_strategy_applies_to_later_failures(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
-    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    bench.assert_crash(&top, "b", &["start b"]).await;
     let before = processes(&top).await;
 
     let mut flags = three_workers(&bench).flags();
@@ -74,37 +62,31 @@ async fn new_strategy_applies_to_later_failures(bench: Bench) {
     assert_eq!(reconfigurations(&bench, mark), 1);
     assert_eq!(processes(&top).await, before);
     let all = [
-        "exit b: panic: boom",
         "exit c: shutdown",
         "exit a: shutdown",
         "start a",
         "start b",
         "start c",
     ];
-    assert_crash_of_b(&bench, &top, &all).await;
+    bench.assert_crash(&top, "b", &all).await;
 
     let rest = three_workers(&bench).flags();
     let spec = SupervisorSpec::new(Strategy::RestForOne).intensity(10, rest.limit.period);
     assert_eq!(top.upgrade(spec).await, Ok(()));
-    let rest = [
-        "exit b: panic: boom",
-        "exit c: shutdown",
-        "start b",
-        "start c",
-    ];
-    assert_crash_of_b(&bench, &top, &rest).await;
+    let rest = ["exit c: shutdown", "start b", "start c"];
+    bench.assert_crash(&top, "b", &rest).await;
 }
 
 async fn new_intensity_counts_earlier_restarts(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
     for _ in 0..3 {
-        assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+        bench.assert_crash(&top, "b", &["start b"]).await;
     }
     let mut flags = three_workers(&bench).flags();
     flags.limit.intensity = 4;
     assert_eq!(top.reconfigure(flags).await, Ok(()));
-    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
-    bench.command("b", Command::Panic("boom"));
+    bench.assert_crash(&top, "b", &["start b"]).await;
+    bench.crash("b");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
@@ -112,7 +94,7 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
     let before = processes(&top).await;
     let slow = bench.scripted("c", OnStop::ExitAfter(3 * SECOND));
-    let upgrade = SupervisorSpec::new(Strategy::OneForOne)
+    let upgrade = one_for_one()
         .intensity(10, LONG)
         .child(bench.worker("b").restart(Restart::Temporary))
         .child(slow.shutdown(ShutdownPolicy::Infinite));
@@ -121,15 +103,15 @@ async fn upgraded_child_specs_apply_to_later_exits_and_stops(bench: Bench) {
     assert_eq!(processes(&top).await, before);
 
     let mark = bench.mark();
-    bench.command("b", Command::Panic("boom"));
-    bench.command("a", Command::Panic("boom"));
+    bench.crash("b");
+    bench.crash("a");
     bench.settle().await;
     let children = top.which_children().await.unwrap();
     let ids: Vec<_> = children.iter().map(|child| child.id.to_string()).collect();
-    assert_eq!(ids, ["c".to_owned(), "a".to_owned()]);
+    assert_eq!(ids, ["c", "a"]);
 
     // The new spec of `c` applies from its next start.
-    bench.command("c", Command::Panic("boom"));
+    bench.crash("c");
     bench.settle().await;
     let started_at = bench.now();
     assert_eq!(top.terminate_child("c").await, Ok(()));
@@ -156,7 +138,6 @@ async fn upgrade_adds_children_without_starting_them(bench: Bench) {
     assert_eq!(processes(&top).await, expected);
     // From now on it belongs to the group.
     let expected_log = [
-        "exit b: panic: boom",
         "exit c: shutdown",
         "exit a: shutdown",
         "start a",
@@ -164,7 +145,7 @@ async fn upgrade_adds_children_without_starting_them(bench: Bench) {
         "start c",
         "start d",
     ];
-    assert_crash_of_b(&bench, &top, &expected_log).await;
+    bench.assert_crash(&top, "b", &expected_log).await;
 }
 
 /// Asserts that the supervisor's processes and strategy are unchanged.
@@ -184,7 +165,7 @@ async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
     let (mark, before) = (bench.mark(), processes(&top).await);
     let good = SupervisorFlags {
         strategy: Strategy::OneForAll,
-        ..any(&bench).flags()
+        ..three_workers(&bench).flags()
     };
     let limit = |intensity, period| RestartLimit { intensity, period };
     let wrong_backoff = Backoff {
@@ -228,26 +209,26 @@ async fn invalid_flags_are_rejected_without_effect(bench: Bench) {
         assert_eq!(rejected, Err(error.into()));
     }
     assert_unchanged(&bench, &top, mark, &before).await;
-    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    bench.assert_crash(&top, "b", &["start b"]).await;
 }
 
 async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) {
     let top = bench.supervise(three_workers(&bench)).await;
     let (mark, before) = (bench.mark(), processes(&top).await);
-    let inner = SupervisorSpec::new(Strategy::OneForOne).child(bench.worker(""));
+    let inner = one_for_one().child(bench.worker(""));
     let nested = SpecError::Nested {
         child: "d".into(),
         source: Box::new(SpecError::MissingId),
     };
     let unknown_peer = SpecError::UnknownPeer {
         child: "d".into(),
-        peer: "nobody".into(),
+        peer: "unknown".into(),
     };
     let duplicate = SpecError::DuplicateId { child: "d".into() };
     let bad = [
         (vec![bench.worker("")], SpecError::MissingId),
         (vec![bench.worker("d"), bench.worker("d")], duplicate),
-        (vec![bench.worker("d").peers(["nobody"])], unknown_peer),
+        (vec![bench.worker("d").peers(["unknown"])], unknown_peer),
         (vec![ChildSpec::supervisor("d", inner)], nested),
     ];
     for (children, error) in bad {
@@ -261,7 +242,7 @@ async fn upgrade_with_an_invalid_child_is_rejected_without_effect(bench: Bench) 
         assert_eq!(rejected, Err(error.into()));
     }
     assert_unchanged(&bench, &top, mark, &before).await;
-    assert_crash_of_b(&bench, &top, &["exit b: panic: boom", "start b"]).await;
+    bench.assert_crash(&top, "b", &["start b"]).await;
 }
 
 async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
@@ -287,7 +268,7 @@ async fn dynamic_supervisor_applies_new_flags(bench: Bench) {
     assert_eq!(count.active, 4);
     let full = top.start_child(bench.worker("c")).await.err();
     assert_eq!(full, Some(StartChildError::MaxChildren { limit: 2 }));
-    bench.command("b", Command::Panic("boom"));
+    bench.crash("b");
     assert_eq!(bench.exit_of(top.id()).await, ExitReason::SHUTDOWN);
 }
 
@@ -297,7 +278,7 @@ fn significant(bench: &Bench, name: &'static str) -> ChildSpec {
 }
 
 fn with_significant_children(bench: &Bench, auto_shutdown: AutoShutdown) -> SupervisorSpec {
-    SupervisorSpec::new(Strategy::OneForOne)
+    one_for_one()
         .auto_shutdown(auto_shutdown)
         .child(significant(bench, "s1"))
         .child(significant(bench, "s2"))
@@ -329,14 +310,14 @@ async fn set_auto_shutdown(
 async fn enabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
     for auto_shutdown in [AutoShutdown::AnySignificant, AutoShutdown::AllSignificant] {
         let transient = |name| bench.worker(name).restart(Restart::Transient);
-        let spec = SupervisorSpec::new(Strategy::OneForOne)
+        let spec = one_for_one()
             .child(transient("s1"))
             .child(transient("s2"))
             .child(bench.worker("last"));
         let top = bench.supervise(spec).await;
         assert!(!exit_stops_supervisor(&bench, &top, "s1").await);
         // From here on `s2` is significant, and `s1`, which has ended, is too.
-        let upgrade = SupervisorSpec::new(Strategy::OneForOne)
+        let upgrade = one_for_one()
             .auto_shutdown(auto_shutdown)
             .child(significant(&bench, "s1"))
             .child(significant(&bench, "s2"));
@@ -352,7 +333,7 @@ async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
         let top = bench
             .supervise(with_significant_children(&bench, auto_shutdown))
             .await;
-        let upgrade = SupervisorSpec::new(Strategy::OneForOne)
+        let upgrade = one_for_one()
             .child(bench.worker("s1").restart(Restart::Transient))
             .child(bench.worker("s2").restart(Restart::Temporary))
             .child(bench.worker("s3").restart(Restart::Transient));
@@ -360,8 +341,7 @@ async fn disabling_auto_shutdown_applies_to_later_exits(bench: Bench) {
         for name in ["s1", "s2", "s3"] {
             assert!(!exit_stops_supervisor(&bench, &top, name).await, "{name}");
         }
-        let stopped = top.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     }
 }
 
@@ -391,7 +371,7 @@ async fn changed_significance_applies_to_later_exits(bench: Bench) {
     let top = bench
         .supervise(with_significant_children(&bench, any))
         .await;
-    let upgrade = SupervisorSpec::new(Strategy::OneForOne)
+    let upgrade = one_for_one()
         .auto_shutdown(any)
         .child(bench.worker("s1").restart(Restart::Transient))
         .child(
@@ -420,11 +400,11 @@ async fn auto_shutdown_never_is_rejected_with_significant_children(bench: Bench)
     let never = AutoShutdown::Never;
     assert_eq!(set_auto_shutdown(&top, never).await, rejected("s1"));
     // An upgrade can neither keep a significant child nor make a permanent one significant.
-    let upgrade = SupervisorSpec::new(Strategy::OneForOne)
+    let upgrade = one_for_one()
         .child(bench.worker("s1"))
         .child(bench.worker("s2"));
     assert_eq!(top.upgrade(upgrade).await, rejected("s3"));
-    let upgrade = SupervisorSpec::new(Strategy::OneForOne)
+    let upgrade = one_for_one()
         .auto_shutdown(any)
         .child(bench.worker("last").significant(true));
     let permanent = SpecError::SignificantPermanent {

@@ -4,6 +4,7 @@ mod ownership;
 mod streams;
 mod waits;
 
+use steadfast::process::Context;
 use steadfast::supervision::tasks::{TaskSupervisor, TaskSupervisorOptions, TaskSupervisorRef};
 
 use super::harness::Bench;
@@ -17,4 +18,15 @@ pub(super) fn task_supervisor(bench: &Bench) -> TaskSupervisorRef {
 
 async fn forever() {
     std::future::pending::<()>().await;
+}
+
+/// Starts a task supervisor, and runs `body` as a process that must exit normally.
+async fn run_caller<F>(bench: &Bench, body: impl FnOnce(Context, TaskSupervisorRef, Bench) -> F)
+where
+    F: Future<Output = ()> + Send + 'static,
+{
+    let tasks = task_supervisor(bench);
+    bench
+        .run_process(|context| body(context, tasks, bench.clone()))
+        .await;
 }

@@ -1,18 +1,16 @@
 //! Tasks: ownership, failure propagation and termination.
 
-use std::time::Duration;
-
 use steadfast::failure::Severity;
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec, Signal};
 use steadfast::runtime::Clock as _;
 use steadfast::supervision::tasks::{
     StreamOptions, TaskError, TaskSupervisor, TaskSupervisorOptions,
 };
-use steadfast::supervision::{Strategy, SupervisorSpec};
 
-use super::{forever, task_supervisor};
+use super::{forever, run_caller, task_supervisor};
 use crate::conformance::harness::{
-    Bench, LONG, Mark, STOP_LIMIT, SharedLog, cases, cases_on_threads,
+    Bench, LONG, Mark, SECOND, STEP, STOP_LIMIT, SharedLog, assert_matches, cases,
+    cases_on_threads, one_for_one, panicked,
 };
 
 cases! {
@@ -33,35 +31,24 @@ cases_on_threads! {
     task_sees_its_chain_of_callers,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
-
-fn boom() -> ExitReason {
-    ExitReason::Panic("boom".into())
-}
-
 async fn task_runs_under_its_supervisor_and_returns_its_value(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let journal = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let task = tasks.spawn_async(&context, "answer", |ctx| async move {
-                ctx.runtime().sleep(SECOND).await;
-                ctx.id()
-            });
-            let task = task.unwrap();
-            let (process, name) = (task.id(), task.name().to_string());
-            assert_eq!(name, "answer");
-            assert_eq!(journal.parent_of(process), tasks.id());
-            assert_eq!(tasks.tasks(), [(process, "answer#1".into())]);
-            let path = context.node().path(process).map(|path| path.to_string());
-            assert_eq!(path.as_deref(), Some("tasks/answer#1"));
-            assert_eq!(task.wait(LONG).await, Ok(process));
-            // The value is returned only after the task's process has exited.
-            assert!(!context.node().is_alive(process));
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let task = tasks.spawn_async(&context, "compute", |ctx| async move {
+            ctx.runtime().sleep(SECOND).await;
+            ctx.id()
+        });
+        let task = task.unwrap();
+        let (process, name) = (task.id(), task.name().to_string());
+        assert_eq!(name, "compute");
+        assert_eq!(bench.parent_of(process), tasks.id());
+        assert_eq!(tasks.tasks(), [(process, "compute#1".into())]);
+        let path = context.node().path(process).map(|path| path.to_string());
+        assert_eq!(path.as_deref(), Some("tasks/compute#1"));
+        assert_eq!(task.wait(LONG).await, Ok(process));
+        // The value is returned only after the task's process has exited.
+        assert!(!context.node().is_alive(process));
+    })
+    .await;
 }
 
 async fn task_is_linked_to_its_caller_until_ignored(bench: Bench) {
@@ -102,7 +89,7 @@ async fn linked_task_panic_fails_its_caller(bench: Bench) {
         let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
         let _never: Result<(), _> = task.unwrap().wait(LONG).await;
     });
-    assert_eq!(bench.exit_of(caller).await, boom());
+    assert_eq!(bench.exit_of(caller).await, panicked("boom"));
     bench.settle().await;
     // The link delivered the failure, so no incident is reported.
     assert_eq!(bench.exits(mark).len(), 2);
@@ -110,27 +97,22 @@ async fn linked_task_panic_fails_its_caller(bench: Bench) {
 }
 
 async fn linked_task_panic_signals_a_caller_that_traps_exits(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    bench
-        .run_process(|context| async move {
-            context.trap_exit(true);
-            let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
-            let task = task.unwrap();
-            let process = task.id();
-            let result: Result<(), _> = task.wait(LONG).await;
-            assert!(
-                matches!(result, Err(TaskError::Exited { .. })),
-                "{result:?}"
-            );
-            let signal = Signal::Exit {
-                from: Some(process),
-                reason: boom(),
-                linked: true,
-            };
-            assert_eq!(context.try_signal(), Some(signal));
-            assert_eq!(context.try_signal(), None);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, _| async move {
+        context.trap_exit(true);
+        let task = tasks.spawn_async(&context, "bad", |_| async { panic!("boom") });
+        let task = task.unwrap();
+        let process = task.id();
+        let result: Result<(), _> = task.wait(LONG).await;
+        assert_matches!(result, Err(TaskError::Exited { .. }));
+        let signal = Signal::Exit {
+            from: Some(process),
+            reason: panicked("boom"),
+            linked: true,
+        };
+        assert_eq!(context.try_signal(), Some(signal));
+        assert_eq!(context.try_signal(), None);
+    })
+    .await;
 }
 
 async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
@@ -148,7 +130,7 @@ async fn unlinked_task_panic_is_returned_only_to_its_caller(bench: Bench) {
             let expected = TaskError::Exited {
                 name: "bad".into(),
                 process: bad.id(),
-                reason: boom(),
+                reason: panicked("boom"),
             };
             let result: Result<(), _> = bad.wait(LONG).await;
             assert_eq!(result, Err(expected));
@@ -182,38 +164,36 @@ fn callers_of(ctx: &Context) -> Vec<ProcessId> {
 }
 
 async fn task_sees_its_chain_of_callers(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    bench
-        .run_process(|context| async move {
-            assert!(context.callers().is_empty());
-            let caller = context.id();
-            let inner = tasks.clone();
-            let task = tasks.spawn_async(&context, "outer", |ctx| async move {
-                let below = inner.spawn_async(&ctx, "inner", |ctx| async move { callers_of(&ctx) });
-                let below = below.unwrap().wait(LONG).await;
-                (ctx.id(), callers_of(&ctx), below)
-            });
-            let result = task.unwrap().wait(LONG).await;
-            let (process, outer, below) = result.unwrap();
-            assert_eq!(outer, [caller]);
-            assert_eq!(below, Ok(vec![process, caller]));
+    run_caller(&bench, |context, tasks, _| async move {
+        assert!(context.callers().is_empty());
+        let caller = context.id();
+        let inner = tasks.clone();
+        let task = tasks.spawn_async(&context, "outer", |ctx| async move {
+            let below = inner.spawn_async(&ctx, "inner", |ctx| async move { callers_of(&ctx) });
+            let below = below.unwrap().wait(LONG).await;
+            (ctx.id(), callers_of(&ctx), below)
+        });
+        let result = task.unwrap().wait(LONG).await;
+        let (process, outer, below) = result.unwrap();
+        assert_eq!(outer, [caller]);
+        assert_eq!(below, Ok(vec![process, caller]));
 
-            // Children and the tasks of a stream see their callers too.
-            let seen = SharedLog::default();
-            let writer = seen.clone();
-            let child = tasks.start_child(&context, "child", |ctx| async move {
-                writer.write(callers_of(&ctx));
-            });
-            context.node().exited(child.unwrap()).await;
-            let options = StreamOptions::new(2);
-            let work = |ctx: Context, _: u32| async move { callers_of(&ctx) };
-            let mut stream = tasks.stream(&context, 0..3, options, work).unwrap();
-            while let Some(item) = stream.next().await {
-                seen.write(item.unwrap());
-            }
-            assert_eq!(seen.take(), vec![vec![caller]; 4]);
-        })
-        .await;
+        // Children and the tasks of a stream see their callers too.
+        let seen = SharedLog::default();
+        let writer = seen.clone();
+        let child = tasks.start_child(&context, "child", |ctx| async move {
+            writer.write(callers_of(&ctx));
+        });
+        context.node().exited(child.unwrap()).await;
+        let options = StreamOptions::new(2);
+        let work = |ctx: Context, _: u32| async move { callers_of(&ctx) };
+        let mut stream = tasks.stream(&context, 0..3, options, work).unwrap();
+        while let Some(item) = stream.next().await {
+            seen.write(item.unwrap());
+        }
+        assert_eq!(seen.take(), vec![vec![caller]; 4]);
+    })
+    .await;
 }
 
 async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
@@ -224,7 +204,7 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
     let waiting = bench.start(ProcessSpec::new("caller"), |context| async move {
         for _ in 0..5 {
             // Tasks that would not stop by themselves.
-            let trapping = started.start_child(&context, "deaf", |ctx| async move {
+            let trapping = started.start_child(&context, "trapping", |ctx| async move {
                 ctx.trap_exit(true);
                 forever().await;
             });
@@ -256,9 +236,7 @@ async fn killed_supervisor_kills_all_its_tasks(bench: Bench) {
 async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
     let options = TaskSupervisorOptions::default();
     let (child, tasks) = TaskSupervisor::child_spec("tasks", options);
-    let top = bench
-        .supervise(SupervisorSpec::new(Strategy::OneForOne).child(child))
-        .await;
+    let top = bench.supervise(one_for_one().child(child)).await;
     let started = tasks.clone();
     bench
         .run_process(|context| async move {
@@ -271,8 +249,7 @@ async fn stopped_supervisor_stops_all_its_tasks(bench: Bench) {
         .await;
     assert_eq!(tasks.task_count(), 5);
     let mark = bench.mark();
-    let stopped = top.stop(STOP_LIMIT).await;
-    assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+    assert_eq!(top.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
     assert_eq!(bench.node().process_count(), 0);
     assert_eq!(bench.exits(mark).len(), 7);
     assert_eq!(bench.incidents(Mark::default()), []);

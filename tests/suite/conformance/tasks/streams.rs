@@ -11,8 +11,10 @@ use steadfast::supervision::tasks::{
     OnTimeout, StreamError, StreamOptions, StreamOptionsError, TaskError,
 };
 
-use super::{forever, task_supervisor};
-use crate::conformance::harness::{Bench, LONG, Mark, SharedLog, cases};
+use super::{forever, run_caller, task_supervisor};
+use crate::conformance::harness::{
+    Bench, LONG, Mark, SECOND, SharedLog, assert_matches, cases, panicked,
+};
 
 cases! {
     stream_respects_max_concurrency,
@@ -27,10 +29,6 @@ cases! {
     task_failure_is_yielded_or_fails_a_linked_caller,
     invalid_options_are_rejected_and_start_nothing,
 }
-
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
 
 /// Sleeps for `seconds` and returns that number.
 async fn work(ctx: Context, seconds: u32) -> u32 {
@@ -88,44 +86,37 @@ async fn stream_respects_max_concurrency(bench: Bench) {
 }
 
 async fn ordered_stream_yields_in_input_order(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let started_at = observer.now();
-            let mut stream = tasks
-                .stream(&context, [9, 1, 5, 2], options(2), work)
-                .unwrap();
-            let mut result = Vec::new();
-            while let Some(item) = stream.next().await {
-                result.push(item.unwrap());
-            }
-            assert_eq!(result, [9, 1, 5, 2]);
-            // The first task runs concurrently with the other three.
-            let took = observer.now().since(started_at);
-            assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
-            assert!(stream.next().await.is_none());
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let started_at = bench.now();
+        let mut stream = tasks
+            .stream(&context, [9, 1, 5, 2], options(2), work)
+            .unwrap();
+        let mut result = Vec::new();
+        while let Some(item) = stream.next().await {
+            result.push(item.unwrap());
+        }
+        assert_eq!(result, [9, 1, 5, 2]);
+        // The first task runs concurrently with the other three.
+        bench.assert_elapsed(started_at, 9 * SECOND);
+        assert!(stream.next().await.is_none());
+    })
+    .await;
 }
 
 async fn unordered_stream_yields_in_completion_order(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let started_at = observer.now();
-            let mut stream = tasks
-                .stream(&context, [9, 1, 5, 2], options(2).ordered(false), work)
-                .unwrap();
-            let mut result = Vec::new();
-            while let Some(item) = stream.next().await {
-                let second = observer.now().since(started_at).as_secs();
-                result.push((item.unwrap(), second));
-            }
-            assert_eq!(result, [(1, 1), (5, 6), (2, 8), (9, 9)]);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let started_at = bench.now();
+        let mut stream = tasks
+            .stream(&context, [9, 1, 5, 2], options(2).ordered(false), work)
+            .unwrap();
+        let mut result = Vec::new();
+        while let Some(item) = stream.next().await {
+            let second = bench.now().since(started_at).as_secs();
+            result.push((item.unwrap(), second));
+        }
+        assert_eq!(result, [(1, 1), (5, 6), (2, 8), (9, 9)]);
+    })
+    .await;
 }
 
 async fn buffered_results_are_bounded(bench: Bench) {
@@ -191,29 +182,27 @@ async fn crashed_consumer_stops_the_remaining_tasks(bench: Bench) {
         assert!(first.is_none(), "{first:?}");
     });
     let reason = bench.exit_of(consumer).await;
-    assert_eq!(reason, ExitReason::Panic("Some(Ok(1))".into()));
+    assert_eq!(reason, panicked("Some(Ok(1))"));
     bench.settle().await;
     assert!(count.take_one() > 0, "others were running");
     assert_eq!(tasks.task_count(), 0);
 }
 
 async fn exhausted_stream_leaves_no_task_or_signal(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    bench
-        .run_process(|context| async move {
-            context.trap_exit(true);
-            let mut stream = tasks.stream(&context, 0..5, options(2), work).unwrap();
-            while let Some(item) = stream.next().await {
-                item.unwrap();
-            }
-            assert_eq!(tasks.task_count(), 0);
-            assert_eq!(context.try_signal(), None);
-            let mut empty = tasks
-                .stream(&context, std::iter::empty(), options(2), work)
-                .unwrap();
-            assert_eq!(empty.next().await, None);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, _| async move {
+        context.trap_exit(true);
+        let mut stream = tasks.stream(&context, 0..5, options(2), work).unwrap();
+        while let Some(item) = stream.next().await {
+            item.unwrap();
+        }
+        assert_eq!(tasks.task_count(), 0);
+        assert_eq!(context.try_signal(), None);
+        let mut empty = tasks
+            .stream(&context, std::iter::empty(), options(2), work)
+            .unwrap();
+        assert_eq!(empty.next().await, None);
+    })
+    .await;
 }
 
 async fn timed_out_task_is_killed_and_yields_its_input(bench: Bench) {
@@ -270,8 +259,7 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
     let reason = bench.exit_of(caller).await;
     let text = reason.to_string();
     assert!(text.contains("timed out after 5s"), "{text}");
-    let took = bench.now().since(started_at);
-    assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
+    bench.assert_elapsed(started_at, 5 * SECOND);
     bench.settle().await;
     assert_eq!(tasks.task_count(), 0);
 
@@ -284,18 +272,16 @@ async fn default_timeout_policy_exits_the_caller(bench: Bench) {
                 .unwrap();
             assert_eq!(stream.next().await, Some(Ok(1)));
             let late = stream.next().await;
-            let is_late = matches!(
+            assert_matches!(
                 late,
                 Some(Err(StreamError {
                     error: TaskError::TimedOut { .. },
                     input: None
                 }))
             );
-            assert!(is_late, "{late:?}");
             assert_eq!(stream.next().await, None);
             let signal = context.try_signal();
-            let is_exit_request = matches!(signal, Some(Signal::Exit { linked: false, .. }));
-            assert!(is_exit_request, "{signal:?}");
+            assert_matches!(signal, Some(Signal::Exit { linked: false, .. }));
         })
         .await;
 }
@@ -307,7 +293,7 @@ async fn task_failure_is_yielded_or_fails_a_linked_caller(bench: Bench) {
         (ctx.id(), number)
     }
     let tasks = task_supervisor(&bench);
-    let reason = ExitReason::Panic("not two".into());
+    let reason = panicked("not two");
     let (unlinked, expected) = (tasks.clone(), reason.clone());
     bench
         .run_process(|context| async move {

@@ -9,8 +9,10 @@ use steadfast::supervision::tasks::{
     LateTasks, Task, TaskError, TaskSupervisorRef, WaitMany, Waited, wait_many,
 };
 
-use super::{forever, task_supervisor};
-use crate::conformance::harness::{Bench, LONG, Mark, SharedLog, cases};
+use super::{forever, run_caller, task_supervisor};
+use crate::conformance::harness::{
+    Bench, LONG, Mark, SECOND, SharedLog, assert_matches, cases, panicked,
+};
 
 cases! {
     timed_out_wait_stops_the_task_silently,
@@ -27,10 +29,6 @@ cases! {
     late_tasks_are_kept_ignored_or_killed_by_policy,
 }
 
-const SECOND: Duration = Duration::from_secs(1);
-/// Tolerance for the simulated time that polling takes.
-const STEP: Duration = Duration::from_millis(1);
-
 /// Spawns a task that returns `number` after that many seconds.
 fn spawn_sleeper(
     tasks: &TaskSupervisorRef,
@@ -45,244 +43,210 @@ fn spawn_sleeper(
 }
 
 async fn timed_out_wait_stops_the_task_silently(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let task = spawn_sleeper(&tasks, &context, 60);
-            let process = task.id();
-            let (mark, started_at) = (observer.mark(), observer.now());
-            let late = TaskError::TimedOut {
-                name: "slow".into(),
-                process,
-                limit: 5 * SECOND,
-            };
-            assert_eq!(task.wait(5 * SECOND).await, Err(late));
-            let took = observer.now().since(started_at);
-            assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-            observer.settle().await;
-            // The task was stopped silently.
-            assert_eq!(observer.exits(mark), [(process, ExitReason::SHUTDOWN)]);
-            assert_eq!(tasks.task_count(), 0);
-            assert_eq!(context.try_signal(), None);
-            observer.sleep(LONG).await;
-            assert_eq!(context.try_signal(), None);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let task = spawn_sleeper(&tasks, &context, 60);
+        let process = task.id();
+        let (mark, started_at) = (bench.mark(), bench.now());
+        let late = TaskError::TimedOut {
+            name: "slow".into(),
+            process,
+            limit: 5 * SECOND,
+        };
+        assert_eq!(task.wait(5 * SECOND).await, Err(late));
+        bench.assert_elapsed(started_at, 5 * SECOND);
+        bench.settle().await;
+        // The task was stopped silently.
+        assert_eq!(bench.exits(mark), [(process, ExitReason::SHUTDOWN)]);
+        assert_eq!(tasks.task_count(), 0);
+        assert_eq!(context.try_signal(), None);
+        bench.sleep(LONG).await;
+        assert_eq!(context.try_signal(), None);
+    })
+    .await;
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn late_result_is_discarded(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            // This task returns a result despite the stop request.
-            let task = tasks.spawn_async(&context, "deaf", |ctx| async move {
-                ctx.trap_exit(true);
-                ctx.runtime().sleep(3 * SECOND).await;
-                7
-            });
-            let task = task.unwrap();
-            let process = task.id();
-            let result = task.wait(SECOND).await;
-            assert!(
-                matches!(result, Err(TaskError::TimedOut { .. })),
-                "{result:?}"
-            );
-            assert_eq!(observer.exit_of(process).await, ExitReason::Normal);
-            observer.settle().await;
-            assert_eq!(context.try_signal(), None);
-            assert_eq!(tasks.task_count(), 0);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        // This task returns a result despite the stop request.
+        let task = tasks.spawn_async(&context, "trapping", |ctx| async move {
+            ctx.trap_exit(true);
+            ctx.runtime().sleep(3 * SECOND).await;
+            7
+        });
+        let task = task.unwrap();
+        let process = task.id();
+        let result = task.wait(SECOND).await;
+        assert_matches!(result, Err(TaskError::TimedOut { .. }));
+        assert_eq!(bench.exit_of(process).await, ExitReason::Normal);
+        bench.settle().await;
+        assert_eq!(context.try_signal(), None);
+        assert_eq!(tasks.task_count(), 0);
+    })
+    .await;
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn zero_timeout_returns_an_available_result(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
-            let task = task.unwrap();
-            observer.settle().await;
-            assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
+        let task = task.unwrap();
+        bench.settle().await;
+        assert_eq!(task.wait(Duration::ZERO).await, Ok(7));
+    })
+    .await;
 }
 
 async fn empty_poll_keeps_the_result_for_later(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    bench
-        .run_process(|context| async move {
-            let mut task = spawn_sleeper(&tasks, &context, 3);
-            let process = task.id();
-            assert_eq!(task.poll_for(Duration::ZERO).await, None);
-            assert_eq!(task.poll_for(SECOND).await, None);
-            assert!(context.node().is_alive(process));
-            assert_eq!(task.poll_for(LONG).await, Some(Ok(3)));
-            // The result can be taken only once.
-            let again = task.poll_for(LONG).await;
-            let taken = TaskError::AnswerTaken {
-                name: "slow".into(),
-                process,
-            };
-            assert_eq!(again, Some(Err(taken.clone())));
-            assert_eq!(task.wait(LONG).await, Err(taken));
-        })
-        .await;
+    run_caller(&bench, |context, tasks, _| async move {
+        let mut task = spawn_sleeper(&tasks, &context, 3);
+        let process = task.id();
+        assert_eq!(task.poll_for(Duration::ZERO).await, None);
+        assert_eq!(task.poll_for(SECOND).await, None);
+        assert!(context.node().is_alive(process));
+        assert_eq!(task.poll_for(LONG).await, Some(Ok(3)));
+        // The result can be taken only once.
+        let again = task.poll_for(LONG).await;
+        let taken = TaskError::AnswerTaken {
+            name: "slow".into(),
+            process,
+        };
+        assert_eq!(again, Some(Err(taken.clone())));
+        assert_eq!(task.wait(LONG).await, Err(taken));
+    })
+    .await;
 }
 
 async fn poll_of_an_exited_task_returns_its_result_or_failure(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let mut task = tasks
-                .spawn_async(&context, "quick", |_| async { 7 })
-                .unwrap();
-            let monitor = context.monitor(task.id());
-            observer.exit_of(task.id()).await;
-            observer.settle().await;
-            assert_eq!(task.poll_for(Duration::ZERO).await, Some(Ok(7)));
-            context.demonitor(monitor);
-            assert_eq!(context.try_signal(), None);
+    run_caller(&bench, |context, tasks, bench| async move {
+        let mut task = tasks
+            .spawn_async(&context, "quick", |_| async { 7 })
+            .unwrap();
+        let monitor = context.monitor(task.id());
+        bench.exit_of(task.id()).await;
+        bench.settle().await;
+        assert_eq!(task.poll_for(Duration::ZERO).await, Some(Ok(7)));
+        context.demonitor(monitor);
+        assert_eq!(context.try_signal(), None);
 
-            let mut bad = tasks
-                .spawn_async_nolink(&context, "bad", |_| async { panic!("boom") })
-                .unwrap();
-            observer.exit_of(bad.id()).await;
-            observer.settle().await;
-            let result: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
-            assert!(
-                matches!(result, Some(Err(TaskError::Exited { .. }))),
-                "{result:?}"
-            );
-        })
-        .await;
+        let mut bad = tasks
+            .spawn_async_nolink(&context, "bad", |_| async { panic!("boom") })
+            .unwrap();
+        bench.exit_of(bad.id()).await;
+        bench.settle().await;
+        let result: Option<Result<(), _>> = bad.poll_for(Duration::ZERO).await;
+        assert_matches!(result, Some(Err(TaskError::Exited { .. })));
+    })
+    .await;
 }
 
 async fn shutdown_returns_an_available_result(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            for policy in [
-                ShutdownPolicy::Brutal,
-                ShutdownPolicy::Timeout(SECOND),
-                ShutdownPolicy::Infinite,
-            ] {
-                let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
-                let task = task.unwrap();
-                observer.settle().await;
-                assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
-            }
-            // A result returned during the stop is also delivered.
-            let task = tasks.spawn_async(&context, "obliging", |ctx| async move {
-                ctx.trap_exit(true);
-                ctx.exit_requested().await;
-                8
-            });
+    run_caller(&bench, |context, tasks, bench| async move {
+        for policy in [
+            ShutdownPolicy::Brutal,
+            ShutdownPolicy::Timeout(SECOND),
+            ShutdownPolicy::Infinite,
+        ] {
+            let task = tasks.spawn_async(&context, "quick", |_| async { 7 });
             let task = task.unwrap();
-            observer.settle().await;
-            let result = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
-            assert_eq!(result, Ok(Some(8)));
-        })
-        .await;
+            bench.settle().await;
+            assert_eq!(task.shutdown(policy).await, Ok(Some(7)));
+        }
+        // A result returned during the stop is also delivered.
+        let task = tasks.spawn_async(&context, "obliging", |ctx| async move {
+            ctx.trap_exit(true);
+            ctx.exit_requested().await;
+            8
+        });
+        let task = task.unwrap();
+        bench.settle().await;
+        let result = task.shutdown(ShutdownPolicy::Timeout(SECOND)).await;
+        assert_eq!(result, Ok(Some(8)));
+    })
+    .await;
 }
 
 async fn shutdown_without_a_result_returns_none(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            for (policy, reason) in [
-                (ShutdownPolicy::Brutal, ExitReason::Killed),
-                (ShutdownPolicy::Timeout(SECOND), ExitReason::SHUTDOWN),
-                (ShutdownPolicy::Infinite, ExitReason::SHUTDOWN),
-            ] {
-                let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
-                let process = task.id();
-                observer.settle().await;
-                assert_eq!(task.shutdown(policy).await, Ok(None));
-                // It is gone when the stop returns, and the link sent no signal.
-                assert!(!context.node().is_alive(process));
-                assert_eq!(observer.exit_of(process).await, reason);
-                assert_eq!(context.try_signal(), None);
-            }
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        for (policy, reason) in [
+            (ShutdownPolicy::Brutal, ExitReason::Killed),
+            (ShutdownPolicy::Timeout(SECOND), ExitReason::SHUTDOWN),
+            (ShutdownPolicy::Infinite, ExitReason::SHUTDOWN),
+        ] {
+            let task = tasks.spawn_async(&context, "idle", |_| forever()).unwrap();
+            let process = task.id();
+            bench.settle().await;
+            assert_eq!(task.shutdown(policy).await, Ok(None));
+            // It is gone when the stop returns, and the link sent no signal.
+            assert!(!context.node().is_alive(process));
+            assert_eq!(bench.exit_of(process).await, reason);
+            assert_eq!(context.try_signal(), None);
+        }
+    })
+    .await;
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn shutdown_of_a_failed_task_returns_its_failure(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
-            let task: Task<AnyRuntime, ()> = task.unwrap();
-            let (name, process) = (task.name().clone(), task.id());
-            observer.settle().await;
-            let result = task.shutdown(ShutdownPolicy::Infinite).await;
-            let reason = ExitReason::Panic("boom".into());
-            let failed = TaskError::Exited {
-                name,
-                process,
-                reason,
-            };
-            assert_eq!(result, Err(failed));
-            // The same holds for a task that fails during the stop.
-            let task = tasks.spawn_async(&context, "rude", |ctx| async move {
-                ctx.trap_exit(true);
-                let reason = ctx.exit_requested().await;
-                assert!(reason.is_abnormal(), "not now");
-            });
-            let task = task.unwrap();
-            let (name, process) = (task.name().clone(), task.id());
-            observer.settle().await;
-            let result = task.shutdown(ShutdownPolicy::Infinite).await;
-            let reason = ExitReason::Panic("not now".into());
-            let failed = TaskError::Exited {
-                name,
-                process,
-                reason,
-            };
-            assert_eq!(result, Err(failed));
-            assert_eq!(context.try_signal(), None);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let task = tasks.spawn_async_nolink(&context, "bad", |_| async { panic!("boom") });
+        let task: Task<AnyRuntime, ()> = task.unwrap();
+        let (name, process) = (task.name().clone(), task.id());
+        bench.settle().await;
+        let result = task.shutdown(ShutdownPolicy::Infinite).await;
+        let reason = panicked("boom");
+        let failed = TaskError::Exited {
+            name,
+            process,
+            reason,
+        };
+        assert_eq!(result, Err(failed));
+        // The same holds for a task that fails during the stop.
+        let task = tasks.spawn_async(&context, "rude", |ctx| async move {
+            ctx.trap_exit(true);
+            let reason = ctx.exit_requested().await;
+            assert!(reason.is_abnormal(), "not now");
+        });
+        let task = task.unwrap();
+        let (name, process) = (task.name().clone(), task.id());
+        bench.settle().await;
+        let result = task.shutdown(ShutdownPolicy::Infinite).await;
+        let reason = panicked("not now");
+        let failed = TaskError::Exited {
+            name,
+            process,
+            reason,
+        };
+        assert_eq!(result, Err(failed));
+        assert_eq!(context.try_signal(), None);
+    })
+    .await;
     assert_eq!(bench.incidents(Mark::default()), []);
 }
 
 async fn shutdown_timeout_kills_the_task(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let task = tasks.spawn_async(&context, "deaf", |ctx| async move {
-                ctx.trap_exit(true);
-                forever().await;
-            });
-            let task = task.unwrap();
-            let (name, process) = (task.name().clone(), task.id());
-            observer.settle().await;
-            let started_at = observer.now();
-            let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
-            let took = observer.now().since(started_at);
-            assert!(took >= 3 * SECOND && took < 3 * SECOND + STEP, "{took:?}");
-            // As in Elixir, a task that had to be killed exits with `Killed`.
-            let reason = ExitReason::Killed;
-            let failed = TaskError::Exited {
-                name,
-                process,
-                reason,
-            };
-            assert_eq!(result, Err(failed));
-            assert_eq!(context.try_signal(), None);
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let task = tasks.spawn_async(&context, "trapping", |ctx| async move {
+            ctx.trap_exit(true);
+            forever().await;
+        });
+        let task = task.unwrap();
+        let (name, process) = (task.name().clone(), task.id());
+        bench.settle().await;
+        let started_at = bench.now();
+        let result = task.shutdown(ShutdownPolicy::Timeout(3 * SECOND)).await;
+        bench.assert_elapsed(started_at, 3 * SECOND);
+        // As in Elixir, a task that had to be killed exits with `Killed`.
+        let reason = ExitReason::Killed;
+        let failed = TaskError::Exited {
+            name,
+            process,
+            reason,
+        };
+        assert_eq!(result, Err(failed));
+        assert_eq!(context.try_signal(), None);
+    })
+    .await;
 }
 
 /// Proves at compile time that a type is not `Clone`. A cloned handle would let two owners
@@ -331,67 +295,58 @@ fn outcomes(waited: &[Waited<AnyRuntime, u32>]) -> Vec<String> {
 }
 
 async fn wait_many_returns_once_the_count_is_reached(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            let started = [5, 1, 9, 3, 7].map(|number| spawn_sleeper(&tasks, &context, number));
-            let started_at = observer.now();
-            let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
-            let waited = wait_many(started.into(), options).await;
-            let took = observer.now().since(started_at);
-            assert!(took >= 5 * SECOND && took < 5 * SECOND + STEP, "{took:?}");
-            assert_eq!(outcomes(&waited), ["5", "1", "pending", "3", "pending"]);
-            // Pending tasks keep running and can be awaited again.
-            let left = waited.into_iter().filter_map(|waited| match waited {
-                Waited::Pending(task) => Some(task),
-                Waited::Done(_) | Waited::Ignored | Waited::Killed(_) => None,
-            });
-            let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
-            assert_eq!(outcomes(&waited), ["9", "7"]);
-            let took = observer.now().since(started_at);
-            assert!(took >= 9 * SECOND && took < 9 * SECOND + STEP, "{took:?}");
-            assert!(
-                wait_many::<AnyRuntime, u32>(Vec::new(), options)
-                    .await
-                    .is_empty()
-            );
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        let started = [5, 1, 9, 3, 7].map(|number| spawn_sleeper(&tasks, &context, number));
+        let started_at = bench.now();
+        let options = WaitMany::new(LONG).count(3).late(LateTasks::Kill);
+        let waited = wait_many(started.into(), options).await;
+        bench.assert_elapsed(started_at, 5 * SECOND);
+        assert_eq!(outcomes(&waited), ["5", "1", "pending", "3", "pending"]);
+        // Pending tasks keep running and can be awaited again.
+        let left = waited.into_iter().filter_map(|waited| match waited {
+            Waited::Pending(task) => Some(task),
+            Waited::Done(_) | Waited::Ignored | Waited::Killed(_) => None,
+        });
+        let waited = wait_many(left.collect(), WaitMany::new(LONG)).await;
+        assert_eq!(outcomes(&waited), ["9", "7"]);
+        bench.assert_elapsed(started_at, 9 * SECOND);
+        assert!(
+            wait_many::<AnyRuntime, u32>(Vec::new(), options)
+                .await
+                .is_empty()
+        );
+    })
+    .await;
 }
 
 async fn late_tasks_are_kept_ignored_or_killed_by_policy(bench: Bench) {
-    let tasks = task_supervisor(&bench);
-    let observer = bench.clone();
-    bench
-        .run_process(|context| async move {
-            for (late, word, left) in [
-                (LateTasks::Keep, "pending", 2),
-                (LateTasks::Ignore, "ignored", 2),
-                (LateTasks::Kill, "killed", 0),
-            ] {
-                let started = [1, 50, 2, 60].map(|number| spawn_sleeper(&tasks, &context, number));
-                let processes = started.each_ref().map(Task::id);
-                let started_at = observer.now();
-                let options = WaitMany::new(10 * SECOND).late(late);
-                let waited = wait_many(started.into(), options).await;
-                let took = observer.now().since(started_at);
-                assert!(took >= 10 * SECOND && took < 10 * SECOND + STEP, "{took:?}");
-                assert_eq!(outcomes(&waited), ["1", word, "2", word]);
-                assert_eq!(tasks.task_count(), left, "{late:?}");
-                // Ignored tasks run to completion; dropped tasks are stopped.
-                drop(waited);
-                observer.sleep(LONG).await;
-                assert_eq!(tasks.task_count(), 0);
-                let reason = match late {
-                    LateTasks::Keep => ExitReason::SHUTDOWN,
-                    LateTasks::Ignore => ExitReason::Normal,
-                    LateTasks::Kill => ExitReason::Killed,
-                };
-                assert_eq!(observer.exit_of(processes[3]).await, reason);
-                assert_eq!(context.try_signal(), None);
-            }
-        })
-        .await;
+    run_caller(&bench, |context, tasks, bench| async move {
+        for (late, word, left) in [
+            (LateTasks::Keep, "pending", 2),
+            (LateTasks::Ignore, "ignored", 2),
+            (LateTasks::Kill, "killed", 0),
+        ] {
+            let started = [1, 50, 2, 60].map(|number| spawn_sleeper(&tasks, &context, number));
+            let processes = started.each_ref().map(Task::id);
+            let started_at = bench.now();
+            let options = WaitMany::new(10 * SECOND).late(late);
+            let waited = wait_many(started.into(), options).await;
+            bench.assert_elapsed(started_at, 10 * SECOND);
+            assert_eq!(outcomes(&waited), ["1", word, "2", word]);
+            assert_eq!(tasks.task_count(), left, "{late:?}");
+            // Ignored tasks run to completion; dropped tasks are stopped.
+            drop(waited);
+            bench.sleep(LONG).await;
+            assert_eq!(tasks.task_count(), 0);
+            let reason = match late {
+                LateTasks::Keep => ExitReason::SHUTDOWN,
+                LateTasks::Ignore => ExitReason::Normal,
+                LateTasks::Kill => ExitReason::Killed,
+            };
+            assert_eq!(bench.exit_of(processes[3]).await, reason);
+            assert_eq!(context.try_signal(), None);
+        }
+    })
+    .await;
     assert_eq!(bench.incidents(Mark::default()), []);
 }
