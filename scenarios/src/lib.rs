@@ -3,11 +3,9 @@
 
 mod bystanders;
 mod catalogue;
-mod cli;
-mod commands;
+mod command_line;
 mod coordination;
 mod draw;
-mod exit_code;
 mod fault_profiles;
 mod handles;
 mod models;
@@ -19,5 +17,6 @@ mod store;
 mod workers;
 
 pub use catalogue::catalogue;
-pub use cli::command_line;
-pub use specimens::{CaughtBy, Specimen, specimens};
+pub use command_line::command_line;
+pub use specimens::specimens;
+pub use steadfast_cli::{CaughtBy, Specimen};

@@ -2,11 +2,11 @@
 
 use futures_util::{SinkExt, StreamExt};
 use steadfast_sim::TestError;
-use tokio::net::{TcpListener, TcpStream};
+use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::{self, Message};
 use tokio_tungstenite::{accept_async, client_async};
 
-use crate::{in_both_worlds, long_text};
+use crate::{accept_loop, long_text, on_tokio_and_simulated};
 
 async fn echo(stream: TcpStream) -> Result<(), tungstenite::Error> {
     let mut socket = accept_async(stream).await?;
@@ -19,20 +19,13 @@ async fn echo(stream: TcpStream) -> Result<(), tungstenite::Error> {
     Ok(())
 }
 
-async fn serve(listener: TcpListener) -> Result<(), TestError> {
-    loop {
-        let (stream, _) = listener.accept().await?;
-        tokio::spawn(echo(stream));
-    }
-}
-
-async fn ask(address: String) -> Result<(), TestError> {
+async fn call_server(address: String) -> Result<(), TestError> {
     let stream = TcpStream::connect(&address).await?;
     let (mut socket, _) = client_async(format!("ws://{address}/"), stream).await?;
     for text in ["short".to_owned(), long_text()] {
         socket.send(Message::text(text.clone())).await?;
-        let answer = socket.next().await.ok_or("closed")??;
-        assert_eq!(answer.into_text()?.as_str(), text);
+        let response = socket.next().await.ok_or("closed")??;
+        assert_eq!(response.into_text()?.as_str(), text);
     }
     socket.close(None).await?;
     Ok(())
@@ -40,5 +33,6 @@ async fn ask(address: String) -> Result<(), TestError> {
 
 #[test]
 fn tungstenite_carries_messages() {
-    in_both_worlds("tungstenite_carries_messages", serve, ask);
+    let serve = |listener| accept_loop(listener, echo);
+    on_tokio_and_simulated("tungstenite_carries_messages", serve, call_server);
 }

@@ -3,9 +3,10 @@
 mod conformance;
 mod coordination_traces;
 mod damaged_files;
+mod determinism;
 mod public_items;
 mod registry_traces;
 mod seeds;
-mod snapshots;
 mod stable_traces;
+mod supervision_traces;
 mod tidy;

@@ -4,8 +4,7 @@ use steadfast::boot::{Boot, BootError, BootSpec, PlanError, ServiceSpec};
 use steadfast::event::{BootEvent, Event};
 use steadfast::process::ExitReason;
 
-use super::harness::{Command, LONG, Mark, OnStart, STOP_LIMIT};
-use super::{Bench, cases};
+use super::harness::{Bench, LONG, Mark, OnStart, STOP_LIMIT, cases};
 
 cases! {
     dependency_cycle_is_rejected_with_its_path,
@@ -22,9 +21,9 @@ fn service(
     bench: &Bench,
     name: &'static str,
     phase: &'static str,
-    needs: &[&'static str],
+    dependencies: &[&'static str],
 ) -> ServiceSpec {
-    ServiceSpec::new(phase, bench.worker(name)).depends_on(needs.iter().copied())
+    ServiceSpec::new(phase, bench.worker(name)).depends_on(dependencies.iter().copied())
 }
 
 /// Declares the services out of order, so that only their dependencies can order them.
@@ -44,7 +43,7 @@ fn shop(bench: &Bench) -> BootSpec {
 const ORDER: [&str; 7] = ["mail", "disk", "store", "clock", "orders", "search", "web"];
 
 /// Returns the boot events since `mark`: `+a` for a start, `-a` for a stop.
-fn script(bench: &Bench, mark: Mark) -> Vec<String> {
+fn boot_log(bench: &Bench, mark: Mark) -> Vec<String> {
     bench.since(mark, |entries| {
         let words = entries.iter().filter_map(|entry| {
             let Event::Boot(event) = &entry.event else {
@@ -120,40 +119,39 @@ async fn services_start_in_dependency_order_and_stop_in_reverse(bench: Bench) {
     // The order is deterministic for a given declaration.
     for _ in 0..3 {
         let mark = bench.mark();
-        let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
-        let boot = boot.expect("it starts");
+        let boot = Boot::start(bench.node(), "shop", shop(&bench))
+            .await
+            .unwrap();
         assert_eq!(boot.plan().order(), ORDER);
         let started = "+mail +disk +store +clock +orders +search +web";
-        assert_eq!(script(&bench, mark), words(started));
+        assert_eq!(boot_log(&bench, mark), words(started));
 
         let mark = bench.mark();
-        let stopped = boot.stop(STOP_LIMIT).await;
-        assert_eq!(stopped, Ok(ExitReason::SHUTDOWN));
+        assert_eq!(boot.stop(STOP_LIMIT).await, Ok(ExitReason::SHUTDOWN));
         let stopped = "-web -search -orders -clock -store -disk -mail";
-        assert_eq!(script(&bench, mark), words(stopped));
+        assert_eq!(boot_log(&bench, mark), words(stopped));
         assert_eq!(bench.node().process_count(), 0);
     }
 }
 
 async fn independent_services_start_in_declaration_order(bench: Bench) {
     let names = ["z", "b", "y", "a", "x", "c"];
-    for turn in 0..names.len() {
+    for rotation in 0..names.len() {
         let mut declared = names;
-        declared.rotate_left(turn);
+        declared.rotate_left(rotation);
         let empty = BootSpec::new(["base"]);
         let spec = declared.iter().fold(empty, |spec, name| {
             spec.service(service(&bench, name, "base", &[]))
         });
         let mark = bench.mark();
-        let boot = Boot::start(bench.node(), "flat", spec).await;
-        let boot = boot.expect("it starts");
+        let boot = Boot::start(bench.node(), "flat", spec).await.unwrap();
         let started = declared.map(|name| format!("+{name}")).to_vec();
-        assert_eq!(script(&bench, mark), started);
+        assert_eq!(boot_log(&bench, mark), started);
         let mark = bench.mark();
-        boot.stop(STOP_LIMIT).await.expect("it stops");
+        boot.stop(STOP_LIMIT).await.unwrap();
         declared.reverse();
         let stopped = declared.map(|name| format!("-{name}")).to_vec();
-        assert_eq!(script(&bench, mark), stopped);
+        assert_eq!(boot_log(&bench, mark), stopped);
     }
 }
 
@@ -166,17 +164,18 @@ async fn failed_service_start_stops_earlier_services_in_reverse(bench: Bench) {
     };
     assert_eq!(result.err(), Some(expected));
     let expected_log = "+mail +disk +store +clock -clock -store -disk -mail";
-    assert_eq!(script(&bench, Mark::default()), words(expected_log));
+    assert_eq!(boot_log(&bench, Mark::default()), words(expected_log));
     assert_eq!(bench.node().process_count(), 0);
 }
 
 async fn crashed_service_restarts_only_with_its_dependents(bench: Bench) {
-    let boot = Boot::start(bench.node(), "shop", shop(&bench)).await;
-    let boot = boot.expect("it starts");
+    let boot = Boot::start(bench.node(), "shop", shop(&bench))
+        .await
+        .unwrap();
     let mark = bench.mark();
-    bench.command("store", Command::Panic("boom"));
+    bench.crash("store");
     bench.settle().await;
     let expected = "-store -web -search -orders +store +orders +search +web";
-    assert_eq!(script(&bench, mark), words(expected));
-    boot.stop(STOP_LIMIT).await.expect("it stops");
+    assert_eq!(boot_log(&bench, mark), words(expected));
+    boot.stop(STOP_LIMIT).await.unwrap();
 }

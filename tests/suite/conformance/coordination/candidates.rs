@@ -6,12 +6,13 @@ use steadfast::coordination::{
     Coordinator, CoordinatorOptions, Election, ElectionError, FencingToken, ReleaseError, Session,
     SessionError, SessionOptions,
 };
-use steadfast::event::{CoordinationEvent, ElectionEvent, Event};
+use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::store::LeaseId;
 
-use super::coordination_cases;
 use super::engines::Engine;
 use super::fixture::{Fixture, JoinHandle, LONG, TTL};
+use super::{coordination_cases, coordination_events, elect};
+use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
     next_candidate_is_elected_and_a_second_resign_has_no_effect,
@@ -25,22 +26,16 @@ coordination_cases! {
 
 async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fixture) {
     let [a, b, c] = fixture.sessions().await;
-    let first = Election::new(&a, "x")
-        .campaign("a", LONG)
-        .await
-        .expect("there is no leader");
+    let first = elect(&a, "a").await;
     let mut waiting = Vec::new();
     for session in [b, c] {
         let election = Election::new(&session, "x");
         waiting.push(fixture.spawn(async move { election.campaign("next", LONG).await }));
         fixture.settle().await;
     }
-    first.resign().await.expect("it leads");
+    first.resign().await.unwrap();
     fixture.settle().await;
-    let second = waiting[0]
-        .take()
-        .expect("it is next")
-        .expect("it was elected");
+    let second = waiting[0].take().unwrap().unwrap();
     assert!(!waiting[1].is_done());
     assert_eq!(first.resign().await, Err(ReleaseError::NotHeld));
     fixture.settle().await;
@@ -49,17 +44,13 @@ async fn next_candidate_is_elected_and_a_second_resign_has_no_effect(fixture: Fi
 
 async fn restarted_candidate_waits_for_its_old_lease_to_expire(fixture: Fixture) {
     let [before, after] = fixture.sessions().await;
-    let first = Election::new(&before, "x").campaign("me", LONG).await;
-    let first = first.expect("there is no leader");
+    let first = elect(&before, "me").await;
     before.orphan();
     let election = Election::new(&after, "x");
     let early = election.campaign("me", TTL / 8).await;
-    assert!(
-        matches!(early, Err(ElectionError::TimedOut { .. })),
-        "{early:?}"
-    );
+    assert_matches!(early, Err(ElectionError::TimedOut { .. }));
     let second = election.campaign("me", TTL * 2).await;
-    let second = second.expect("the time of the former has run out");
+    let second = second.expect("the old lease has expired");
     assert!(second.term() > first.term() && !first.is_leading());
 }
 
@@ -74,10 +65,9 @@ async fn take_turns(
         candidates.push(fixture.spawn(async move {
             let mut terms = Vec::new();
             for _ in 0..rounds {
-                let leads = Election::new(&session, "x").campaign("turn", LONG).await;
-                let leads = leads.expect("its turn comes");
-                terms.push(leads.term());
-                leads.resign().await.expect("it leads");
+                let leadership = elect(&session, "turn").await;
+                terms.push(leadership.term());
+                leadership.resign().await.unwrap();
             }
             terms
         }));
@@ -107,16 +97,12 @@ async fn candidate_is_elected_when_predecessors_close_concurrently(fixture: Fixt
         // A candidate joins while the sessions ahead of it close.
         let election = Election::new(&last, "x");
         let waiting = fixture.spawn(async move { election.campaign("last", LONG).await });
-        let ends =
+        let closed =
             [a, b].map(|session| fixture.spawn(async move { session.close().await.is_ok() }));
-        assert_eq!(fixture.join_all(ends).await, [true, true]);
-        let leads = fixture.within(TTL / 2, fixture.join_all([waiting])).await;
-        let leads = leads.expect("nobody woke it").remove(0);
-        leads
-            .expect("there is no leader")
-            .resign()
-            .await
-            .expect("it leads");
+        assert_eq!(fixture.join_all(closed).await, [true, true]);
+        let leadership = fixture.within(TTL / 2, fixture.join_all([waiting])).await;
+        let leadership = leadership.expect("the candidate was not woken").remove(0);
+        leadership.unwrap().resign().await.unwrap();
         assert!(ahead.iter().all(JoinHandle::is_done));
     }
 }
@@ -127,45 +113,23 @@ async fn session_on_an_unavailable_store_fails_cleanly(fixture: Fixture) {
     let node = fixture.bench.node();
     let options = CoordinatorOptions::default();
     let store = store.within(TTL);
-    let alone = Coordinator::start(node, "alone", store, options).await;
-    let alone = alone.expect("it needs no store to start");
+    let alone = Coordinator::start(node, "alone", store, options)
+        .await
+        .unwrap();
     let none = alone.session(SessionOptions::ttl(TTL)).await;
-    assert!(matches!(none, Err(SessionError::Lease(_))), "{none:?}");
+    assert_matches!(none, Err(SessionError::Lease(_)));
     // The bench checks for a graceful shutdown when it finishes.
-}
-
-/// Returns the coordination events emitted so far.
-pub(super) fn coordination_events(fixture: &Fixture) -> Vec<CoordinationEvent> {
-    fixture.bench.since(Default::default(), |entries| {
-        let entries = entries.iter().filter_map(|entry| match &entry.event {
-            Event::Coordination(event) => Some(event.clone()),
-            Event::Process(_)
-            | Event::Supervision(_)
-            | Event::Boot(_)
-            | Event::Membership(_)
-            | Event::Store(_)
-            | Event::Registry(_)
-            | Event::Failure(_) => None,
-        });
-        entries.collect()
-    })
 }
 
 async fn election_events_never_show_two_leaders(fixture: Fixture) {
     let sessions = fixture.sessions().await;
     take_turns(&fixture, sessions, 3).await;
     let [dying, next] = fixture.sessions().await;
-    let lost = Election::new(&dying, "x")
-        .campaign("dying", LONG)
-        .await
-        .expect("there is no leader");
+    let lost = elect(&dying, "dying").await;
     dying.orphan();
     lost.lost().await;
-    let next = Election::new(&next, "x")
-        .campaign("next", LONG)
-        .await
-        .expect("there is no leader");
-    next.resign().await.expect("it leads");
+    let next = elect(&next, "next").await;
+    next.resign().await.unwrap();
     let mut leading = BTreeMap::<LeaseId, FencingToken>::new();
     let mut elected = 0;
     for event in coordination_events(&fixture) {
@@ -173,7 +137,7 @@ async fn election_events_never_show_two_leaders(fixture: Fixture) {
             CoordinationEvent::Election(ElectionEvent::Elected { session, term, .. }) => {
                 elected += 1;
                 assert_eq!(leading.insert(session, term), None, "elected twice");
-                assert_eq!(leading.len(), 1, "two lead");
+                assert_eq!(leading.len(), 1, "two leaders");
             }
             CoordinationEvent::Election(
                 ElectionEvent::Resigned { session, term, .. }
@@ -202,20 +166,11 @@ async fn terms_increase_across_store_restarts(fixture: Fixture) {
     let mut terms = Vec::new();
     for _ in 0..3 {
         let session = fixture.session().await;
-        let leads = Election::new(&session, "x").campaign("me", LONG).await;
-        let leads = leads.expect("there is no leader");
-        terms.push(leads.term());
-        leads.resign().await.expect("it leads");
-        fixture
-            .supervisor
-            .terminate_child("store")
-            .await
-            .expect("it runs");
-        fixture
-            .supervisor
-            .restart_child("store")
-            .await
-            .expect("it can be started again");
+        let leadership = elect(&session, "me").await;
+        terms.push(leadership.term());
+        leadership.resign().await.unwrap();
+        fixture.supervisor.terminate_child("store").await.unwrap();
+        fixture.supervisor.restart_child("store").await.unwrap();
         fixture.wait_until_available().await;
     }
     assert!(terms.is_sorted_by(|a, b| a < b), "{terms:?}");

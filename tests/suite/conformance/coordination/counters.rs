@@ -3,9 +3,9 @@
 use steadfast::coordination::{Counter, CounterError};
 use steadfast::event::{CoordinationEvent, CounterEvent};
 
-use super::candidates::coordination_events;
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG};
+use super::{coordination_cases, coordination_events};
+use crate::conformance::harness::assert_matches;
 
 coordination_cases! {
     concurrent_increments_each_count_once,
@@ -23,7 +23,7 @@ async fn concurrent_increments_each_count_once(fixture: Fixture) {
         fixture.spawn(async move {
             let mut results = Vec::new();
             for _ in 0..5 {
-                results.push(counter.add(1, LONG).await.expect("the store responds"));
+                results.push(counter.add(1, LONG).await.unwrap());
             }
             results
         })
@@ -73,25 +73,18 @@ async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     let counter = hits(&fixture);
     assert_eq!(counter.store(i64::MAX, LONG).await, Ok(None));
     let full = counter.add(1, LONG).await;
-    assert!(
-        matches!(
-            full,
-            Err(CounterError::Overflow {
-                value: i64::MAX,
-                by: 1,
-                ..
-            })
-        ),
-        "{full:?}"
+    assert_matches!(
+        full,
+        Err(CounterError::Overflow {
+            value: i64::MAX,
+            by: 1,
+            ..
+        })
     );
     assert_eq!(counter.load(LONG).await, Ok(i64::MAX));
     assert_eq!(counter.add(-1, LONG).await, Ok(i64::MAX - 1));
     let key = fixture.keys().await.remove(0);
-    fixture
-        .store
-        .put(key.as_str(), "five")
-        .await
-        .expect("the store responds");
+    fixture.store.put(key.as_str(), "five").await.unwrap();
     let corrupt = Some(CounterError::Corrupt {
         counter: "hits".into(),
         content: "five".into(),
@@ -99,11 +92,7 @@ async fn overflow_and_corrupt_values_are_errors(fixture: Fixture) {
     assert_eq!(counter.load(LONG).await.err(), corrupt);
     assert_eq!(counter.add(1, LONG).await.err(), corrupt);
     assert_eq!(counter.compare_and_set(0, 1, LONG).await.err(), corrupt);
-    let entry = fixture
-        .store
-        .get(key.as_str())
-        .await
-        .expect("the store responds");
+    let entry = fixture.store.get(key.as_str()).await.unwrap();
     assert_eq!(entry.map(|entry| entry.value), Some("five".into()));
     // Storing a value repairs the counter.
     assert_eq!(counter.store(1, LONG).await, Ok(None));

@@ -16,7 +16,7 @@ use super::engines::{Bench, Engine};
 /// The session TTL.
 pub(super) const TTL: Duration = Duration::from_secs(2);
 
-/// Longer than anything takes here.
+/// A timeout that no operation is expected to reach.
 pub(super) const LONG: Duration = Duration::from_secs(60);
 
 /// A bench with a store, whose engine is under test, and a coordinator over it. Cheap to
@@ -38,8 +38,9 @@ impl Fixture {
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .child(spec)
             .child(coordinator.child_spec());
-        let supervisor = Supervisor::start(bench.node(), "fixture", spec).await;
-        let supervisor = supervisor.expect("the tree starts");
+        let supervisor = Supervisor::start(bench.node(), "fixture", spec)
+            .await
+            .unwrap();
         let fixture = Self {
             bench,
             store,
@@ -64,7 +65,7 @@ impl Fixture {
     /// Opens a session.
     pub(super) async fn session(&self) -> Session {
         let session = self.coordinator.session(SessionOptions::ttl(TTL)).await;
-        session.expect("the session opens")
+        session.unwrap()
     }
 
     /// Opens `N` sessions.
@@ -75,7 +76,7 @@ impl Fixture {
         }
         sessions
             .try_into()
-            .unwrap_or_else(|_| unreachable!("so many were made"))
+            .unwrap_or_else(|_| unreachable!("the length is N"))
     }
 
     /// Lets time pass.
@@ -98,13 +99,13 @@ impl Fixture {
         timeout(self.bench.node().runtime(), time, work).await
     }
 
-    /// The keys of the recipes, without those of the sessions themselves.
+    /// Returns all coordination keys except those of sessions.
     pub(super) async fn keys(&self) -> Vec<String> {
         let all = self
             .store
             .read(Read::new(KeyRange::prefix("steadfast/")))
             .await;
-        let all = all.expect("the store responds").entries.into_iter();
+        let all = all.unwrap().entries.into_iter();
         let all = all.map(|entry| entry.key.to_string());
         all.filter(|key| !key.starts_with("steadfast/session/"))
             .collect()
@@ -123,11 +124,11 @@ impl Fixture {
         F: Future<Output = T> + Send + 'static,
     {
         let handle = JoinHandle(Arc::new(Mutex::new(None)));
-        let left = handle.0.clone();
+        let slot = handle.0.clone();
         self.bench
             .start(ProcessSpec::new("beside"), |_| async move {
                 let outcome = work.await;
-                *left.lock().expect("no holder panics") = Some(outcome);
+                *slot.lock().unwrap() = Some(outcome);
             });
         handle
     }
@@ -158,10 +159,10 @@ pub(super) struct JoinHandle<T>(Arc<Mutex<Option<T>>>);
 
 impl<T> JoinHandle<T> {
     pub(super) fn take(&self) -> Option<T> {
-        self.0.lock().expect("no holder panics").take()
+        self.0.lock().unwrap().take()
     }
 
     pub(super) fn is_done(&self) -> bool {
-        self.0.lock().expect("no holder panics").is_some()
+        self.0.lock().unwrap().is_some()
     }
 }

@@ -1,11 +1,10 @@
-//! Sessions, under which everything is held.
+//! Sessions: renewal, expiry and release of their keys.
 
 use steadfast::coordination::{Mutex, SessionEnd, SessionOptions};
 use steadfast::event::{CoordinationEvent, SessionEvent};
 
-use super::candidates::coordination_events;
-use super::coordination_cases;
 use super::fixture::{Fixture, LONG, TTL};
+use super::{coordination_cases, coordination_events};
 
 coordination_cases! {
     close_releases_keys_immediately_and_orphan_at_expiry,
@@ -17,10 +16,10 @@ coordination_cases! {
 async fn close_releases_keys_immediately_and_orphan_at_expiry(fixture: Fixture) {
     let [a, b] = fixture.sessions().await;
     let held = (
-        Mutex::new(&a, "a").lock(LONG).await.expect("it is free"),
-        Mutex::new(&b, "b").lock(LONG).await.expect("it is free"),
+        Mutex::new(&a, "a").lock(LONG).await.unwrap(),
+        Mutex::new(&b, "b").lock(LONG).await.unwrap(),
     );
-    a.close().await.expect("the store responds");
+    a.close().await.unwrap();
     assert_eq!(a.close().await, Ok(()));
     assert_eq!(a.end(), Some(SessionEnd::Closed));
     assert_eq!(fixture.keys().await.len(), 1);
@@ -35,10 +34,7 @@ async fn close_releases_keys_immediately_and_orphan_at_expiry(fixture: Fixture) 
 
 async fn renewed_session_outlives_its_ttl(fixture: Fixture) {
     let session = fixture.session().await;
-    let held = Mutex::new(&session, "x")
-        .lock(LONG)
-        .await
-        .expect("it is free");
+    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     fixture.sleep(TTL * 4).await;
     assert!(session.is_alive() && held.is_held());
     assert_eq!(held.release().await, Ok(()));
@@ -46,27 +42,26 @@ async fn renewed_session_outlives_its_ttl(fixture: Fixture) {
 
 async fn lock_delay_blocks_successors_after_a_lost_session(fixture: Fixture) {
     let options = SessionOptions::ttl(TTL).delay(TTL);
-    let a = fixture.coordinator.session(options).await;
-    let a = a.expect("the session opens");
+    let a = fixture.coordinator.session(options).await.unwrap();
     let other = Mutex::new(&fixture.session().await, "x");
-    let held = Mutex::new(&a, "x").lock(LONG).await.expect("it is free");
+    let held = Mutex::new(&a, "x").lock(LONG).await.unwrap();
     // The session expires locally before the store notices.
     a.orphan();
     fixture.sleep(TTL).await;
     assert!(!held.is_held());
     let early = other.try_lock().await;
     assert!(early.is_err(), "{early:?}");
-    let had = other.lock(TTL * 2).await;
-    assert!(had.is_ok(), "{had:?}");
+    let acquired = other.lock(TTL * 2).await;
+    assert!(acquired.is_ok(), "{acquired:?}");
 }
 
 async fn session_closes_when_its_last_handle_is_dropped(fixture: Fixture) {
-    let session = fixture.coordinator.session(SessionOptions::ttl(LONG)).await;
-    let session = session.expect("the session opens");
-    let held = Mutex::new(&session, "x")
-        .lock(LONG)
+    let session = fixture
+        .coordinator
+        .session(SessionOptions::ttl(LONG))
         .await
-        .expect("it is free");
+        .unwrap();
+    let held = Mutex::new(&session, "x").lock(LONG).await.unwrap();
     let id = session.id();
     drop(session);
     fixture.settle().await;

@@ -2,16 +2,15 @@
 
 use std::collections::BTreeSet;
 use std::future::Future;
-use std::sync::{Arc, Mutex};
 
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::{Context, ExitReason, ProcessId, ProcessSpec};
 use steadfast::registry::{
-    Keys, Metadata, Query, Registration, Registry, RegistryEntry, RegistryError,
+    Keys, Metadata, Query, Registered, Registration, Registry, RegistryEntry, RegistryError,
 };
 
-use super::backends::Kind;
-use crate::conformance::harness::{Bench, Command, Mark, OnStop};
+use super::backends::Backend;
+use crate::conformance::harness::{Bench, Command, Mark, SharedLog};
 
 /// The scope of unique names of every fixture.
 pub(super) const NAMES: &str = "names";
@@ -24,34 +23,32 @@ pub(super) const GROUPS: &str = "groups";
 pub(crate) struct Fixture {
     pub(super) bench: Bench,
     pub(super) registry: Registry,
-    pub(super) kind: Kind,
+    pub(super) backend: Backend,
 }
 
 impl Fixture {
-    /// A fixture with both scopes open.
-    pub(crate) async fn new(bench: Bench, kind: Kind) -> Self {
-        let registry = kind.start(&bench, false).await;
+    /// Creates a fixture with both scopes open.
+    pub(crate) async fn new(bench: Bench, backend: Backend) -> Self {
+        let registry = backend.start(&bench, false).await;
         Self {
             bench,
             registry,
-            kind,
+            backend,
         }
     }
 
-    /// The same with a second registry that lets only owners change anything.
+    /// Returns a fixture on the same bench, with a second registry in owner-only mode.
     pub(super) async fn owner_only(&self) -> Self {
         Self {
             bench: self.bench.clone(),
-            registry: self.kind.start(&self.bench, true).await,
-            kind: self.kind,
+            registry: self.backend.start(&self.bench, true).await,
+            backend: self.backend,
         }
     }
 
     /// Starts a scripted process that is controlled by `name`.
     pub(super) fn process(&self, name: &'static str) -> ProcessId {
-        let control = self.bench.control().clone();
-        let body = |context| control.run_child(name.into(), OnStop::Untrapped, context);
-        self.bench.start(ProcessSpec::new(name), body)
+        self.bench.start_scripted(name)
     }
 
     /// Makes a scripted process exit and waits for it.
@@ -72,41 +69,48 @@ impl Fixture {
         assert!(returned.is_ok(), "{name} to {process}: {returned:?}");
     }
 
-    /// Lets a process join a group.
+    /// Registers a name in any scope and returns the result.
+    pub(super) async fn try_register(
+        &self,
+        scope: &str,
+        name: &str,
+        process: ProcessId,
+    ) -> Result<Registered, RegistryError> {
+        self.registry
+            .register(Registration::new(scope, name, process))
+            .await
+    }
+
+    /// Adds a process to a group.
     pub(super) async fn join(&self, group: &str, process: ProcessId) {
-        let joined = self
-            .registry
-            .register(Registration::new(GROUPS, group, process))
-            .await;
+        let joined = self.try_register(GROUPS, group, process).await;
         assert!(joined.is_ok(), "{process} into {group}: {joined:?}");
     }
 
     /// Returns the holder of a name.
     pub(super) fn holder(&self, name: &str) -> Option<ProcessId> {
         let holder = self.registry.whereis(NAMES, name);
-        let entry = self.registry.lookup(NAMES, name);
-        let entry = entry.expect("the scope is open");
-        let holder = holder.expect("the scope is open");
+        let entry = self.registry.lookup(NAMES, name).unwrap();
+        let holder = holder.unwrap();
         // `lookup` and `whereis` always agree.
         assert_eq!(entry.map(|entry| entry.process), holder);
         holder
     }
 
-    /// Everything in the scope of names.
+    /// Returns all entries of the name scope.
     pub(super) fn entries(&self) -> Vec<RegistryEntry> {
         self.select(&Query::all())
     }
 
     /// Runs a query on the name scope.
     pub(super) fn select(&self, query: &Query) -> Vec<RegistryEntry> {
-        let found = self.registry.select(NAMES, query);
-        let found = found.expect("the query is valid");
+        let found = self.registry.select(NAMES, query).unwrap();
         let count = self.registry.count(NAMES, query);
         assert_eq!(count, Ok(found.len()));
         found
     }
 
-    /// The names of entries, in order.
+    /// Returns the names of `entries`, in order.
     pub(super) fn names_of(entries: &[RegistryEntry]) -> Vec<String> {
         let names = entries.iter().map(|entry| entry.key.name.to_string());
         names.collect()
@@ -132,15 +136,11 @@ impl Fixture {
     /// Returns the registry events since `mark`.
     pub(super) fn events(&self, mark: Mark) -> Vec<RegistryEvent> {
         self.bench.since(mark, |entries| {
-            let entries = entries.iter().filter_map(|entry| match &entry.event {
-                Event::Registry(event) => Some(event.clone()),
-                Event::Process(_)
-                | Event::Supervision(_)
-                | Event::Boot(_)
-                | Event::Membership(_)
-                | Event::Store(_)
-                | Event::Coordination(_)
-                | Event::Failure(_) => None,
+            let entries = entries.iter().filter_map(|entry| {
+                let Event::Registry(event) = &entry.event else {
+                    return None;
+                };
+                Some(event.clone())
             });
             entries.collect()
         })
@@ -156,25 +156,24 @@ impl Fixture {
         F: Future<Output = T> + Send + 'static,
         T: Send + 'static,
     {
-        let results = Arc::new(Mutex::new(Vec::new()));
+        let results = SharedLog::default();
         let mut racers = BTreeSet::new();
         for _ in 0..count {
             let (registry, results, act) = (self.registry.clone(), results.clone(), act.clone());
             racers.insert(self.bench.start(ProcessSpec::new("racer"), move |context| {
                 let act = act(context, registry);
                 async move {
-                    let result = act.await;
-                    results.lock().expect("no holder panics").push(result);
+                    results.write(act.await);
                 }
             }));
         }
         for racer in racers {
             self.bench.exit_of(racer).await;
         }
-        std::mem::take(&mut *results.lock().expect("no holder panics"))
+        results.take()
     }
 
-    /// Opens a scope of its own for a case.
+    /// Opens an additional scope.
     pub(super) async fn open(&self, scope: &str, keys: Keys) {
         let opened = self.registry.open_scope(scope, keys).await;
         assert_eq!(opened, Ok(()));
@@ -188,4 +187,9 @@ pub(super) fn assert_taken<T: std::fmt::Debug>(result: &Result<T, RegistryError>
         Err(RegistryError::AlreadyRegistered { holder, .. }) if *holder == by
     );
     assert!(taken, "{result:?}, but {by} holds it");
+}
+
+/// Returns metadata with only the field `tier`.
+pub(super) fn tier(tier: i64) -> Metadata {
+    Metadata::new().with("tier", tier)
 }

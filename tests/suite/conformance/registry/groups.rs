@@ -5,6 +5,7 @@ use steadfast::registry::{Query, Registration, RegistryError, RegistryKey, Remov
 
 use super::fixture::{Fixture, GROUPS};
 use super::registry_cases;
+use crate::conformance::harness::assert_matches;
 
 registry_cases! {
     each_join_adds_one_entry_and_each_leave_removes_one,
@@ -14,8 +15,7 @@ registry_cases! {
 }
 
 fn members(fixture: &Fixture, group: &str) -> Vec<ProcessId> {
-    let members = fixture.registry.members(GROUPS, group);
-    let members = members.expect("the scope is open");
+    let members = fixture.registry.members(GROUPS, group).unwrap();
     members.iter().map(|entry| entry.process).collect()
 }
 
@@ -33,7 +33,7 @@ async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     let revisions: std::collections::BTreeSet<_> = fixture
         .registry
         .members(GROUPS, "g")
-        .expect("the scope is open")
+        .unwrap()
         .iter()
         .map(|entry| entry.revision)
         .collect();
@@ -42,12 +42,9 @@ async fn each_join_adds_one_entry_and_each_leave_removes_one(fixture: Fixture) {
     assert_eq!(members(&fixture, "g"), [p, q]);
     fixture.exit("q", q, ExitReason::Normal).await;
     assert_eq!(members(&fixture, "g"), [p]);
-    let whom = Removal::new(GROUPS, "g");
-    let result = fixture.registry.unregister(whom).await;
-    assert!(
-        matches!(result, Err(RegistryError::Unsupported { .. })),
-        "{result:?}"
-    );
+    let anonymous = Removal::new(GROUPS, "g");
+    let result = fixture.registry.unregister(anonymous).await;
+    assert_matches!(result, Err(RegistryError::Unsupported { .. }));
     fixture.assert_consistent();
 }
 

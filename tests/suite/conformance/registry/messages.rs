@@ -9,7 +9,7 @@ use steadfast::runtime::Clock as _;
 
 use super::fixture::{Fixture, GROUPS, NAMES};
 use super::registry_cases;
-use crate::conformance::harness::LONG;
+use crate::conformance::harness::{LONG, assert_matches};
 
 registry_cases! {
     dispatch_continues_past_full_or_closed_members,
@@ -21,7 +21,7 @@ registry_cases! {
     killed_waiter_does_not_block_a_name_lock,
 }
 
-/// A process with a mailbox that holds one message, and what it registers with.
+/// Returns a new process, its mailbox of capacity one, and a registration with its address.
 fn receiver(
     fixture: &Fixture,
     name: &'static str,
@@ -44,33 +44,30 @@ async fn dispatch_continues_past_full_or_closed_members(fixture: Fixture) {
             .map(|received| received.len()),
         Ok(1)
     );
-    let (gone, gone_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
+    let (closed, closed_mailbox, registration) = receiver(&fixture, "gone", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
-    drop(gone_mailbox);
-    let mute = fixture.process("mute");
-    fixture.join("g", mute).await;
-    let (well, mut well_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
+    drop(closed_mailbox);
+    let no_address = fixture.process("mute");
+    fixture.join("g", no_address).await;
+    let (open, mut open_mailbox, registration) = receiver(&fixture, "well", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
-    let received = fixture
-        .registry
-        .dispatch(GROUPS, "g", &2_u32)
-        .expect("the scope is open");
+    let received = fixture.registry.dispatch(GROUPS, "g", &2_u32).unwrap();
     let received: Vec<_> = received
         .into_iter()
         .map(|received| (received.process, received.outcome))
         .collect();
     let expected = vec![
         (full, Outcome::Full),
-        (gone, Outcome::Closed),
-        (mute, Outcome::NoHandle),
-        (well, Outcome::Delivered),
+        (closed, Outcome::Closed),
+        (no_address, Outcome::NoHandle),
+        (open, Outcome::Delivered),
     ];
     assert_eq!(received, expected);
-    assert_eq!(well_mailbox.try_receive(), Some(2));
+    assert_eq!(open_mailbox.try_receive(), Some(2));
     assert_eq!(full_mailbox.try_receive(), Some(1));
     assert_eq!(full_mailbox.try_receive(), None);
-    let nobody = fixture.registry.dispatch(GROUPS, "nobody", &3_u32);
-    assert_eq!(nobody, Ok(Vec::new()));
+    let empty = fixture.registry.dispatch(GROUPS, "unknown", &3_u32);
+    assert_eq!(empty, Ok(Vec::new()));
 }
 
 struct PanicsOnClone;
@@ -90,14 +87,14 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
     for member in members {
         fixture.join("g", member).await;
     }
-    let acted = fixture.registry.dispatch_with(GROUPS, "g", |entry| {
+    let results = fixture.registry.dispatch_with(GROUPS, "g", |entry| {
         assert!(entry.process != members[1], "not this one");
         entry.process
     });
-    let done: Vec<_> = acted
-        .expect("it is open")
+    let done: Vec<_> = results
+        .unwrap()
         .into_iter()
-        .map(|acted| acted.done)
+        .map(|results| results.done)
         .collect();
     let expected = vec![Ok(members[0]), Err("not this one".into()), Ok(members[2])];
     assert_eq!(done, expected);
@@ -107,31 +104,28 @@ async fn dispatch_continues_past_a_panic(fixture: Fixture) {
     let registration = Registration::new(NAMES, "k", members[0]).address(&address);
     assert!(fixture.registry.register(registration).await.is_ok());
     let sent = fixture.registry.dispatch(NAMES, "k", &PanicsOnClone);
-    let outcome = sent.expect("the scope is open").remove(0).outcome;
+    let outcome = sent.unwrap().remove(0).outcome;
     assert_eq!(outcome, Outcome::Panicked("no clone".into()));
 }
 
 async fn send_to_an_unregistered_name_fails(fixture: Fixture) {
     let via = fixture.registry.via::<u32>(NAMES, "k");
-    let nobody = RegistryError::NotRegistered {
+    let not_registered = RegistryError::NotRegistered {
         key: RegistryKey::new(NAMES, "k"),
     };
     match via.try_send(7) {
         Err(ViaError::Registry { error, message }) => {
-            assert_eq!(error, nobody);
+            assert_eq!(error, not_registered);
             assert_eq!(message, 7);
         }
         other => panic!("{other:?}"),
     }
     let sent = via.send_within(LONG, 7).await;
-    assert!(matches!(sent, Err(ViaError::Registry { .. })), "{sent:?}");
+    assert_matches!(sent, Err(ViaError::Registry { .. }));
     let p = fixture.process("p");
     fixture.register("k", p).await;
     let no_handle = via.resolve().err();
-    assert!(
-        matches!(no_handle, Some(RegistryError::NoHandle { .. })),
-        "{no_handle:?}"
-    );
+    assert_matches!(no_handle, Some(RegistryError::NoHandle { .. }));
 }
 
 async fn via_resolves_the_name_on_each_send(fixture: Fixture) {
@@ -153,14 +147,13 @@ async fn send_to_a_group_by_name_is_unsupported(fixture: Fixture) {
     let (_p, mut mailbox, registration) = receiver(&fixture, "p", GROUPS, "g");
     assert!(fixture.registry.register(registration).await.is_ok());
     let rejected = fixture.registry.via::<u32>(GROUPS, "g").try_send(1);
-    let unsupported = matches!(
+    assert_matches!(
         rejected,
         Err(ViaError::Registry {
             error: RegistryError::Unsupported { .. },
             message: 1
         })
     );
-    assert!(unsupported, "{rejected:?}");
     assert_eq!(mailbox.try_receive(), None);
 }
 
@@ -174,13 +167,10 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
             .race(5, move |context: Context, registry| {
                 let inside = inside.clone();
                 async move {
-                    let guard = registry
-                        .lock(NAMES, "k", LONG)
-                        .await
-                        .expect("it comes free");
-                    *inside.lock().expect("no holder panics") += 1;
+                    let guard = registry.lock(NAMES, "k", LONG).await.unwrap();
+                    *inside.lock().unwrap() += 1;
                     context.runtime().sleep(hold).await;
-                    let mut inside = inside.lock().expect("no holder panics");
+                    let mut inside = inside.lock().unwrap();
                     let alone = *inside == 1;
                     *inside -= 1;
                     drop(inside);
@@ -196,7 +186,7 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
     fixture
         .race(5, move |context: Context, registry| async move {
             let name = format!("k{}", context.id().local);
-            let _guard = registry.lock(NAMES, name, LONG).await.expect("it is free");
+            let _guard = registry.lock(NAMES, name, LONG).await.unwrap();
             context.runtime().sleep(hold).await;
         })
         .await;
@@ -204,11 +194,7 @@ async fn name_lock_is_exclusive_per_key(fixture: Fixture) {
 }
 
 async fn killed_waiter_does_not_block_a_name_lock(fixture: Fixture) {
-    let first = fixture
-        .registry
-        .lock(NAMES, "k", LONG)
-        .await
-        .expect("it is free");
+    let first = fixture.registry.lock(NAMES, "k", LONG).await.unwrap();
     let wait = |registry: steadfast::registry::Registry| {
         move |_context: Context| async move {
             let guard = registry.lock(NAMES, "k", LONG).await;

@@ -58,35 +58,27 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
     let bystander = fixture.process("bystander");
     fixture.register("kept", bystander).await;
     fixture.open("test", Keys::Unique).await;
-    let obedient = fixture.process("obedient");
+    let cooperative = fixture.process("obedient");
     // Two, to show that they are awaited concurrently.
-    let stubborn = [(); 2].map(|()| {
+    let trapping = [(); 2].map(|()| {
         fixture.bench.start(
             ProcessSpec::new("stubborn").trap_exit(true),
             |_context: Context| std::future::pending::<()>(),
         )
     });
     for (name, process) in [
-        ("a", obedient),
-        ("b", stubborn[0]),
-        ("c", stubborn[1]),
-        ("d", stubborn[1]),
+        ("a", cooperative),
+        ("b", trapping[0]),
+        ("c", trapping[1]),
+        ("d", trapping[1]),
     ] {
-        let result = fixture
-            .registry
-            .register(Registration::new("test", name, process))
-            .await;
-        assert!(result.is_ok(), "{result:?}");
+        fixture.try_register("test", name, process).await.unwrap();
     }
     let limit = Duration::from_secs(2);
     let start = fixture.bench.now();
-    let cleared = fixture
-        .registry
-        .clear_scope("test", limit)
-        .await
-        .expect("the scope is open");
-    let passed = fixture.bench.now().since(start);
-    assert!(passed >= limit && passed < limit * 2, "{passed:?}");
+    let cleared = fixture.registry.clear_scope("test", limit).await.unwrap();
+    let elapsed = fixture.bench.now().since(start);
+    assert!(elapsed >= limit && elapsed < limit * 2, "{elapsed:?}");
     let counts = (cleared.stopped, cleared.killed, cleared.entries);
     assert_eq!(counts, (1, 2, 4));
     let closed = fixture.registry.whereis("test", "a");
@@ -99,7 +91,7 @@ async fn clear_scope_meets_its_timeout_and_spares_other_scopes(fixture: Fixture)
         Err(unknown)
     );
     assert_eq!(fixture.holder("kept"), Some(bystander));
-    for process in [obedient, stubborn[0], stubborn[1]] {
+    for process in [cooperative, trapping[0], trapping[1]] {
         assert!(!fixture.bench.node().is_alive(process));
         fixture.assert_no_entries(process);
     }
@@ -109,11 +101,7 @@ async fn closing_a_scope_removes_its_entries(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.open("test", Keys::Duplicate).await;
     for _ in 0..3 {
-        let result = fixture
-            .registry
-            .register(Registration::new("test", "g", p))
-            .await;
-        assert!(result.is_ok(), "{result:?}");
+        fixture.try_register("test", "g", p).await.unwrap();
     }
     fixture.register("kept", p).await;
     assert_eq!(fixture.registry.close_scope("test").await, Ok(3));

@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use steadfast::process::{Context, ExitReason};
 use steadfast::registry::{
-    Cause, Metadata, MetadataUpdate, Notice, Query, Registration, RegistryChange, RegistryEntry,
-    RegistryError, RegistrySubscription, Removal, Update,
+    Cause, Notice, Query, Registration, RegistryChange, RegistryEntry, RegistryError,
+    RegistrySubscription, Removal, Update,
 };
 use steadfast::runtime::Clock as _;
 
-use super::fixture::{Fixture, GROUPS, NAMES};
+use super::fixture::{Fixture, GROUPS, NAMES, tier};
 use super::registry_cases;
-use crate::conformance::harness::LONG;
+use crate::conformance::harness::{LONG, assert_matches};
 
 registry_cases! {
     unregistration_is_delivered_once_with_the_last_metadata,
@@ -31,14 +31,14 @@ fn batches(subscription: &mut RegistrySubscription) -> Vec<Vec<RegistryChange>> 
     while let Some(notice) = subscription.try_next() {
         match notice {
             Notice::Changes(changes) => batches.push(changes),
-            Notice::Snapshot(snapshot) => panic!("a snapshot nobody asked for: {snapshot:?}"),
+            Notice::Snapshot(snapshot) => panic!("unexpected snapshot: {snapshot:?}"),
             Notice::Resync { missed, .. } => panic!("{missed} batches were missed"),
         }
     }
     batches
 }
 
-/// The snapshot that a filter begins with.
+/// Returns the initial snapshot of a filter.
 fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
     match subscription.try_next() {
         Some(Notice::Snapshot(snapshot)) => snapshot.entries,
@@ -46,15 +46,14 @@ fn snapshot(subscription: &mut RegistrySubscription) -> Vec<RegistryEntry> {
     }
 }
 
-/// A subscription to everything in the scope of names, which is empty.
+/// Subscribes to the name scope, which must be empty.
 fn watch(fixture: &Fixture) -> RegistrySubscription {
-    let subscription = fixture.registry.watch(NAMES, Query::all());
-    let mut subscription = subscription.expect("the scope is open");
+    let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), []);
     subscription
 }
 
-/// One word for each change, with the name.
+/// Describes each change by its kind, name and metadata.
 fn words(batches: &[Vec<RegistryChange>]) -> Vec<String> {
     let changes = batches.iter().flatten();
     let words = changes.map(|change| {
@@ -74,25 +73,15 @@ async fn unregister(fixture: &Fixture, name: &str) {
     assert!(gone.is_ok(), "{gone:?}");
 }
 
-fn tier(tier: i64) -> Metadata {
-    Metadata::new().with("tier", tier)
-}
-
 async fn unregistration_is_delivered_once_with_the_last_metadata(fixture: Fixture) {
     let p = fixture.process("p");
     fixture.register_with("k", p, tier(1)).await;
-    let update = Update::new(NAMES, "k", MetadataUpdate::Replace(tier(2)));
+    let update = Update::replace(NAMES, "k", tier(2));
     assert!(fixture.registry.update(update).await.is_ok());
-    let mut subscription = fixture
-        .registry
-        .watch(NAMES, Query::all())
-        .expect("it is open");
+    let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription), fixture.entries());
-    let gone = fixture
-        .registry
-        .unregister(Removal::new(NAMES, "k").of(p))
-        .await;
-    let entry = gone.expect("p holds k");
+    let removal = Removal::new(NAMES, "k").of(p);
+    let entry = fixture.registry.unregister(removal).await.unwrap();
     assert_eq!(entry.metadata, tier(2));
     assert_eq!(fixture.holder("k"), None);
     let cause = Cause::Unregistered;
@@ -104,7 +93,7 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
     let mut subscription = watch(&fixture);
     let (p, q) = (fixture.process("p"), fixture.process("q"));
     fixture.register_with("a", p, tier(1)).await;
-    let update = Update::new(NAMES, "a", MetadataUpdate::Replace(tier(2)));
+    let update = Update::replace(NAMES, "a", tier(2));
     assert!(fixture.registry.update(update).await.is_ok());
     unregister(&fixture, "a").await;
     fixture.register_with("a", q, tier(3)).await;
@@ -117,7 +106,7 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
         "held a {tier: 3}",
         "left a {tier: 3}",
     ];
-    assert_eq!(words(&received), expected.map(str::to_owned).to_vec());
+    assert_eq!(words(&received), expected);
     let holders: Vec<_> = received
         .iter()
         .flatten()
@@ -125,22 +114,18 @@ async fn changes_are_delivered_in_order_with_holder_and_metadata(fixture: Fixtur
         .collect();
     assert_eq!(holders, [p, p, p, q, q]);
     let last = received.last().and_then(|batch| batch.last());
-    let exited = matches!(
+    assert_matches!(
         last,
         Some(RegistryChange::Unregistered {
             cause: Cause::Exited,
             ..
         })
     );
-    assert!(exited, "{last:?}");
     // A no-op update produces no notification.
     fixture.register_with("b", p, tier(1)).await;
-    let update = Update::new(NAMES, "b", MetadataUpdate::Replace(tier(1)));
+    let update = Update::replace(NAMES, "b", tier(1));
     assert!(fixture.registry.update(update).await.is_ok());
-    assert_eq!(
-        words(&batches(&mut subscription)),
-        ["held b {tier: 1}".to_owned()]
-    );
+    assert_eq!(words(&batches(&mut subscription)), ["held b {tier: 1}"]);
 }
 
 async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
@@ -159,7 +144,7 @@ async fn overlapping_filters_deliver_a_change_once(fixture: Fixture) {
     unregister(&fixture, "k").await;
     let expected = ["held k {tier: 1}", "left k {tier: 1}"];
     let received = words(&batches(&mut subscription));
-    assert_eq!(received, expected.map(str::to_owned).to_vec());
+    assert_eq!(received, expected);
     // The same name in another scope is another change.
     assert_eq!(subscription.add(GROUPS, Query::all()), Ok(()));
     assert_eq!(snapshot(&mut subscription), []);
@@ -184,10 +169,10 @@ async fn duplicate_filter_is_removed_by_one_call(fixture: Fixture) {
 async fn subscriber_receives_its_own_registration(fixture: Fixture) {
     let results = fixture
         .race(1, |context: Context, registry| async move {
-            let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
+            let mut subscription = registry.watch(NAMES, Query::all()).unwrap();
             assert!(snapshot(&mut subscription).is_empty());
             let registration = Registration::new(NAMES, "k", context.id());
-            let result = registry.register(registration).await.expect("k is free");
+            let result = registry.register(registration).await.unwrap();
             (result.entry, batches(&mut subscription))
         })
         .await;
@@ -201,10 +186,7 @@ async fn exit_is_delivered_as_one_batch_per_partition(fixture: Fixture) {
     for number in 0..30 {
         fixture.register(&format!("k{number:02}"), p).await;
     }
-    let mut subscription = fixture
-        .registry
-        .watch(NAMES, Query::all())
-        .expect("it is open");
+    let mut subscription = fixture.registry.watch(NAMES, Query::all()).unwrap();
     assert_eq!(snapshot(&mut subscription).len(), 30);
     fixture.exit("p", p, ExitReason::Killed).await;
     let received = batches(&mut subscription);
@@ -226,8 +208,7 @@ async fn single_change_is_a_batch_of_one(fixture: Fixture) {
     }
     fixture.join("g", p).await;
     let rejected = fixture
-        .registry
-        .register(Registration::new(NAMES, "k0", fixture.process("q")))
+        .try_register(NAMES, "k0", fixture.process("q"))
         .await;
     assert!(rejected.is_err());
     let sizes: Vec<_> = batches(&mut subscription).iter().map(Vec::len).collect();
@@ -244,10 +225,10 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let polls = fixture.bench.polls();
     let result = fixture.registry.await_registered(NAMES, "k", limit).await;
     assert_eq!(result, Err(RegistryError::DeadlineExceeded { limit }));
-    let passed = fixture.bench.now().since(start);
+    let elapsed = fixture.bench.now().since(start);
     assert!(
-        passed >= limit && passed < limit + Duration::from_secs(1),
-        "{passed:?}"
+        elapsed >= limit && elapsed < limit + Duration::from_secs(1),
+        "{elapsed:?}"
     );
     let work = fixture.bench.polls() - polls;
     assert!(
@@ -267,13 +248,13 @@ async fn await_registered_returns_on_registration_or_timeout(fixture: Fixture) {
     let before = fixture.bench.now();
     fixture.register("k", p).await;
     assert_eq!(fixture.bench.exit_of(waiter).await, ExitReason::Normal);
-    let passed = fixture.bench.now().since(before);
-    assert!(passed < Duration::from_millis(10), "{passed:?}");
-    let there = fixture
+    let elapsed = fixture.bench.now().since(before);
+    assert!(elapsed < Duration::from_millis(10), "{elapsed:?}");
+    let current = fixture
         .registry
         .await_registered(NAMES, "k", Duration::ZERO)
         .await;
-    assert_eq!(there.map(|entry| entry.process), Ok(p));
+    assert_eq!(current.map(|entry| entry.process), Ok(p));
 }
 
 async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
@@ -284,7 +265,7 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
                 .register(Registration::new(NAMES, name.clone(), context.id()))
                 .await;
             assert!(result.is_ok(), "{result:?}");
-            let mut subscription = registry.watch(NAMES, Query::all()).expect("it is open");
+            let mut subscription = registry.watch(NAMES, Query::all()).unwrap();
             let mut seen = snapshot(&mut subscription);
             let registration = Registration::new(NAMES, format!("{name}b"), context.id());
             assert!(registry.register(registration).await.is_ok());
@@ -297,20 +278,19 @@ async fn snapshot_and_changes_have_no_gap_or_duplicate(fixture: Fixture) {
                     }
                     RegistryChange::Unregistered { entry, .. } => {
                         let known = seen.iter().position(|seen| *seen == entry);
-                        seen.remove(known.expect("only what was delivered can go"));
+                        seen.remove(known.unwrap());
                     }
-                    RegistryChange::Updated { entry, .. } => panic!("nobody updated {entry:?}"),
+                    RegistryChange::Updated { entry, .. } => {
+                        panic!("unexpected update of {entry:?}")
+                    }
                 }
             }
             seen.sort_by(|a, b| a.key.cmp(&b.key));
-            (
-                seen,
-                registry.select(NAMES, &Query::all()).expect("it is open"),
-            )
+            (seen, registry.select(NAMES, &Query::all()).unwrap())
         })
         .await;
-    for (seen, there) in received {
-        assert_eq!(seen, there);
+    for (seen, current) in received {
+        assert_eq!(seen, current);
     }
     assert_eq!(fixture.registry.count(GROUPS, &Query::all()), Ok(0));
 }

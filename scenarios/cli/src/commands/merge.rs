@@ -1,0 +1,203 @@
+//! `steadfast merge`: combines the journals of one sweep.
+
+use std::path::PathBuf;
+
+use clap::Args;
+
+use crate::catalogue::Builtins;
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::options::Format;
+use crate::output::Output;
+use crate::sweep::journal::JournalContents;
+use crate::sweep::junit::JunitFile;
+use crate::sweep::results::Totals;
+use crate::sweep::runs::RunSet;
+use crate::sweep::summary::{Summary, SummaryOptions};
+use crate::sweep::write_summary;
+
+#[derive(Debug, Args)]
+pub(crate) struct MergeArguments {
+    /// Journals of all parts of one sweep, as written by `run --journal`.
+    #[arg(value_name = "FILE", required = true)]
+    files: Vec<PathBuf>,
+    /// Output format.
+    #[arg(long, value_enum, default_value_t = Format::Text)]
+    format: Format,
+    /// Print the full tables, with a row for every scenario and fault, instead of a summary
+    /// by domain.
+    #[arg(long, short)]
+    verbose: bool,
+    /// Also write the results to this file as JUnit XML.
+    #[arg(long, value_name = "FILE")]
+    junit: Option<PathBuf>,
+}
+
+pub(super) fn merge(
+    arguments: &MergeArguments,
+    builtins: &Builtins,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let mut parts = Vec::new();
+    for path in &arguments.files {
+        parts.push((path, JournalContents::read(path)?));
+    }
+    let (first_path, first) = &parts[0];
+    for (path, part) in &parts {
+        let names = [first_path, path].map(|path| format!("in {}", path.display()));
+        let names = [&*names[0], &*names[1]];
+        if let Some(difference) = first.header.difference(&part.header, names) {
+            return Err(mismatched_journals(format!(
+                "the journals belong to different sweeps: {difference}"
+            )));
+        }
+        let (done, count) = (part.results.done, part.results.runs().count());
+        if done < count {
+            return Err(CommandError::usage(
+                format!("{} is not finished: {done} of {count} runs", path.display()),
+                "rerun the original command to resume the sweep",
+            ));
+        }
+    }
+    let ranges = parts.iter().map(|(path, part)| Part {
+        name: path.display().to_string(),
+        runs: part.results.runs(),
+    });
+    check(ranges.collect()).map_err(mismatched_journals)?;
+    let junit = arguments.junit.as_deref().map(JunitFile::open);
+    let mut junit = junit.transpose()?;
+    junit.as_mut().map_or(Ok(()), JunitFile::truncate)?;
+    let results = parts.into_iter().map(|(_, part)| part.results);
+    let options = SummaryOptions {
+        verbose: arguments.verbose,
+        ..SummaryOptions::default()
+    };
+    let summary = Summary::new(Totals::of(results.collect()), options);
+    write_summary(&summary, arguments.format, junit, builtins, output)?;
+    Ok(summary.worst())
+}
+
+fn mismatched_journals(message: String) -> CommandError {
+    CommandError::usage(message, "pass every journal of one sweep exactly once")
+}
+
+/// The runs that one journal covers.
+struct Part {
+    name: String,
+    runs: RunSet,
+}
+
+/// Returns an error if the parts overlap or leave a gap.
+fn check(mut parts: Vec<Part>) -> Result<(), String> {
+    parts.sort_by_key(|part| {
+        let seeds = part.runs.seeds.range();
+        (seeds.start, seeds.end, part.runs.shard)
+    });
+    let mut groups = parts.chunk_by(|left, right| left.runs.seeds == right.runs.seeds);
+    let mut previous: Option<&Part> = None;
+    groups.try_for_each(|shards| {
+        let (first, seeds) = (&shards[0], shards[0].runs.seeds);
+        if let Some(previous) = previous {
+            let (end, start) = (previous.runs.seeds.range().end, seeds.range().start);
+            if start < end {
+                return Err(format!(
+                    "{} has seeds {}, and {} has {seeds}: they overlap",
+                    previous.name, previous.runs.seeds, first.name
+                ));
+            }
+            if end < start {
+                return Err(format!(
+                    "seeds {end}..{start} are missing from the journals"
+                ));
+            }
+        }
+        previous = Some(first);
+        check_shards(shards)
+    })
+}
+
+/// Checks parts that have the same seed range. They must be sorted by shard.
+fn check_shards(parts: &[Part]) -> Result<(), String> {
+    let (first, seeds) = (&parts[0], parts[0].runs.seeds);
+    let count = first.runs.shard.count();
+    for pair in parts.windows(2) {
+        let [left, right] = [&pair[0], &pair[1]];
+        let shards = [left.runs.shard, right.runs.shard];
+        if shards[0] == shards[1] || shards[0].count() != shards[1].count() {
+            return Err(format!(
+                "{} has shard {} of seeds {seeds}, and {} has {}: they overlap",
+                left.name, shards[0], right.name, shards[1]
+            ));
+        }
+    }
+    let numbers = parts.iter().map(|part| part.runs.shard.number());
+    let missing = (1..=count)
+        .zip(numbers.chain([0]))
+        .find(|(expected, found)| expected != found);
+    match missing {
+        None => Ok(()),
+        Some((number, _)) => Err(format!(
+            "shard {number}/{count} of seeds {seeds} is missing from the journals"
+        )),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn checked(parts: &[(&str, &str)]) -> Result<(), String> {
+        let parts = parts
+            .iter()
+            .enumerate()
+            .map(|(index, (seeds, shard))| Part {
+                name: format!("file {index}"),
+                runs: RunSet {
+                    scenarios: 3,
+                    seeds: seeds.parse().unwrap(),
+                    shard: shard.parse().unwrap(),
+                },
+            });
+        check(parts.collect())
+    }
+
+    #[test]
+    fn parts_that_cover_every_run_once_are_accepted() {
+        assert_eq!(checked(&[("0..9", "1/1")]), Ok(()));
+        assert_eq!(checked(&[("0..9", "2/2"), ("0..9", "1/2")]), Ok(()));
+        let ranges = [("9..12", "1/1"), ("0..9", "2/2"), ("0..9", "1/2")];
+        assert_eq!(checked(&ranges), Ok(()));
+    }
+
+    #[test]
+    fn overlaps_and_gaps_are_reported() {
+        for (parts, message) in [
+            (
+                &[("0..9", "1/2"), ("0..9", "1/2")][..],
+                "file 0 has shard 1/2 of seeds 0..9, and file 1 has 1/2: they overlap",
+            ),
+            (
+                &[("0..9", "1/2"), ("0..9", "2/3")],
+                "file 0 has shard 1/2 of seeds 0..9, and file 1 has 2/3: they overlap",
+            ),
+            (
+                &[("0..9", "1/3"), ("0..9", "3/3")],
+                "shard 2/3 of seeds 0..9 is missing from the journals",
+            ),
+            (
+                &[("0..9", "1/2")],
+                "shard 2/2 of seeds 0..9 is missing from the journals",
+            ),
+            (
+                &[("0..9", "1/1"), ("5..12", "1/1")],
+                "file 0 has seeds 0..9, and file 1 has 5..12: they overlap",
+            ),
+            (
+                &[("0..9", "1/1"), ("10..12", "1/1")],
+                "seeds 9..10 are missing from the journals",
+            ),
+        ] {
+            assert_eq!(checked(parts), Err(message.to_owned()));
+        }
+    }
+}

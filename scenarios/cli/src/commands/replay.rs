@@ -1,0 +1,279 @@
+//! `steadfast replay`: repeats a run and checks that the result is identical.
+
+use std::io::BufReader;
+use std::process::{Command, Stdio};
+use std::time::Duration;
+
+use clap::Args;
+use steadfast_sim::explain::{CurvePoint, chance_after, curve, steepest, story_between};
+use steadfast_sim::report::FailureReport;
+use steadfast_sim::sweep::{Keep, PlannedRun, compare, compare_with_capsule, run_isolated};
+use steadfast_sim::trace::file;
+use steadfast_sim::{Build, Outcome, Run, RunReport};
+
+use crate::catalogue::Catalogue;
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::options::{WatchdogArguments, parse_timestamp};
+use crate::output::Output;
+use crate::shell::{further_commands, program, shell_quote};
+use crate::target::{Target, recorded_run, run_once};
+
+#[derive(Debug, Args)]
+pub(crate) struct ReplayArguments {
+    /// A scenario (with --seed), or a capsule or plan file.
+    #[arg(value_name = "SCENARIO|CAPSULE")]
+    target: String,
+    /// Seed of the scenario.
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Run a capsule's plan even if another build wrote the capsule, and skip the
+    /// comparison with its recorded result.
+    #[arg(long, conflicts_with = "seed")]
+    any_build: bool,
+    /// Repeat a failing run with the scheduler, network and disks reseeded after this
+    /// simulated time, and count how often it still fails. Without a value, try about ten
+    /// points in time to find when the failure became inevitable.
+    #[arg(long, value_name = "TIME", num_args = 0..=1, value_parser = parse_timestamp)]
+    #[expect(clippy::option_option, reason = "the value of the option is optional")]
+    reseed_after: Option<Option<Duration>>,
+    /// Number of runs per point in time.
+    #[arg(long, value_name = "N", default_value_t = 20, requires = "reseed_after", value_parser = clap::value_parser!(u32).range(1..=1_000))]
+    runs: u32,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+}
+
+pub(super) fn replay(
+    arguments: &ReplayArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let target = Target::resolve(
+        catalogue,
+        &arguments.target,
+        arguments.seed,
+        arguments.any_build,
+    )?;
+    if let Some(after) = arguments.reseed_after {
+        return reseed(arguments, &target, after, output);
+    }
+    let Some((scenario, source)) = target.source() else {
+        return Err(CommandError::usage(
+            format!(
+                "{} is a trace file, which cannot be replayed",
+                arguments.target
+            ),
+            "replay the scenario and seed from its first line",
+        ));
+    };
+    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let run = || run_once(scenario, source, Keep::Trace, watchdog);
+    let mut first = run()?;
+    let second = match first.run.report.known_digest() {
+        Some(_) => run_in_new_process(&first, arguments)?,
+        // Without a trace, only the outcomes can be compared.
+        None => run()?,
+    };
+    let mut difference = compare(&first, &second);
+    // An aborted run has no digest to compare, and its outcome already gives the reason.
+    let has_digest = first.run.report.known_digest().is_some();
+    if let (
+        None,
+        true,
+        Target::Capsule {
+            capsule,
+            is_same_build,
+            ..
+        },
+    ) = (&difference, has_digest, &target)
+        && *is_same_build
+    {
+        difference = compare_with_capsule(capsule, &first);
+    }
+    Ok(write_result(arguments, &mut first, difference, output))
+}
+
+/// Repeats the run in a newly executed process, which shares no state with this one, not
+/// even its address space layout.
+fn run_in_new_process(
+    first: &PlannedRun,
+    arguments: &ReplayArguments,
+) -> Result<PlannedRun, CommandError> {
+    let failed = |error: &dyn std::error::Error| {
+        CommandError::internal("cannot run the second process", error)
+    };
+    let mut command = Command::new(Build::executable_file().map_err(|error| failed(&error))?);
+    command.arg("trace").args(target_arguments(arguments));
+    command.args(["--format", "json"]);
+    let mut process = command
+        .stdout(Stdio::piped())
+        .stderr(Stdio::null())
+        .spawn()
+        .map_err(|error| failed(&error))?;
+    let trace = process
+        .stdout
+        .take()
+        .map(|stdout| file::read(BufReader::new(stdout)));
+    let status = process.wait().map_err(|error| failed(&error))?;
+    let run = match trace {
+        Some(Ok(trace)) => recorded_run(trace).run,
+        Some(Err(_)) | None => Run {
+            report: RunReport::lost(Outcome::Panicked {
+                text: format!("the second process produced no trace ({status})"),
+                place: None,
+            }),
+            trace: Vec::new(),
+            prefix_digests: Vec::new(),
+        },
+    };
+    let plan = first.plan.clone();
+    Ok(PlannedRun { plan, run })
+}
+
+/// Returns the arguments that select the same target with the same options.
+fn target_arguments(arguments: &ReplayArguments) -> Vec<String> {
+    let mut words = vec![arguments.target.clone()];
+    if let Some(seed) = arguments.seed {
+        words.extend(["--seed".to_owned(), seed.to_string()]);
+    }
+    if arguments.any_build {
+        words.push("--any-build".to_owned());
+    }
+    if !arguments.watchdog.is_default() {
+        let seconds = arguments.watchdog.limit().as_secs();
+        words.extend(["--watchdog".to_owned(), seconds.to_string()]);
+    }
+    words
+}
+
+/// Returns [`target_arguments`], quoted for a shell.
+fn quoted_target(arguments: &ReplayArguments) -> String {
+    let words = target_arguments(arguments).into_iter();
+    words
+        .map(|word| shell_quote(&word))
+        .collect::<Vec<_>>()
+        .join(" ")
+}
+
+fn write_result(
+    arguments: &ReplayArguments,
+    first: &mut PlannedRun,
+    difference: Option<Outcome>,
+    output: &mut Output,
+) -> ExitCode {
+    let is_same = difference.is_none();
+    if let Some(diverged) = difference {
+        first.run.report.outcome = diverged;
+    }
+    let report = &first.run.report;
+    let (program, target) = (program(), quoted_target(arguments));
+    let command = format!("{program} replay {target}");
+    let trace = format!("{program} trace {target} --numbers");
+    if is_same {
+        output.line(match report.known_digest() {
+            Some(digest) => format!(
+                "same digest in two processes: {digest}, {} records",
+                report.records
+            ),
+            None => "same outcome in two processes, neither of which produced a trace".to_owned(),
+        });
+    }
+    if report.outcome == Outcome::Passed {
+        output.line(format!(
+            "{} seed {}: passed",
+            first.plan.scenario, first.plan.seed
+        ));
+    } else {
+        let report = FailureReport {
+            planned: first,
+            capsule: None,
+            trace: Some(&trace),
+            command: &command,
+        };
+        let plan = &first.plan;
+        let stem = format!("{}-{}", plan.scenario, plan.seed);
+
+        let mut more = Vec::new();
+        // The other commands need a trace.
+        if first.run.report.known_digest().is_some() {
+            more.push(format!("shrink: {program} shrink {target}"));
+            more.extend(further_commands(&target, &stem));
+        }
+        output.line(report.text_with(&more));
+    }
+    ExitCode::of(&report.outcome)
+}
+
+/// Maximum number of events shown from the interval in which the failure became likely.
+const EVENTS_MAX: usize = 12;
+
+/// Width of the bar for a probability of 1.
+const BAR_WIDTH: f64 = 20.0;
+
+/// Repeats a failed run, reseeding it at time `after`, or at several times if `after` is
+/// `None`.
+fn reseed(
+    arguments: &ReplayArguments,
+    target: &Target,
+    after: Option<Duration>,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    let (scenario, source) = target.runnable(&arguments.target)?;
+    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let failed = |error| CommandError::internal("cannot execute a run", &error);
+    let first = run_isolated(scenario, source, Keep::Trace, watchdog).map_err(failed)?;
+    let report = &first.run.report;
+    if report.outcome == Outcome::Passed {
+        return Err(CommandError::usage(
+            format!("{} seed {} passes", first.plan.scenario, first.plan.seed),
+            "pass a failing run",
+        ));
+    }
+    output.line(format!(
+        "{} seed {}: {}",
+        first.plan.scenario,
+        first.plan.seed,
+        report.outcome.key()
+    ));
+    output.line("runs that fail the same way when reseeded at each time:");
+    let runs = arguments.runs;
+    if let Some(after) = after {
+        let point = chance_after(scenario, &first, after, runs, watchdog).map_err(failed)?;
+        output.line(format_point(&point));
+        return Ok(ExitCode::Passed);
+    }
+    let points = curve(scenario, &first, runs, watchdog).map_err(failed)?;
+    for point in &points {
+        output.line(format_point(point));
+    }
+    let Some(step) = steepest(&points) else {
+        output.line(
+            "the failure is equally likely from the start: examine the plan, not a point in time",
+        );
+        return Ok(ExitCode::Passed);
+    };
+    let (from, to) = (points[step].after, points[step + 1].after);
+    output.line(format!(
+        "the failure probability rises most between +{from:?} and +{to:?}:"
+    ));
+    let nanoseconds = |time: Duration| u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+    let (from, to) = (nanoseconds(from), nanoseconds(to));
+    for event in story_between(&first.run.trace, from, to, EVENTS_MAX) {
+        output.line(format!("  {event}"));
+    }
+    Ok(ExitCode::Passed)
+}
+
+fn format_point(point: &CurvePoint) -> String {
+    let width = (point.probability() * BAR_WIDTH).round();
+    let bar: String = (0..20)
+        .map(|column| if f64::from(column) < width { '#' } else { '.' })
+        .collect();
+    format!(
+        "  +{:<14} {bar} {:>3} of {}",
+        format!("{:?}", point.after),
+        point.failed,
+        point.runs
+    )
+}

@@ -1,0 +1,117 @@
+//! `steadfast shrink`: minimizes the faults and operations of a failing run.
+
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use clap::Args;
+use steadfast_sim::report::FailureReport;
+use steadfast_sim::shrink::{ShrinkLimits, Shrunk, shrink as shrink_run};
+use steadfast_sim::sweep::{Keep, PlannedRun, Source, Watchdog, compare};
+use steadfast_sim::{Capsule, CapsuleFolder, CapsuleOrigin, Outcome, Scenario};
+
+use crate::capsules::{capsule_error, current_build, write_test};
+use crate::catalogue::{Builtins, Catalogue};
+use crate::error::CommandError;
+use crate::exit_code::ExitCode;
+use crate::interruption::Interruption;
+use crate::options::{WatchdogArguments, parse_duration};
+use crate::output::Output;
+use crate::shell::capsule_command;
+use crate::target::{Target, run_once};
+
+#[derive(Debug, Args)]
+pub(crate) struct ShrinkArguments {
+    /// A scenario (with --seed), or a capsule or plan file.
+    #[arg(value_name = "SCENARIO|CAPSULE")]
+    target: String,
+    /// Seed of the scenario.
+    #[arg(long, value_name = "N")]
+    seed: Option<u64>,
+    /// Time limit for shrinking.
+    #[arg(long, value_name = "TIME", default_value = "30s", value_parser = parse_duration)]
+    time: Duration,
+    /// Directory for the shrunk capsule and its test; created if missing.
+    #[arg(long, value_name = "DIR", default_value = "capsules")]
+    out: PathBuf,
+    #[command(flatten)]
+    watchdog: WatchdogArguments,
+}
+
+pub(super) fn shrink(
+    arguments: &ShrinkArguments,
+    catalogue: &Catalogue,
+    output: &mut Output,
+) -> Result<ExitCode, CommandError> {
+    // Accept capsules from any build: only a failure in this build matters.
+    let target = Target::resolve(catalogue, &arguments.target, arguments.seed, true)?;
+    let (scenario, source) = target.runnable(&arguments.target)?;
+    let folder = CapsuleFolder::open(&arguments.out).map_err(|error| capsule_error(&error))?;
+    let watchdog = arguments.watchdog.build().with_model(target.model());
+    let failed = failed_run(scenario, source, watchdog)?;
+    let outcome = &failed.run.report.outcome;
+    if *outcome == Outcome::Passed {
+        let (name, seed) = (&failed.plan.scenario, failed.plan.seed);
+        return Err(CommandError::usage(
+            format!("{name} seed {seed} passes, so there is nothing to shrink"),
+            format!("use `run {name}` to find failing seeds"),
+        ));
+    }
+    let interruption = Interruption::install()?;
+    let limits = ShrinkLimits::default()
+        .time(arguments.time)
+        .runs(u64::MAX)
+        .stopped_by(interruption.flag());
+    let shrunk = shrink_run(scenario, &failed, limits, watchdog)
+        .map_err(|error| CommandError::internal("cannot execute a run", &error))?;
+    let PlannedRun { plan, run } = &shrunk.planned;
+    let capsule = Capsule::new(current_build()?, plan.clone(), run).with_model(target.model());
+    // A capsule that is shrunk again keeps the plan that first failed.
+    let original = match target {
+        Target::Capsule { .. } => Capsule::read_original_plan(Path::new(&arguments.target))
+            .map_err(|error| CommandError::usage(error.to_string(), error.remedy()))?,
+        Target::Seed { .. } | Target::Plan { .. } | Target::TraceFile => None,
+    };
+    let original = original.unwrap_or_else(|| failed.plan.clone());
+    let origin = CapsuleOrigin::new(scenario, original, &shrunk.planned, watchdog);
+    let capsule = folder.write_shrunk(&capsule, &origin);
+    let capsule = capsule.map_err(|error| capsule_error(&error))?;
+    write_result(&shrunk, &capsule, &catalogue.builtins, output);
+    Ok(ExitCode::of(outcome))
+}
+
+/// Executes the run to be shrunk. A failing run is repeated to check that it is
+/// deterministic.
+fn failed_run(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, CommandError> {
+    let run = || run_once(scenario, source, Keep::Report, watchdog);
+    let mut first = run()?;
+    let report = &first.run.report;
+    if report.outcome != Outcome::Passed
+        && report.known_digest().is_some()
+        && let Some(diverged) = compare(&first, &run()?)
+    {
+        first.run.report.outcome = diverged;
+    }
+    Ok(first)
+}
+
+fn write_result(shrunk: &Shrunk, capsule: &Path, builtins: &Builtins, output: &mut Output) {
+    output.line(FailureReport {
+        planned: &shrunk.planned,
+        capsule: Some(capsule),
+        trace: Some(&format!("{} --numbers", capsule_command("trace", capsule))),
+        command: &capsule_command("replay", capsule),
+    });
+    output.line("");
+    let seconds = shrunk.elapsed.as_secs_f64();
+    output.line(format!("{shrunk}, in {seconds:.1} s"));
+    if !shrunk.finished {
+        output.line("shrinking stopped early: a longer --time may give a smaller run");
+    }
+    if let Some(test) = write_test(&shrunk.planned, capsule, builtins) {
+        output.line(format!("regression test: {}", test.display()));
+    }
+}

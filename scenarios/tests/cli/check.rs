@@ -1,0 +1,318 @@
+//! `steadfast check`: verdicts, witnesses, limits and invalid files.
+
+use std::fs;
+use std::io::Write;
+use std::path::{Path, PathBuf};
+use std::process::Stdio;
+
+use crate::harness::{CommandOutput, Steadfast, decode};
+
+/// Returns the directory of the recorded histories.
+fn histories() -> PathBuf {
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("../tests/histories")
+}
+
+fn check(steadfast: &Steadfast, options: &str, file: &Path) -> CommandOutput {
+    let mut command = steadfast.command(&format!("check {options}"));
+    decode(&command.arg(file).output().unwrap())
+}
+
+fn check_text(steadfast: &Steadfast, options: &str, text: &str) -> CommandOutput {
+    let mut command = steadfast.command(&format!("check {options} -"));
+    let mut process = command
+        .stdin(Stdio::piped())
+        .stdout(Stdio::piped())
+        .stderr(Stdio::piped())
+        .spawn()
+        .unwrap();
+    let mut stdin = process.stdin.take().unwrap();
+    stdin.write_all(text.as_bytes()).unwrap();
+    drop(stdin);
+    decode(&process.wait_with_output().unwrap())
+}
+
+#[test]
+fn recorded_histories_get_the_expected_verdict() {
+    let steadfast = Steadfast::new();
+    let verdicts = fs::read_to_string(histories().join("verdicts.txt")).unwrap();
+    let mut count = 0;
+    for line in verdicts.lines() {
+        let (name, verdict) = line.split_once(' ').unwrap();
+        let (model, extension) = if name.starts_with("kv") {
+            ("kv", "txt")
+        } else {
+            ("register", "log")
+        };
+        let file = histories().join(format!("{name}.{extension}"));
+        let output = check(&steadfast, &format!("--model {model}"), &file);
+        let word = verdict.replace("not-", "not ");
+        let code = if verdict == "linearizable" { 0 } else { 10 };
+        assert_eq!((output.code, output.stderr.as_str()), (code, ""), "{name}");
+        assert_eq!(output.stdout.lines().next(), Some(&*word), "{name}");
+        assert!(
+            output.stdout.lines().count() <= 42,
+            "{name}: {}",
+            output.stdout
+        );
+        count += 1;
+    }
+    assert_eq!(count, 14);
+}
+
+#[test]
+fn json_verdict_includes_the_witness() {
+    let steadfast = Steadfast::new();
+    let file = histories().join("kv_c01-bad.txt");
+    let output = check(&steadfast, "--model kv --format json", &file);
+    assert_eq!(output.code, 10);
+    let report = output.json();
+    assert_eq!(report["verdict"], "not linearizable");
+    assert_eq!(
+        (&report["model"], &report["input"]),
+        (&"kv".into(), &"edn".into())
+    );
+    assert_eq!(report["witness"]["key"], "7");
+    assert_eq!(report["witness"]["culprit"]["call"], "get");
+    assert_eq!(report["witness"]["minimal"], true);
+    let good = check(
+        &steadfast,
+        "--model kv --format json",
+        &histories().join("kv_c01-ok.txt"),
+    );
+    let report = good.json();
+    assert_eq!((good.code, &report["verdict"]), (0, &"linearizable".into()));
+    assert_eq!(report["operations"], 58);
+    assert!(report.get("witness").is_none());
+}
+
+#[test]
+fn reads_standard_input_and_the_native_format() {
+    let steadfast = Steadfast::new();
+    let text = "\
+{\"history_version\":1}
+{\"process\":\"a\",\"type\":\"invoke\",\"op\":\"acquire\",\"key\":\"l\",\"time\":1}
+{\"process\":\"a\",\"type\":\"ok\",\"value\":1,\"time\":2}
+{\"process\":\"b\",\"type\":\"invoke\",\"op\":\"acquire\",\"key\":\"l\",\"time\":3}
+";
+    let lock = |text: &str| check_text(&steadfast, "--model lock", text);
+    let open = lock(text);
+    assert_eq!(open.code, 0, "{open:?}");
+    let both = lock(&format!(
+        "{text}{}",
+        "{\"process\":\"b\",\"type\":\"ok\",\"value\":2}"
+    ));
+    assert_eq!(both.code, 10, "{both:?}");
+    both.assert_stdout_contains("held by a (token 1)");
+}
+
+#[test]
+fn reached_limit_is_reported_and_does_not_pass() {
+    let steadfast = Steadfast::new();
+    let file = histories().join("etcd_002.log");
+    let few = check(&steadfast, "--model register --steps 20", &file);
+    assert_eq!(few.code, 14, "{few:?}");
+    assert!(
+        few.stdout
+            .starts_with("unknown: the bound of 20 steps was hit"),
+        "{few:?}"
+    );
+    few.assert_stdout_contains("--steps");
+    // Rejecting the last read requires trying every order of the strings.
+    let (mut lines, mut seen) = (String::new(), String::new());
+    for writer in 0..20 {
+        lines += &format!("{writer} :invoke :append [k t{writer}]\n");
+        seen += &format!("t{writer}");
+    }
+    for writer in 0..20 {
+        lines += &format!("{writer} :ok :append [k t{writer}]\n");
+    }
+    lines += &format!("99 :invoke :get [k nil]\n99 :ok :get [k {seen}x]\n");
+    let small = check_text(&steadfast, "--model kv --memory 1 --format json", &lines);
+    assert_eq!(small.code, 14, "{small:?}");
+    let report = small.json();
+    assert_eq!(report["verdict"], "unknown");
+    let reason = "the bound of 1024 KiB of memory was hit with key \"k\"";
+    assert_eq!(report["reason"], reason);
+}
+
+#[test]
+fn invalid_history_error_has_file_line_and_reason() {
+    let steadfast = Steadfast::new();
+    steadfast.write(
+        "cut.log",
+        "INFO  jepsen.util - 0\t:invoke\t:read\tnil\nINFO  jepsen.util - 0\t:ok\t:re",
+    );
+    steadfast.write("empty.log", "");
+    steadfast.write(
+        "kv.json",
+        "{\"process\":1,\"type\":\"invoke\",\"op\":\"get\"}",
+    );
+    steadfast.write("binary", "\u{0}\u{1}");
+    for (line, names) in [
+        ("check --model register none.log", ["none.log", "hint: "]),
+        ("check --model register .", ["history .", "hint: "]),
+        (
+            "check --model register cut.log",
+            ["cut.log: line 2: ", "\"re\""],
+        ),
+        (
+            "check --model register empty.log",
+            ["empty.log: no operations", "--input"],
+        ),
+        (
+            "check --model kv kv.json",
+            ["kv.json: line 1: ", "requires a key"],
+        ),
+        ("check --model kv binary", ["binary: line 1: ", "Jepsen"]),
+        (
+            "check --model register --input edn cut.log",
+            ["cut.log: line 1: ", "a map"],
+        ),
+        ("check --model stack cut.log", ["'stack'", "register"]),
+        ("check cut.log", ["--model", "register|counter|kv|lock"]),
+        (
+            "check --model register --memory 0 cut.log",
+            ["--memory", "1.."],
+        ),
+    ] {
+        steadfast.assert_rejected(line, &names);
+    }
+}
+
+#[test]
+fn initial_value_is_applied_and_suggested_if_it_changes_the_verdict() {
+    let steadfast = Steadfast::new();
+    let text = "4 :invoke :read nil\n4 :ok :read 0\n1 :invoke :write 3\n1 :ok :write 3\n";
+    let check = |options: &str, text: &str| check_text(&steadfast, options, text);
+    let wrong = check("--model register", text);
+    assert_eq!(wrong.code, 10, "{wrong:?}");
+    wrong.assert_stdout_contains("if the registers start as 0: pass --initial 0\n");
+    assert_eq!(check("--model register --initial 0", text).code, 0);
+    // With a second violation, the initial value does not change the verdict.
+    let stale = format!("{text}1 :invoke :read nil\n1 :ok :read 0\n");
+    let stale = check("--model register", &stale);
+    assert_eq!(stale.code, 10, "{stale:?}");
+    assert!(!stale.stdout.contains("hint: "), "{stale:?}");
+    for (model, initial, read) in [
+        ("counter", "7", "0 :invoke :read nil\n0 :ok :read 7"),
+        ("kv", "abc", "0 :invoke :get [k nil]\n0 :ok :get [k abc]"),
+    ] {
+        let initial = format!("--model {model} --initial {initial}");
+        assert_eq!(check(&initial, read).code, 0, "{initial}");
+        assert_eq!(
+            check(&format!("--model {model}"), read).code,
+            10,
+            "{initial}"
+        );
+    }
+    for options in [
+        "--model lock --initial 0",
+        "--model counter --initial x",
+        "--model register --initial {",
+    ] {
+        let rejected = check(options, text);
+        assert_eq!(rejected.code, 2, "{options}: {rejected:?}");
+        assert!(
+            rejected.stderr.contains("--initial"),
+            "{options}: {rejected:?}"
+        );
+    }
+}
+
+#[test]
+fn empty_string_after_delete_fails_unless_empty_is_missing() {
+    let steadfast = Steadfast::new();
+    let event = |fields: &str| format!("{{\"process\":0,{fields}}}\n");
+    let mut text = String::new();
+    for (op, value) in [("put", ",\"value\":\"a\""), ("delete", ""), ("get", "")] {
+        text += &event(&format!(
+            "\"type\":\"invoke\",\"op\":\"{op}\",\"key\":\"k\"{value}"
+        ));
+        let result = if op == "get" { ",\"value\":\"\"" } else { "" };
+        text += &event(&format!("\"type\":\"ok\"{result}"));
+    }
+    let wrong = check_text(&steadfast, "--model kv", &text);
+    assert_eq!(wrong.code, 10, "{wrong:?}");
+    wrong.assert_stdout_contains("pass --empty-is-missing\n");
+    assert_eq!(
+        check_text(&steadfast, "--model kv --empty-is-missing", &text).code,
+        0
+    );
+}
+
+#[test]
+fn every_non_linearizable_key_is_reported() {
+    let steadfast = Steadfast::new();
+    let lines = |keys: std::ops::Range<u8>| -> String {
+        keys.map(|key| {
+            format!(
+                "0 :invoke :write [{key} 1]\n0 :ok :write [{key} 1]\n0 :invoke \
+            :read [{key} nil]\n0 :ok :read [{key} 2]\n"
+            )
+        })
+        .collect()
+    };
+    let two = check_text(&steadfast, "--model register", &lines(1..3));
+    assert_eq!(two.code, 10, "{two:?}");
+    for key in ["key \"1\": no order", "key \"2\": no order"] {
+        two.assert_stdout_contains(key);
+    }
+    let many = check_text(&steadfast, "--model register", &lines(1..9));
+    many.assert_stdout_contains("and 3 more non-linearizable keys, starting with \"6\"");
+    let json = check_text(&steadfast, "--model register --format json", &lines(1..9));
+    let json = json.json();
+    assert_eq!(json["witness"]["key"], "1");
+    assert_eq!(json["more_witnesses"].as_array().unwrap().len(), 4);
+    assert_eq!(json["unexplained_keys"].as_array().unwrap().len(), 3);
+}
+
+#[test]
+fn add_that_returns_its_operand_gets_a_hint() {
+    let steadfast = Steadfast::new();
+    let mut text = String::new();
+    for _ in 0..2 {
+        text += "{\"process\":0,\"type\":\"invoke\",\"op\":\"add\",\"value\":1}\n{\"process\":0,\"type\":\"ok\",\"value\":1}\n";
+    }
+    let output = check_text(&steadfast, "--model counter", &text);
+    assert_eq!(output.code, 10, "{output:?}");
+    output.assert_stdout_contains("hint: every successful add");
+    // The same, in the form in which Jepsen writes it.
+    assert_eq!(
+        check_text(
+            &steadfast,
+            "--model counter",
+            &text
+                .replace("\"op\"", "\"f\"")
+                .replace("\"ok\"", "\"ok\",\"f\":\"add\"")
+        )
+        .code,
+        0
+    );
+}
+
+#[test]
+fn positions_count_events_if_a_line_has_several() {
+    let steadfast = Steadfast::new();
+    let text = "[{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"},{\"process\":0,\"type\":\"ok\",\"value\":[1,2]}]";
+    let output = check_text(&steadfast, "--model register --initial 5", text);
+    assert_eq!(output.code, 10, "{output:?}");
+    output.assert_stdout_contains("up to event 2,");
+}
+
+#[test]
+fn help_describes_the_history_formats() {
+    let output = Steadfast::new().run("check --help");
+    assert_eq!(output.code, 0);
+    for word in [
+        "jepsen",
+        "edn",
+        "history_version",
+        "register",
+        "kv",
+        "lock",
+        "  14  ",
+        "info",
+    ] {
+        assert!(output.stdout.contains(word), "{word}");
+    }
+}

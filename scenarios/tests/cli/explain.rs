@@ -1,0 +1,155 @@
+//! Explanations in failure reports, `steadfast diff` and `replay --reseed-after`.
+
+use crate::harness::{CommandOutput, Steadfast};
+
+/// Maximum number of lines in a report.
+const LINES_MAX: usize = 40;
+
+/// Failing plans of specimens. They are stored because a seed's plan may change.
+macro_rules! plans {
+    ($($name:literal)*) => {
+        [$(($name, include_str!(concat!("plans/", $name, ".json")))),*]
+    };
+}
+
+/// Creates a working directory that contains the plans.
+fn with_plans() -> Steadfast {
+    let steadfast = Steadfast::new();
+    let plans = plans!(
+        "early_acknowledgement" "lost_in_migration" "lost_restart" "panic_at_boot"
+        "shared_intensity" "swallowed_send_error" "unsupervised_spawn" "wait_without_limit"
+        "retry_applied_twice"
+    );
+    for (name, plan) in plans {
+        steadfast.write(&format!("{name}.json"), plan);
+    }
+    steadfast
+}
+
+fn replay(specimen: &str) -> CommandOutput {
+    with_plans().run(&format!("replay {specimen}.json"))
+}
+
+/// Returns the report without the parts that differ between builds and machines.
+fn report(output: &CommandOutput) -> String {
+    let lines = output.stdout.lines().skip(1);
+    let lines = lines.take_while(|line| !line.starts_with("  full trace"));
+    let lines = lines.map(|line| match line.split_once(", digest ") {
+        Some((known, _)) => known,
+        None => line,
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+#[test]
+fn reports_name_the_cause() {
+    // Each specimen, and the line that reveals its bug.
+    let causes = [
+        (
+            "early_acknowledgement",
+            "disk lost 32 bytes of \"journal/entries\"",
+        ),
+        ("swallowed_send_error", "n2.1 node crashed, incarnation 1"),
+        (
+            "unsupervised_spawn",
+            "task n1.1/3 \"background\" spawned by",
+        ),
+        (
+            "shared_intensity",
+            "child \"agent4\" exceeded the intensity",
+        ),
+        (
+            "lost_in_migration",
+            "switched from flawed to partitioned: 1 entries",
+        ),
+        (
+            "panic_at_boot",
+            "node crashed, incarnation 1, its disk wiped",
+        ),
+        ("unsupervised_spawn", "the owner of n1.1/3"),
+        ("retry_applied_twice", "receives: failure, the response to"),
+        ("wait_without_limit", "the last message to that node"),
+    ];
+    for (specimen, line) in causes {
+        let output = replay(specimen);
+        assert!(
+            output.stdout.contains(line),
+            "{specimen}: {}",
+            output.stdout
+        );
+        // The first line precedes the report.
+        assert!(output.stdout.lines().count() <= LINES_MAX + 1, "{specimen}");
+    }
+}
+
+#[test]
+fn report_explains_a_lost_entry() {
+    insta::assert_snapshot!(report(&replay("early_acknowledgement")), @r#"
+    early_acknowledgement seed 4: violated
+      claims: acknowledged entries stay
+      n1 acknowledged entry 71, but its disk ends at 69
+      at +2.900058050s, record 127 of 129
+      relevant events, by record number:
+         111 +1.805086654s n1.1 disk lost 32 bytes of "journal/entries" in the crash
+         112 +1.805086654s n1.1 node crashed, incarnation 1
+         115 +2.861902747s n1.2 node started, incarnation 2
+      … 126 other records: 101 disk, 6 supervision, 6 fault, 4 process
+      plan: 1 node
+      faults: 3 planned, 1 effective
+        0 crash on n1 at 1.805086604s for 1.056816043s (effective, healed)
+        1 disk_full on n1 at 7.049893036s for 2.051512816s (armed, not fired)
+        2 crash on n1 at 7.259334758s for 255.284726ms (armed, not fired)
+    "#);
+}
+
+#[test]
+fn report_explains_a_lost_restart() {
+    insta::assert_snapshot!(report(&replay("lost_restart")), @r#"
+    lost_restart seed 2: violated
+      restart_budget: no_restart_is_lost
+      <n1.1.2> has not restarted child2 after 4.415999936s
+      at +4.804000238s, record 37 of 39
+      relevant events, by record number:
+          22 +0.000000478s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" started as <n1.1.5> "top/homemade/child2", start 1
+          31 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child2" exited unasked, was <n1.1.5> "top/homemade/child2": panic: told to panic
+          32 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" exited unasked, was <n1.1.4> "top/homemade/child1": panic: told to panic
+          33 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" to be restarted in 0ns, 1 in the window
+          36 +0.388000302s n1.1 supervisor <n1.1.2> "top/homemade" child "child1" started as <n1.1.7> "top/homemade/child1", start 2
+      … 34 other records: 11 supervision, 10 process, 9 task, 3 run
+      plan: 1 node, 8 operations (6 fail, 2 panic)
+    "#);
+}
+
+#[test]
+fn diff_of_a_failing_run_finds_a_passing_one() {
+    let steadfast = with_plans();
+    let output = steadfast.run("diff early_acknowledgement.json");
+    assert_eq!(output.code, 10, "{output:?}");
+    output.assert_stdout_contains("it passes without fault 0: crash on n1");
+    output.assert_stdout_contains("the first difference is record 110\n");
+}
+
+#[test]
+fn diff_reports_identical_and_diverging_traces() {
+    let steadfast = Steadfast::new();
+    steadfast.run("trace journal --seed 1 --format json --output a.jsonl");
+    let same = steadfast.run("diff journal a.jsonl --seed 1");
+    assert_eq!(same.code, 0, "{same:?}");
+    let other = steadfast.run("diff journal --seed 1 --seed 2");
+    assert_eq!(other.code, 10, "{other:?}");
+    other.assert_stdout_contains("journal seed 2:");
+    let passes = steadfast.run("diff journal --seed 1");
+    assert_eq!(passes.code, 2, "{passes:?}");
+}
+
+#[test]
+fn inevitable_failure_survives_reseeding() {
+    let steadfast = with_plans();
+    let output = steadfast.run("replay early_acknowledgement.json --reseed-after +2.8s --runs 3");
+    assert_eq!(output.code, 0, "{output:?}");
+    output.assert_stdout_contains("3 of 3");
+    let curve = steadfast.run("replay early_acknowledgement.json --runs 2 --reseed-after");
+    assert!(curve.stdout.lines().count() > 6, "{curve:?}");
+    let passes = steadfast.run("replay journal --seed 1 --reseed-after 1s");
+    assert_eq!(passes.code, 2, "{passes:?}");
+}

@@ -1,0 +1,135 @@
+//! Runs the built command and captures its output.
+
+use std::fs;
+use std::path::Path;
+use std::process::{Child, Command, Output, Stdio};
+
+use serde_json::Value;
+use tempfile::TempDir;
+
+/// The built command, with an empty temporary working directory.
+pub(crate) struct Steadfast {
+    folder: TempDir,
+}
+
+/// The exit code and output of the command.
+#[derive(Debug)]
+pub(crate) struct CommandOutput {
+    pub(crate) code: i32,
+    pub(crate) stdout: String,
+    pub(crate) stderr: String,
+}
+
+impl Steadfast {
+    pub(crate) fn new() -> Self {
+        Self {
+            folder: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        self.folder.path()
+    }
+
+    pub(crate) fn command(&self, line: &str) -> Command {
+        let mut command = Command::new(env!("CARGO_BIN_EXE_steadfast"));
+        command
+            .args(line.split_whitespace())
+            .current_dir(self.path())
+            .stdin(Stdio::null());
+        command
+    }
+
+    /// Runs the command with these space-separated arguments.
+    pub(crate) fn run(&self, line: &str) -> CommandOutput {
+        decode(&self.command(line).output().unwrap())
+    }
+
+    /// Runs an invalid command line. It must exit with 2, change no file, and print only an
+    /// error message that contains all of `parts`.
+    #[track_caller]
+    pub(crate) fn assert_rejected(&self, line: &str, parts: &[&str]) {
+        let before = self.files();
+        let output = self.run(line);
+        assert_eq!(output.code, 2, "{line}: {output:?}");
+        assert!(output.stdout.is_empty(), "{line}: {output:?}");
+        assert!(output.stderr.starts_with("error: "), "{line}: {output:?}");
+        for part in parts {
+            assert!(output.stderr.contains(part), "{line}: {part}: {output:?}");
+        }
+        assert_eq!(self.files(), before, "{line}");
+    }
+
+    /// Starts the command with its output piped.
+    pub(crate) fn spawn(&self, line: &str) -> Child {
+        let mut command = self.command(line);
+        command.stdout(Stdio::piped()).stderr(Stdio::piped());
+        command.spawn().unwrap()
+    }
+
+    /// Reads a file in the working directory.
+    pub(crate) fn read(&self, name: &str) -> String {
+        fs::read_to_string(self.path().join(name)).unwrap()
+    }
+
+    /// Writes a file in the working directory.
+    pub(crate) fn write(&self, name: &str, contents: impl AsRef<[u8]>) {
+        fs::write(self.path().join(name), contents).unwrap();
+    }
+
+    /// Runs the command and parses its output as JSON.
+    pub(crate) fn json(&self, line: &str) -> Value {
+        self.run(line).json()
+    }
+
+    /// Returns the sorted paths of all files and subdirectories.
+    pub(crate) fn files(&self) -> Vec<String> {
+        let mut names = Vec::new();
+        collect(self.path(), "", &mut names);
+        names.sort();
+        names
+    }
+}
+
+impl CommandOutput {
+    #[track_caller]
+    pub(crate) fn assert_stdout_contains(&self, part: &str) {
+        assert!(self.stdout.contains(part), "{part}: {self:?}");
+    }
+
+    #[track_caller]
+    pub(crate) fn assert_stderr_contains(&self, part: &str) {
+        assert!(self.stderr.contains(part), "{part}: {self:?}");
+    }
+
+    /// Parses standard output as JSON.
+    pub(crate) fn json(&self) -> Value {
+        serde_json::from_str(&self.stdout).unwrap_or_else(|error| panic!("{error}: {self:?}"))
+    }
+}
+
+/// Sends a signal, such as `-INT`, to a process that the test started.
+pub(crate) fn send_signal(process: &Child, signal: &str) {
+    let id = process.id().to_string();
+    let status = Command::new("kill").args([signal, &id]).status().unwrap();
+    assert!(status.success());
+}
+
+pub(crate) fn decode(output: &Output) -> CommandOutput {
+    CommandOutput {
+        code: output.status.code().unwrap(),
+        stdout: String::from_utf8(output.stdout.clone()).unwrap(),
+        stderr: String::from_utf8(output.stderr.clone()).unwrap(),
+    }
+}
+
+fn collect(folder: &Path, prefix: &str, names: &mut Vec<String>) {
+    for entry in folder.read_dir().unwrap() {
+        let entry = entry.unwrap();
+        let name = format!("{prefix}{}", entry.file_name().into_string().unwrap());
+        if entry.path().is_dir() {
+            collect(&entry.path(), &format!("{name}/"), names);
+        }
+        names.push(name);
+    }
+}

@@ -1,0 +1,165 @@
+//! `steadfast replay`: identical and diverging replays.
+
+use std::fs;
+
+use serde_json::{Value, json};
+
+use crate::harness::Steadfast;
+
+/// Returns the capsule of a failed seed.
+fn capsule(steadfast: &Steadfast) -> Value {
+    steadfast.run("run unsupervised_spawn --seeds 0..3");
+    let capsules = steadfast.files();
+    let first = capsules
+        .iter()
+        .find(|name| name.ends_with(".json"))
+        .unwrap();
+    serde_json::from_str(&steadfast.read(first)).unwrap()
+}
+
+#[test]
+fn passing_seed_replays_with_the_same_digest() {
+    let steadfast = Steadfast::new();
+    let output = steadfast.run("replay node_crash --seed 5");
+    assert_eq!(output.code, 0, "{output:?}");
+    assert!(
+        output.stdout.starts_with("same digest in two processes: "),
+        "{output:?}"
+    );
+    assert!(
+        output.stdout.ends_with("node_crash seed 5: passed\n"),
+        "{output:?}"
+    );
+    assert_eq!(
+        steadfast.run("replay node_crash --seed 5").stdout,
+        output.stdout
+    );
+}
+
+#[test]
+fn capsule_replays_with_its_recorded_digest() {
+    let steadfast = Steadfast::new();
+    let capsule = capsule(&steadfast);
+    steadfast.write("same.json", capsule.to_string());
+    let output = steadfast.run("replay same.json");
+    assert_eq!(output.code, 10, "{output:?}");
+    let digest = capsule["digest"].as_str().unwrap();
+    assert!(
+        output
+            .stdout
+            .starts_with(&format!("same digest in two processes: {digest}")),
+        "{output:?}"
+    );
+}
+
+#[test]
+fn diverging_replay_reports_the_first_different_event() {
+    let steadfast = Steadfast::new();
+    let mut capsule = capsule(&steadfast);
+    capsule["digest"] = json!("0".repeat(32));
+    steadfast.write("other.json", capsule.to_string());
+    let output = steadfast.run("replay other.json");
+    assert_eq!(output.code, 12, "{output:?}");
+    output.assert_stdout_contains("diverged");
+    output.assert_stdout_contains("two runs diverged at record ");
+    assert!(!output.stdout.contains("same digest"), "{output:?}");
+}
+
+#[test]
+fn edited_plan_diverges_from_its_capsule() {
+    let steadfast = Steadfast::new();
+    let mut capsule = capsule(&steadfast);
+    capsule["plan"]["scheduler_seed"] = json!(987_654);
+    steadfast.write("other.json", capsule.to_string());
+    assert_eq!(steadfast.run("replay other.json").code, 12);
+}
+
+#[test]
+fn capsule_of_another_build_runs_without_a_digest_check() {
+    let steadfast = Steadfast::new();
+    let mut capsule = capsule(&steadfast);
+    capsule["build"]["executable"] = json!("0".repeat(32));
+    capsule["digest"] = json!("1".repeat(32));
+    steadfast.write("foreign.json", capsule.to_string());
+    let output = steadfast.run("replay foreign.json");
+    assert_eq!(output.code, 10, "{output:?}");
+    let outcome = capsule["outcome"].as_str().unwrap();
+    for word in [
+        "foreign.json: build.executable is 0000",
+        "digest may differ",
+        outcome,
+    ] {
+        output.assert_stderr_contains(word);
+    }
+    let quiet = steadfast.run("replay --any-build --watchdog 70 foreign.json");
+    assert_eq!((quiet.code, quiet.stderr.as_str()), (10, ""), "{quiet:?}");
+    // The suggested command works as printed.
+    let again = " replay foreign.json --any-build --watchdog 70\n";
+    assert!(quiet.stdout.ends_with(again), "{quiet:?}");
+    // A plan that this build cannot read is reported with the build that wrote it.
+    capsule["plan"]["weather"] = json!("fine");
+    steadfast.write("later.json", capsule.to_string());
+    let output = steadfast.run("replay later.json");
+    assert_eq!(output.code, 2, "{output:?}");
+    for word in ["build.executable is 0000", "weather", "hint: "] {
+        output.assert_stderr_contains(word);
+    }
+}
+
+#[test]
+fn bare_plan_is_replayed() {
+    let steadfast = Steadfast::new();
+    let plan = repository("capsules/boot-71.json");
+    let output = steadfast.run(&format!("replay {plan}"));
+    assert_eq!((output.code, output.stderr.as_str()), (0, ""), "{output:?}");
+    assert!(
+        output.stdout.ends_with("boot seed 71: passed\n"),
+        "{output:?}"
+    );
+    let mut plan = capsule(&steadfast)["plan"].clone();
+    steadfast.write("plan.json", plan.to_string());
+    assert_eq!(steadfast.run("replay plan.json").code, 10);
+    plan["topology"]["nodes"] = json!(0);
+    steadfast.write("empty.json", plan.to_string());
+    let output = steadfast.run("trace empty.json");
+    assert_eq!(output.code, 2, "{output:?}");
+    output.assert_stderr_contains("empty.json: plan: a plan needs");
+}
+
+/// Files of commit 23b4237, which every later build reads.
+#[test]
+fn released_files_are_still_readable() {
+    let steadfast = Steadfast::new();
+    let replayed = steadfast.run(&format!("replay {}", repository("released/capsule.json")));
+    assert_eq!(replayed.code, 10, "{replayed:?}");
+    replayed.assert_stdout_contains("double_grant seed 0: violated");
+    let trace = repository("released/trace.jsonl");
+    let shown = steadfast.run(&format!("trace {trace}"));
+    assert_eq!((shown.code, shown.stderr.as_str()), (0, ""), "{shown:?}");
+    assert_eq!(shown.stdout.lines().count(), 1_051);
+    let again = steadfast.run(&format!("trace {trace} --format json"));
+    assert_eq!(again.stdout, fs::read_to_string(&trace).unwrap());
+}
+
+#[test]
+fn files_are_read_in_any_supported_encoding() {
+    let steadfast = Steadfast::new();
+    let saved = |name: &str, text: &str| {
+        let units = format!("\u{feff}{}", text.replace('\n', "\r\n"));
+        let bytes: Vec<u8> = units.encode_utf16().flat_map(u16::to_le_bytes).collect();
+        steadfast.write(name, bytes);
+    };
+    let text = |file: &str| fs::read_to_string(repository(file)).unwrap();
+    saved("capsule.json", &text("released/capsule.json"));
+    saved("trace.jsonl", &text("released/trace.jsonl"));
+    saved("plan.json", &text("capsules/boot-71.json"));
+    assert_eq!(steadfast.run("replay capsule.json").code, 10);
+    assert_eq!(steadfast.run("replay plan.json").code, 0);
+    let plain = steadfast.run(&format!("trace {}", repository("released/trace.jsonl")));
+    assert_eq!(steadfast.run("trace trace.jsonl").stdout, plain.stdout);
+}
+
+/// Returns the path of a file in the repository's tests.
+fn repository(file: &str) -> String {
+    format!("{}/../tests/{file}", env!("CARGO_MANIFEST_DIR"))
+}

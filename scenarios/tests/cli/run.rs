@@ -1,0 +1,283 @@
+//! `steadfast run`: verdicts, digests, capsules, specimens.
+
+use std::fs::{self, File};
+use std::io::{BufRead, BufReader, Read as _};
+use std::process::{Command, Stdio};
+
+use crate::harness::{Steadfast, decode, send_signal};
+
+/// Maximum number of lines in a report.
+const LINES_MAX: usize = 40;
+
+#[test]
+fn passing_sweep_writes_no_files() {
+    let steadfast = Steadfast::new();
+    let output = steadfast.run("run storm_one_for_all journal locks --seeds 0..4");
+    assert_eq!(output.code, 0, "{output:?}");
+    output.assert_stdout_contains("\npassed\n");
+    assert!(output.stderr.is_empty(), "{output:?}");
+    assert!(steadfast.files().is_empty(), "{:?}", steadfast.files());
+}
+
+/// Asserts that `stdout` fits in 24 lines of 80 columns when the command is run from a
+/// checkout. Returns the first word of each line in its first table.
+fn rows_on_one_screen(stdout: &str) -> Vec<&str> {
+    let shown = stdout.replace(env!("CARGO_BIN_EXE_steadfast"), "target/release/steadfast");
+    assert!(shown.lines().count() <= 24, "{shown}");
+    assert!(shown.lines().all(|line| line.len() <= 80), "{shown}");
+    let table = stdout.lines().take_while(|line| !line.is_empty());
+    table.filter_map(|line| line.split(' ').next()).collect()
+}
+
+#[test]
+fn many_scenarios_are_summarized_by_domain_unless_verbose() {
+    let steadfast = Steadfast::new();
+    let line = "run journal adapter_model crdt_model status_model state_machine_model \
+        membership_model registry_race failure_model mailbox_model boot_model storm_one_for_all \
+        --seeds 0..1";
+    let summary = steadfast.run(line).stdout;
+    let domains = "DOMAIN supervision membership registry store coordination runtime all";
+    assert_eq!(rows_on_one_screen(&summary).join(" "), domains);
+    let supervision = summary.lines().nth(1).unwrap().split_whitespace();
+    assert_eq!(
+        supervision.take(3).collect::<Vec<_>>(),
+        ["supervision", "4", "4"]
+    );
+    let verbose = steadfast.run(&format!("{line} --verbose")).stdout;
+    for row in ["\nmailbox_model ", "\nFAULT ", "\ncrash "] {
+        assert!(verbose.contains(row) && !summary.contains(row), "{verbose}");
+    }
+    let few = steadfast.run("run journal crdt_model --seeds 0..1").stdout;
+    assert_eq!(
+        rows_on_one_screen(&few),
+        ["SCENARIO", "journal", "crdt_model", "all"]
+    );
+}
+
+#[test]
+fn suggested_command_prints_a_failure_report() {
+    let steadfast = Steadfast::new();
+    for line in [
+        "run journal --seeds 0..1",
+        "run --specimens unsupervised_spawn",
+    ] {
+        let stdout = steadfast.run(line).stdout;
+        rows_on_one_screen(&stdout);
+        let (_, suggested) = stdout.split_once(env!("CARGO_BIN_EXE_steadfast")).unwrap();
+        let failed = steadfast.run(suggested.lines().next().unwrap());
+        assert_eq!(failed.code, 10, "{failed:?}");
+        failed.assert_stdout_contains("reproduce with:");
+    }
+}
+
+#[test]
+fn sweep_digest_is_independent_of_the_number_of_jobs() {
+    let steadfast = Steadfast::new();
+    // A few fast scenarios; `.ci/run` compares all, in the release build.
+    let run = |how: &str| {
+        let scenarios = "storm_one_for_all journal registry_race registry_split";
+        steadfast.json(&format!("run {scenarios} --format json {how}"))
+    };
+    let one = run("--seeds 0..10 --jobs 1");
+    let other = run("--seeds 0..10 --jobs 3");
+    assert_eq!(one["digest"], other["digest"]);
+    assert_eq!(one["scenarios"], other["scenarios"]);
+    assert_eq!(one["faults"], other["faults"]);
+    let further = run("--seeds 0..11 --jobs 3");
+    assert_ne!(one["digest"], further["digest"]);
+    let runs = one["scenarios"].as_array().unwrap().len() as u64 * 10;
+    assert_eq!(one["total"]["runs"], runs);
+    assert_eq!(one["total"]["passed"], runs);
+}
+
+#[test]
+fn most_severe_outcome_determines_the_exit_code() {
+    let steadfast = Steadfast::new();
+    let code = |line: &str| steadfast.run(&format!("run {line} --seeds 0..12")).code;
+    assert_eq!(code("unsupervised_spawn"), 10);
+    assert_eq!(code("wait_without_limit"), 11);
+    assert_eq!(code("panic_at_boot"), 13);
+    assert_eq!(code("wait_without_limit panic_at_boot"), 13);
+    assert_eq!(
+        code("wait_without_limit unsupervised_spawn panic_at_boot"),
+        10
+    );
+}
+
+#[test]
+fn failure_report_is_short_and_ends_with_the_replay_command() {
+    let steadfast = Steadfast::new();
+    let output = steadfast.run("run unsupervised_spawn --seeds 0..3");
+    let parts: Vec<_> = output.stdout.split("\n\n").collect();
+    // The immediate notice comes first, then the report of the shrunk run.
+    for report in &parts[..2] {
+        assert!(report.starts_with("unsupervised_spawn seed "), "{report}");
+        assert!(report.lines().count() <= LINES_MAX, "{report}");
+        assert!(report.contains("orphans"), "{report}");
+        let command = report.lines().last().unwrap();
+        let line = command
+            .strip_prefix(env!("CARGO_BIN_EXE_steadfast"))
+            .unwrap();
+        let again = steadfast.run(line);
+        assert_eq!(again.code, 10, "{again:?}");
+        assert!(
+            again.stdout.starts_with("same digest in two processes: "),
+            "{again:?}"
+        );
+        assert_eq!(again.stdout.lines().last(), Some(command));
+    }
+    for part in ["shrunk: ", "regression test: capsules/unsupervised_spawn-"] {
+        assert!(parts[1].contains(part), "{}", parts[1]);
+    }
+}
+
+#[test]
+fn every_failed_seed_writes_a_capsule_to_the_output_directory() {
+    let steadfast = Steadfast::new();
+    let first = steadfast.run("run unsupervised_spawn --seeds 0..3 --out here/deep");
+    assert_eq!(first.code, 10);
+    let capsules = steadfast.files();
+    let failed: Vec<_> = capsules
+        .iter()
+        .filter(|name| name.ends_with(".json") && !name.ends_with("-small.json"))
+        .collect();
+    assert!(!failed.is_empty());
+    let small = capsules.iter().filter(|name| name.contains("-small."));
+    // A capsule and a test.
+    assert_eq!(small.count(), 2, "{capsules:?}");
+    assert!(
+        failed
+            .iter()
+            .all(|name| name.starts_with("here/deep/unsupervised_spawn-"))
+    );
+    // The same sweep writes the same files, and no others.
+    steadfast.run("run unsupervised_spawn --seeds 0..3 --out here/deep");
+    assert_eq!(steadfast.files(), capsules);
+    let summary =
+        steadfast.json("run unsupervised_spawn --seeds 0..3 --out here/deep --format json");
+    let failure = &summary["failures"][0];
+    assert_eq!(failure["capsule"].as_str(), Some(failed[0].as_str()));
+    assert_eq!(failure["count"], failed.len() as u64);
+}
+
+#[test]
+fn specimen_search_passes_only_if_every_search_catches() {
+    let steadfast = Steadfast::new();
+    let caught =
+        steadfast.json("run --specimens unsupervised_spawn swallowed_send_error --format json");
+    for specimen in caught.as_array().unwrap() {
+        assert_eq!(specimen["caught"], specimen["hunts"], "{specimen}");
+        assert!(specimen["median"].as_u64().unwrap() >= 1, "{specimen}");
+    }
+    let once = steadfast.json("run --specimens unsupervised_spawn --searches 1 --format json");
+    assert_eq!(once[0]["hunts"], 1, "{once}");
+    let output = steadfast.run("run --specimens unsupervised_spawn");
+    assert_eq!(output.code, 0, "{output:?}");
+    // Some searches need more than one seed to catch this specimen.
+    let output = steadfast.run("run --specimens swallowed_send_error --seeds 0..1");
+    assert_eq!(output.code, 10, "{output:?}");
+    output.assert_stdout_contains("not caught");
+    assert!(steadfast.files().is_empty());
+}
+
+#[test]
+fn interrupted_sweep_prints_partial_results() {
+    let steadfast = Steadfast::new();
+    let line = "run unsupervised_spawn --seeds 0..1000000 --jobs 1";
+    let mut command = steadfast.command(line);
+    let mut sweep = command.stdout(Stdio::piped()).spawn().unwrap();
+    // The first seed fails, and is reported immediately.
+    let mut stdout = BufReader::new(sweep.stdout.take().unwrap());
+    let mut text = String::new();
+    stdout.read_line(&mut text).unwrap();
+    send_signal(&sweep, "-INT");
+    stdout.read_to_string(&mut text).unwrap();
+    assert_eq!(sweep.wait().unwrap().code(), Some(10), "{text}");
+    assert!(text.contains("INTERRUPTED after "), "{text}");
+    assert!(text.contains(" of 1,000,000 runs"), "{text}");
+}
+
+/// GNU `timeout` signals the process and then its process group.
+#[test]
+fn two_signals_in_quick_succession_still_print_the_summary() {
+    let steadfast = Steadfast::new();
+    let sweep = steadfast.spawn("run journal --seeds 0..1000000 --jobs 1");
+    wait_for_handler(sweep.id(), 15);
+    // A stopped process receives both signals together when it resumes. They must differ,
+    // because pending signals of the same kind are merged.
+    for signal in ["-STOP", "-INT", "-TERM", "-CONT"] {
+        send_signal(&sweep, signal);
+    }
+    let output = decode(&sweep.wait_with_output().unwrap());
+    assert_eq!(output.code, 130, "{output:?}");
+    output.assert_stdout_contains("INTERRUPTED after ");
+}
+
+/// Waits until the process has a handler for the signal.
+fn wait_for_handler(process: u32, signal: u32) {
+    let status = format!("/proc/{process}/status");
+    loop {
+        let status = fs::read_to_string(&status).unwrap();
+        let caught = status.lines().find_map(|line| line.strip_prefix("SigCgt:"));
+        let caught = u64::from_str_radix(caught.unwrap().trim(), 16).unwrap();
+        if caught & (1 << (signal - 1)) != 0 {
+            return;
+        }
+        std::thread::yield_now();
+    }
+}
+
+#[test]
+fn interrupted_specimen_search_prints_partial_results() {
+    let steadfast = Steadfast::new();
+    let search = steadfast.spawn("run --specimens --jobs 1");
+    // SIGTERM is the last handler to be installed.
+    wait_for_handler(search.id(), 15);
+    send_signal(&search, "-INT");
+    let output = decode(&search.wait_with_output().unwrap());
+    assert_eq!(output.code, 130, "{output:?}");
+    output.assert_stdout_contains("INTERRUPTED after ");
+    assert!(output.stdout.ends_with(" searches\n"), "{output:?}");
+}
+
+#[test]
+fn unwritable_capsule_does_not_hide_a_failure() {
+    let steadfast = Steadfast::new();
+    // No file can grow, as on a full disk. Pipes can.
+    let limited = "trap '' XFSZ; ulimit -f 0; exec \"$0\" \"$@\"";
+    let line = "run unsupervised_spawn --seeds 0..5";
+    let full = Command::new("sh")
+        .args(["-c", limited, env!("CARGO_BIN_EXE_steadfast")])
+        .args(line.split(' '))
+        .current_dir(steadfast.path())
+        .output();
+    let full = decode(&full.unwrap());
+    assert_eq!(full.code, 10, "{full:?}");
+    for part in [
+        "capsules/unsupervised_spawn-",
+        "cannot be written",
+        "hint: ",
+    ] {
+        full.assert_stderr_contains(part);
+    }
+    let free = steadfast.run(line);
+    let failed = |stdout: &str| stdout.lines().last().map(str::to_owned);
+    assert_eq!(failed(&full.stdout), failed(&free.stdout));
+    full.assert_stdout_contains("orphans: ");
+}
+
+#[test]
+fn unwritable_output_does_not_hide_a_failure() {
+    let steadfast = Steadfast::new();
+    let into_full = |line: &str| {
+        let full = File::options().write(true).open("/dev/full").unwrap();
+        decode(&steadfast.command(line).stdout(full).output().unwrap())
+    };
+    let found = into_full("run unsupervised_spawn --seeds 0..5");
+    let passed = into_full("run node_crash --seeds 0..2");
+    assert_eq!((found.code, passed.code), (10, 1), "{found:?} {passed:?}");
+    for output in [found, passed, into_full("list")] {
+        let errors = output.stderr.matches("standard output cannot be written");
+        assert_eq!(errors.count(), 1, "{output:?}");
+    }
+}

@@ -1,0 +1,345 @@
+//! Creates and builds the copy of the repository that contains the mutants.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::fs;
+use std::ops::Range;
+use std::path::{Path, PathBuf};
+use std::process::Command;
+
+use serde::{Deserialize, Serialize};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::error::{ToolError, file_error, output};
+use super::mutant::{Mutant, module, plant};
+use super::mutation::{Mutation, mutations};
+
+/// Maximum number of rounds of removing mutants that do not compile.
+const ROUNDS_MAX: usize = 25;
+
+/// Packages that are compiled incrementally: they change while a survivor is worked on.
+const INCREMENTAL: [&str; 3] = ["steadfast-sim", "steadfast-cli", "steadfast-scenarios"];
+
+/// The file that gets a module for the mutants.
+const LIBRARY: &str = "core/src/lib.rs";
+
+/// Search distance for a mutant around a compiler error, in bytes.
+const LOOP_END: usize = 400;
+
+/// Files that are not mutated, with the reason.
+const SKIPPED: [(&str, &str); 13] = [
+    ("core/src/event", "data"),
+    ("core/src/runtime/contract", "tests"),
+    ("core/src/runtime/tokio", "no simulation runs it"),
+    ("core/src/store/contract", "tests"),
+    ("core/src/store/etcd/client", "no simulation runs it"),
+    ("core/src/status", "no scenario uses it"),
+    ("core/src/system", "no scenario uses it"),
+    ("core/src/telemetry", "log messages"),
+    ("core/src/testing", "tests"),
+    ("core/src/store/between.rs", "tests"),
+    ("core/src/store/machine/model.rs", "tests"),
+    ("core/src/types", "data"),
+    ("core/src/lib.rs", "no code"),
+];
+
+/// A copy of the repository that contains the mutants.
+pub(crate) struct Workspace {
+    root: PathBuf,
+    target: PathBuf,
+    /// All mutants, including those that are not compiled in.
+    pub(crate) mutants: Vec<Mutant>,
+    /// Each file's source and the mutations applied to it.
+    sources: BTreeMap<PathBuf, (String, Vec<(u32, Mutation)>)>,
+    rejected: BTreeMap<PathBuf, Rejected>,
+}
+
+/// The mutants of a file that did not compile.
+#[derive(Default, Serialize, Deserialize)]
+struct Rejected {
+    /// A hash of the source file.
+    source: u64,
+    /// The kind and start offset of each mutant.
+    starts: Vec<(u8, usize)>,
+}
+
+impl Workspace {
+    /// Copies the repository into a folder and finds all mutants.
+    pub(crate) fn new(repository: &Path, folder: &Path) -> Result<Self, ToolError> {
+        let listed = output(
+            Command::new("git")
+                .args(["ls-files", "--cached", "--others", "--exclude-standard"])
+                .current_dir(repository),
+        )?;
+        let mut workspace = Self {
+            root: folder.join("source"),
+            target: folder.join("build"),
+            mutants: Vec::new(),
+            sources: BTreeMap::new(),
+            rejected: fs::read(folder.join("refused.json"))
+                .ok()
+                .and_then(|bytes| serde_json::from_slice(&bytes).ok())
+                .unwrap_or_default(),
+        };
+        for file in listed.lines().map(PathBuf::from) {
+            let from = repository.join(&file);
+            // The crate root is written once, below, to avoid a needless rebuild.
+            if !from.is_file() || file == Path::new(LIBRARY) {
+                continue;
+            }
+            let bytes = fs::read(&from).map_err(file_error(&from))?;
+            if let Some(domain) = domain(&file) {
+                workspace.read(&domain, &file, String::from_utf8_lossy(&bytes).into_owned())?;
+            } else {
+                workspace.write(&file, &bytes)?;
+            }
+        }
+        let library = Path::new(LIBRARY);
+        let from = repository.join(library);
+        let text = fs::read_to_string(&from).map_err(file_error(&from))?;
+        let text = text.replacen("pub mod boot;", "mod mutant;\npub mod boot;", 1);
+        let text = format!("#![allow(warnings)]\n{text}");
+        workspace.write(library, text.as_bytes())?;
+        let driver = Path::new("scenarios/src/bin/run_seed.rs");
+        workspace.write(driver, include_bytes!("run_seed.rs.txt"))?;
+        let count = workspace.mutants.len() as u32;
+        workspace.write(Path::new("core/src/mutant.rs"), module(count).as_bytes())?;
+        Ok(workspace)
+    }
+
+    fn read(&mut self, domain: &str, file: &Path, source: String) -> Result<(), ToolError> {
+        let found = mutations(&source).map_err(|source| ToolError::Syntax {
+            path: file.to_owned(),
+            source,
+        })?;
+        let known = self
+            .rejected
+            .get(file)
+            .filter(|it| it.source == xxh3_64(source.as_bytes()));
+        let rejected = known.map_or(&[][..], |known| &known.starts);
+        let mut numbered = Vec::with_capacity(found.len());
+        for mutation in found {
+            let number = self.mutants.len() as u32 + 1;
+            let original: Vec<&str> = source[mutation.range.clone()].split_whitespace().collect();
+            self.mutants.push(Mutant {
+                number,
+                domain: domain.to_owned(),
+                file: file.to_owned(),
+                line: mutation.line,
+                function: mutation.function.clone(),
+                kind: mutation.kind,
+                original: original.join(" "),
+            });
+            if !rejected.contains(&(mutation.kind as u8, mutation.range.start)) {
+                numbered.push((number, mutation));
+            }
+        }
+        self.sources.insert(file.to_owned(), (source, numbered));
+        Ok(())
+    }
+
+    /// Writes a file only if its content changed, to minimize rebuilds.
+    fn write(&self, file: &Path, bytes: &[u8]) -> Result<(), ToolError> {
+        let path = self.root.join(file);
+        if fs::read(&path).is_ok_and(|known| known == bytes) {
+            return Ok(());
+        }
+        if let Some(folder) = path.parent() {
+            fs::create_dir_all(folder).map_err(file_error(folder))?;
+        }
+        fs::write(&path, bytes).map_err(file_error(&path))
+    }
+
+    /// Keeps only these mutants. Compiling all of them takes several times as long.
+    pub(crate) fn retain(&mut self, numbers: &BTreeSet<u32>) {
+        for (_, mutations) in self.sources.values_mut() {
+            mutations.retain(|(number, _)| numbers.contains(number));
+        }
+    }
+
+    /// Returns whether a mutant is in the copy. Mutants that do not compile are not.
+    pub(crate) fn has(&self, mutant: &Mutant) -> bool {
+        let (_, mutations) = &self.sources[&mutant.file];
+        mutations.iter().any(|(number, _)| *number == mutant.number)
+    }
+
+    /// Returns the driver of the last build, if it had the same library and the same mutants.
+    pub(crate) fn built(&self) -> Result<PathBuf, ToolError> {
+        for (file, (source, mutations)) in &self.sources {
+            let built = fs::read_to_string(self.root.join(file));
+            if !built.is_ok_and(|built| built == plant(source, mutations).text) {
+                return Err(ToolError::Outdated { path: file.clone() });
+            }
+        }
+        Ok(self.driver())
+    }
+
+    /// Returns the path of the driver binary.
+    fn driver(&self) -> PathBuf {
+        self.target.join("release/run_seed")
+    }
+
+    /// Removes mutants that do not compile, builds the driver and returns its path.
+    pub(crate) fn build(&mut self) -> Result<PathBuf, ToolError> {
+        for round in 1..=ROUNDS_MAX {
+            let mut ranges = BTreeMap::new();
+            for (file, (source, mutations)) in &self.sources {
+                let planted = plant(source, mutations);
+                self.write(file, planted.text.as_bytes())?;
+                ranges.insert(file.clone(), planted.ranges);
+            }
+            let errors = self.compile()?;
+            if errors.is_empty() {
+                return Ok(self.driver());
+            }
+            let suspects = errors.iter().flat_map(|error| error.suspects(&ranges));
+            let invalid: BTreeSet<u32> = suspects.collect();
+            eprintln!("round {round}: {} mutants do not compile", invalid.len());
+            if invalid.is_empty() {
+                return Err(ToolError::Command {
+                    operation: "the build of the mutants".to_owned(),
+                    text: errors.iter().map(|error| &*error.rendered).collect(),
+                });
+            }
+            self.reject(&invalid)?;
+        }
+        Err(ToolError::Command {
+            operation: "the build of the mutants".to_owned(),
+            text: format!("errors are left after {ROUNDS_MAX} rounds"),
+        })
+    }
+
+    /// Removes mutants and records them so that later builds skip them.
+    fn reject(&mut self, invalid: &BTreeSet<u32>) -> Result<(), ToolError> {
+        for (file, (source, mutations)) in &mut self.sources {
+            let source = xxh3_64(source.as_bytes());
+            let rejected = self.rejected.entry(file.clone()).or_default();
+            if rejected.source != source {
+                *rejected = Rejected {
+                    source,
+                    starts: Vec::new(),
+                };
+            }
+            for (_, mutation) in mutations.extract_if(.., |(number, _)| invalid.contains(number)) {
+                rejected
+                    .starts
+                    .push((mutation.kind as u8, mutation.range.start));
+            }
+        }
+        let path = self.target.with_file_name("refused.json");
+        let text = serde_json::to_vec(&self.rejected).expect("the list is serializable");
+        fs::write(&path, text).map_err(file_error(&path))
+    }
+
+    /// Builds the driver and the `steadfast` command. Returns the compiler errors.
+    fn compile(&self) -> Result<Vec<Message>, ToolError> {
+        let mut cargo = Command::new("cargo");
+        cargo.args(["build", "--quiet", "--release", "--message-format=json"]);
+        cargo.args(["-p", "steadfast-scenarios", "--bins"]);
+        cargo
+            .current_dir(&self.root)
+            .env("CARGO_TARGET_DIR", &self.target);
+        for package in INCREMENTAL {
+            let profile = format!("profile.release.package.{package}.incremental=true");
+            cargo.args(["--config", &profile]);
+        }
+        let result = cargo.output().map_err(|error| ToolError::Command {
+            operation: "cargo".to_owned(),
+            text: error.to_string(),
+        })?;
+        let text = String::from_utf8_lossy(&result.stdout);
+        let lines = text.lines();
+        let lines = lines.filter_map(|line| serde_json::from_str::<Line>(line).ok());
+        let messages = lines.filter_map(|line| line.message);
+        let errors: Vec<_> = messages
+            .filter(|message| message.level == "error" && !message.spans.is_empty())
+            .collect();
+        if errors.is_empty() && !result.status.success() {
+            return Err(ToolError::Command {
+                operation: "cargo build".to_owned(),
+                text: String::from_utf8_lossy(&result.stderr).into_owned(),
+            });
+        }
+        Ok(errors)
+    }
+}
+
+#[derive(Deserialize)]
+struct Line {
+    message: Option<Message>,
+}
+
+#[derive(Deserialize)]
+struct Message {
+    level: String,
+    rendered: String,
+    spans: Vec<SourceSpan>,
+}
+
+#[derive(Deserialize)]
+struct SourceSpan {
+    file_name: PathBuf,
+    byte_start: usize,
+    byte_end: usize,
+}
+
+/// The byte ranges of the mutants in each file.
+type MutantRanges = BTreeMap<PathBuf, Vec<(u32, Range<usize>)>>;
+
+impl Message {
+    /// Returns the mutants that may have caused this error: the innermost ones around a
+    /// reported span, or else all between the spans, such as an omitted `return`.
+    fn suspects(&self, ranges: &MutantRanges) -> Vec<u32> {
+        let around = self.spans.iter().filter_map(|span| {
+            let around = ranges
+                .get(&span.file_name)?
+                .iter()
+                .filter(|(_, range)| range.start <= span.byte_start && span.byte_end <= range.end);
+            around.min_by_key(|(_, range)| range.len())
+        });
+        let around: Vec<u32> = around.map(|(number, _)| *number).collect();
+        if !around.is_empty() {
+            return around;
+        }
+        let file = &self.spans[0].file_name;
+        let named = self.spans.iter().filter(|span| span.file_name == *file);
+        let first = named
+            .clone()
+            .map(|span| span.byte_start)
+            .min()
+            .unwrap_or_default();
+        let last = named.map(|span| span.byte_end).max().unwrap_or_default();
+        let within = |bounds: Range<usize>| -> Vec<u32> {
+            let ranges = ranges.get(file).into_iter().flatten();
+            let within = ranges.filter(|(_, range)| bounds.contains(&range.start));
+            within.map(|(number, _)| *number).collect()
+        };
+        // The statement that exits a loop follows the code that must not run twice.
+        let between = within(first..last);
+        if between.is_empty() {
+            within(first.saturating_sub(LOOP_END)..last + LOOP_END)
+        } else {
+            between
+        }
+    }
+}
+
+/// Returns the domain of a file, or `None` if the file is not mutated.
+fn domain(file: &Path) -> Option<String> {
+    let name = file.file_name()?.to_str()?;
+    let text = file.to_str()?;
+    let inner = text.strip_prefix("core/src/")?;
+    let skipped = SKIPPED.iter().any(|(path, _)| text.starts_with(path))
+        || name == "error.rs"
+        || name.contains("test")
+        || text.contains("/tests/")
+        || text.contains("/error/")
+        || !name.ends_with(".rs");
+    let (domain, rest) = inner
+        .split_once('/')
+        .unwrap_or((inner.trim_end_matches(".rs"), ""));
+    let domain = match rest.split_once('/') {
+        Some((engine @ ("raft" | "machine"), _)) if domain == "store" => format!("store/{engine}"),
+        _ => domain.to_owned(),
+    };
+    (!skipped).then_some(domain)
+}

@@ -1,0 +1,179 @@
+//! Conflicting registrations of one name.
+
+use steadfast::process::ExitReason;
+use steadfast::registry::replicated::Resolver;
+use steadfast::registry::{Registration, RegistryError};
+use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+
+use super::fixture::{Fixture, NAMES, Setup, cluster_cases, nodes};
+use crate::conformance::harness::SECOND;
+
+cluster_cases! {
+    two_concurrent_registrations_converge_on_one_holder: nodes(3).lossy(),
+    many_concurrent_registrations_converge_on_one_holder: nodes(5).lossy(),
+    healed_partition_converges_on_one_holder: partitioned(3),
+    restarted_loser_finds_the_name_taken: partitioned(3),
+    exit_of_the_loser_does_not_affect_the_winner: partitioned(3).notify_losers(),
+    panicking_resolver_falls_back_to_the_default_rule: partitioned(3).resolver(panicking_resolver()),
+    removal_of_the_loser_reaches_third_nodes: partitioned(3),
+    winner_exit_during_a_merge_leaves_no_stale_entry: partitioned(3),
+    three_way_partition_converges_on_one_holder: fully_partitioned(),
+}
+
+fn partitioned(count: u32) -> Setup {
+    nodes(count).split(&[1], &[2, 3], 15)
+}
+
+fn fully_partitioned() -> Setup {
+    let one = nodes(3).split(&[1], &[2, 3], 15);
+    one.split(&[2], &[3], 18)
+}
+
+fn panicking_resolver() -> Resolver {
+    Resolver::new(|_| panic!("no idea"))
+}
+
+/// Registers the same name on both sides of a partition.
+async fn both_register(fixture: &Fixture) -> [steadfast::process::ProcessId; 2] {
+    fixture.world.note("split");
+    fixture.sleep_secs(8).await;
+    let one = fixture.register(1, "k").await.unwrap();
+    let other = fixture.register(2, "k").await.unwrap();
+    [one, other]
+}
+
+async fn two_concurrent_registrations_converge_on_one_holder(fixture: Fixture) {
+    let one = fixture.register(1, "k").await;
+    let other = fixture.register(2, "k").await;
+    assert!(one.is_ok());
+    let winner = fixture.converged_holder("k").await;
+    assert!([one, other].contains(&Ok(winner)));
+    fixture.sleep_secs(5).await;
+    fixture.converge_on("k", Some(winner)).await;
+}
+
+async fn many_concurrent_registrations_converge_on_one_holder(fixture: Fixture) {
+    let mut racers = Vec::new();
+    for node in 1..=5 {
+        racers.extend(fixture.register(node, "k").await);
+    }
+    let winner = fixture.converged_holder("k").await;
+    assert!(racers.contains(&winner));
+    fixture.sleep_secs(5).await;
+    fixture.converge_on("k", Some(winner)).await;
+}
+
+async fn healed_partition_converges_on_one_holder(fixture: Fixture) {
+    let both = both_register(&fixture).await;
+    fixture.sleep_secs(10).await;
+    let winner = fixture.converged_holder("k").await;
+    assert!(both.contains(&winner));
+    let loser = both.into_iter().find(|it| *it != winner).unwrap();
+    let gone = fixture.node(loser.node.0).exited(loser).await;
+    let has_lost = matches!(&gone, ExitReason::Shutdown(Some(why)) if why.contains("is held by"));
+    assert!(has_lost || gone == ExitReason::NoProcess, "{gone:?}");
+}
+
+async fn restarted_loser_finds_the_name_taken(fixture: Fixture) {
+    fixture.world.note("split");
+    fixture.sleep_secs(8).await;
+    let first = fixture.register(1, "k").await.unwrap();
+    let registry = fixture.handles(2).registry;
+    let child = ChildSpec::worker("singleton", move |context| {
+        let registry = registry.clone();
+        async move {
+            let registration = Registration::new(NAMES, "k", context.id());
+            match registry.register(registration).await {
+                Ok(_) => {
+                    context.ready();
+                    std::future::pending::<ExitReason>().await
+                }
+                Err(RegistryError::AlreadyRegistered { .. }) => context.ignore(),
+                Err(other) => ExitReason::error(&other),
+            }
+        }
+    });
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(1, 60 * SECOND)
+        .child(child.acknowledged(SECOND));
+    let top = Supervisor::start(&fixture.node(2), "loser", spec)
+        .await
+        .unwrap();
+    let registered = || fixture.holder(2, "k").is_some();
+    assert!(fixture.world.until(SECOND, registered).await);
+    fixture.sleep_secs(10).await;
+    let winner = fixture.converged_holder("k").await;
+    fixture.sleep_secs(10).await;
+    fixture.converge_on("k", Some(winner)).await;
+    assert!(
+        fixture.node(2).is_alive(top.id()),
+        "the loser restarts only once"
+    );
+    assert!(winner == first || winner.node.0 == 2);
+}
+
+async fn exit_of_the_loser_does_not_affect_the_winner(fixture: Fixture) {
+    let both = both_register(&fixture).await;
+    fixture.sleep_secs(10).await;
+    let winner = fixture.converged_holder("k").await;
+    let loser = both.into_iter().find(|it| *it != winner).unwrap();
+    assert!(
+        fixture.node(loser.node.0).is_alive(loser),
+        "it was only notified"
+    );
+    fixture.node(loser.node.0).kill(loser);
+    fixture.sleep_secs(3).await;
+    fixture.converge_on("k", Some(winner)).await;
+}
+
+async fn panicking_resolver_falls_back_to_the_default_rule(fixture: Fixture) {
+    let both = both_register(&fixture).await;
+    fixture.sleep_secs(10).await;
+    assert!(both.contains(&fixture.converged_holder("k").await));
+    let process = fixture.register(3, "other").await.unwrap();
+    fixture.converge_on("other", Some(process)).await;
+}
+
+async fn removal_of_the_loser_reaches_third_nodes(fixture: Fixture) {
+    both_register(&fixture).await;
+    fixture.sleep_secs(10).await;
+    let winner = fixture.converged_holder("k").await;
+    fixture.node(winner.node.0).kill(winner);
+    fixture.converge_on("k", None).await;
+    fixture.sleep_secs(5).await;
+    fixture.converge_on("k", None).await;
+}
+
+async fn winner_exit_during_a_merge_leaves_no_stale_entry(fixture: Fixture) {
+    let both = both_register(&fixture).await;
+    let is_replicated = || {
+        both.iter()
+            .any(|it| fixture.holder(3, "k") == Some(*it) && it.node.0 == 1)
+    };
+    fixture
+        .world
+        .until(20 * SECOND, || {
+            is_replicated() || fixture.common_holder("k").is_some_and(|it| it.is_some())
+        })
+        .await;
+    let winner = both[0];
+    fixture.node(1).kill(winner);
+    let is_other_alive = || fixture.node(2).is_alive(both[1]);
+    fixture.sleep_secs(10).await;
+    let left = is_other_alive().then_some(both[1]);
+    fixture.converge_on("k", left).await;
+}
+
+async fn three_way_partition_converges_on_one_holder(fixture: Fixture) {
+    fixture.world.note("split");
+    fixture.sleep_secs(8).await;
+    let mut claims = Vec::new();
+    for node in 1..=3 {
+        claims.push(fixture.register(node, "k").await.unwrap());
+    }
+    fixture.sleep_secs(12).await;
+    let winner = fixture.converged_holder("k").await;
+    assert!(claims.contains(&winner));
+    fixture.sleep_secs(5).await;
+    fixture.converge_on("k", Some(winner)).await;
+}

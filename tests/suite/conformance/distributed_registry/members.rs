@@ -1,0 +1,257 @@
+//! Nodes that join, leave, rejoin or are falsely declared dead.
+
+use std::time::Duration;
+
+use steadfast::registry::RegistryError;
+use steadfast::runtime::NodeId;
+use steadfast_sim::fault::{Fault, Target};
+
+use super::fixture::{CONVERGENCE, Fixture, GROUPS, Setup, cluster_cases, nodes};
+use crate::conformance::harness::assert_matches;
+
+cluster_cases! {
+    late_joiner_receives_all_entries: nodes(3).lossy().crash(3, 10),
+    survivor_drops_the_entries_of_all_crashed_nodes: nodes(4).crash(2, 0).crash(3, 0).crash(4, 0),
+    flapping_links_lose_no_entries: flapping(),
+    entries_of_an_unreachable_peer_are_dropped: nodes(3).crash(3, 0),
+    rolling_restart_never_hides_the_names_of_live_nodes: rolling(),
+    partial_partition_converges_on_one_holder: overlapping(),
+    name_removed_during_a_partial_partition_stays_removed: overlapping(),
+    returning_node_does_not_resurrect_deleted_entries: third_isolated(),
+    empty_group_is_removed_on_all_nodes: nodes(3).lossy(),
+    reconnected_node_is_not_its_own_peer: nodes(2).split(&[1], &[2], 15),
+    names_follow_their_member_through_leave_and_rejoin: nodes(3).lossy(),
+    drained_node_sees_the_new_holders_after_rejoining: nodes(3).lossy(),
+}
+
+fn rolling() -> Setup {
+    nodes(3).crash(1, 3).crash(2, 3).crash(3, 3)
+}
+
+/// Isolates the nodes in turn, a hundred times in total.
+fn flapping() -> Setup {
+    let cut = Fault::Cut { in_flight: true };
+    let isolate = |setup: Setup, time: u32| {
+        let (target, start) = (Target::Node(NodeId(1 + time % 3)), time * 400);
+        setup.at(start.into(), cut, target, 300)
+    };
+    (20..120).fold(nodes(3), isolate)
+}
+
+fn third_isolated() -> Setup {
+    nodes(3).split(&[1, 2], &[3], 20)
+}
+
+/// Partitions 2 from 3, while 1 reaches both.
+fn overlapping() -> Setup {
+    nodes(3).split(&[2], &[3], 20)
+}
+
+async fn late_joiner_receives_all_entries(fixture: Fixture) {
+    fixture.world.note("crash 3");
+    let mut held = Vec::new();
+    for number in 0..50 {
+        let name = format!("k{number}");
+        let process = fixture.register(1 + number % 2, &name).await.unwrap();
+        held.push((name, process));
+        fixture.join(process).await;
+    }
+    fixture.sleep_secs(12).await;
+    for (name, process) in held {
+        fixture.converge_on(&name, Some(process)).await;
+    }
+    let members = fixture.handles(3).registry.members(GROUPS, "g");
+    assert_eq!(members.map(|all| all.len()), Ok(50));
+}
+
+async fn survivor_drops_the_entries_of_all_crashed_nodes(fixture: Fixture) {
+    for node in 1..=4 {
+        let name = format!("k{node}");
+        let process = fixture.register(node, &name).await.unwrap();
+        fixture.converge_on(&name, Some(process)).await;
+    }
+    for node in 2..=4 {
+        fixture.world.note(format!("crash {node}"));
+    }
+    let clean = fixture.world.until(Duration::from_secs(30), || {
+        (2..=4).all(|node| fixture.holder(1, &format!("k{node}")).is_none())
+    });
+    assert!(clean.await);
+    assert!(fixture.holder(1, "k1").is_some());
+    fixture.audit();
+}
+
+async fn flapping_links_lose_no_entries(fixture: Fixture) {
+    let mut held = Vec::new();
+    for node in 1..=3 {
+        let name = format!("k{node}");
+        held.push((fixture.register(node, &name).await.unwrap(), name));
+    }
+    // The links flap during these rounds.
+    for round in 0..100_u32 {
+        let node = 1 + round % 3;
+        let name = format!("extra{round}");
+        let process = fixture.register(node, &name).await.unwrap();
+        fixture.world.sleep(Duration::from_millis(400)).await;
+        fixture.node(node).kill(process);
+    }
+    for (process, name) in held {
+        fixture.converge_on(&name, Some(process)).await;
+    }
+    for round in 0..100_u32 {
+        fixture.converge_on(&format!("extra{round}"), None).await;
+    }
+}
+
+async fn entries_of_an_unreachable_peer_are_dropped(fixture: Fixture) {
+    let process = fixture.register(3, "k").await.unwrap();
+    fixture.converge_on("k", Some(process)).await;
+    fixture.world.note("crash 3");
+    fixture.converge_on("k", None).await;
+    let peers = fixture.handles(1).backend.peers();
+    let gone = peers.iter().find(|peer| peer.member.node.0 == 3);
+    assert!(
+        gone.is_some_and(|peer| !peer.up && peer.entries == 0),
+        "{peers:?}"
+    );
+}
+
+async fn rolling_restart_never_hides_the_names_of_live_nodes(fixture: Fixture) {
+    for node in 1..=3_u32 {
+        let mut held = Vec::new();
+        for survivor in (1..=3).filter(|survivor| *survivor != node) {
+            let name = format!("k{survivor}.{node}");
+            let process = fixture.register(survivor, &name).await.unwrap();
+            fixture.converge_on(&name, Some(process)).await;
+            held.push((survivor, name, process));
+        }
+        fixture.world.note(format!("crash {node}"));
+        for _ in 0..1_000 {
+            fixture.world.sleep(Duration::from_millis(10)).await;
+            for (survivor, name, process) in &held {
+                let others = (1..=3).filter(|other| *other != node);
+                let seen = others.map(|other| fixture.holder(other, name));
+                let missing = seen.filter(|holder| *holder != Some(*process));
+                assert_eq!(
+                    missing.count(),
+                    0,
+                    "{name} of n{survivor} while n{node} restarts"
+                );
+            }
+        }
+        fixture.wait_for_all_peers().await;
+        for (_, name, process) in held {
+            fixture.converge_on(&name, Some(process)).await;
+        }
+    }
+}
+
+async fn partial_partition_converges_on_one_holder(fixture: Fixture) {
+    fixture.world.note("split");
+    fixture.sleep_secs(1).await;
+    let one = fixture.register(2, "k").await.unwrap();
+    let other = fixture.register(3, "k").await;
+    let winner = fixture.converged_holder("k").await;
+    assert!(winner == one || other == Ok(winner));
+    fixture.sleep_secs(25).await;
+    fixture.converge_on("k", Some(winner)).await;
+}
+
+async fn name_removed_during_a_partial_partition_stays_removed(fixture: Fixture) {
+    let process = fixture.register(2, "k").await.unwrap();
+    fixture.converge_on("k", Some(process)).await;
+    fixture.world.note("split");
+    fixture.sleep_secs(5).await;
+    fixture.unregister(2, "k").await;
+    fixture.sleep_secs(25).await;
+    fixture.converge_on("k", None).await;
+}
+
+async fn empty_group_is_removed_on_all_nodes(fixture: Fixture) {
+    let process = fixture.process(1);
+    fixture.join(process).await;
+    let size = |node| {
+        fixture
+            .handles(node)
+            .registry
+            .members(GROUPS, "g")
+            .map(|all| all.len())
+    };
+    let joined = fixture
+        .world
+        .until(Duration::from_secs(20), || size(3) == Ok(1));
+    assert!(joined.await);
+    fixture.node(1).kill(process);
+    let left = fixture.world.until(Duration::from_secs(20), || {
+        (1..=3).all(|node| size(node) == Ok(0))
+    });
+    assert!(left.await);
+    let stats = fixture.handles(3).registry.stats();
+    assert!(
+        stats.scopes.iter().all(|scope| scope.names == 0),
+        "{stats:?}"
+    );
+}
+
+async fn reconnected_node_is_not_its_own_peer(fixture: Fixture) {
+    fixture.world.note("split");
+    fixture.sleep_secs(8).await;
+    let process = fixture.register(1, "k").await.unwrap();
+    fixture.sleep_secs(10).await;
+    fixture.converge_on("k", Some(process)).await;
+    for node in 1..=2 {
+        let peers = fixture.handles(node).backend.peers();
+        assert!(
+            peers.iter().all(|peer| peer.member.node.0 != node),
+            "{peers:?}"
+        );
+    }
+}
+
+async fn returning_node_does_not_resurrect_deleted_entries(fixture: Fixture) {
+    let process = fixture.register(1, "k").await.unwrap();
+    fixture.handles(1).registry.put_meta("f", 1).await.unwrap();
+    fixture.converge_on("k", Some(process)).await;
+    let value = |node| fixture.handles(node).registry.meta("f");
+    let known = fixture
+        .world
+        .until(Duration::from_secs(20), || value(3).is_some());
+    assert!(known.await);
+    fixture.world.note("split");
+    fixture.sleep_secs(8).await;
+    fixture.unregister(1, "k").await;
+    fixture.handles(2).registry.delete_meta("f").await.unwrap();
+    fixture.sleep_secs(20).await;
+    fixture.converge_on("k", None).await;
+    assert_eq!([1, 2, 3].map(value), [None, None, None]);
+}
+
+async fn names_follow_their_member_through_leave_and_rejoin(fixture: Fixture) {
+    let process = fixture.register(3, "k").await.unwrap();
+    fixture.converge_on("k", Some(process)).await;
+    let membership = fixture.handles(3).membership;
+    let left = membership.leave(CONVERGENCE).await;
+    assert_eq!(left, Ok(()));
+    let gone = || [1, 2].map(|node| fixture.holder(node, "k")) == [None; 2];
+    assert!(fixture.world.until(CONVERGENCE, gone).await);
+    // It keeps running alone and keeps its registrations.
+    assert_eq!(fixture.holder(3, "k"), Some(process));
+    membership.join(NodeId(1)).unwrap();
+    fixture.converge_on("k", Some(process)).await;
+}
+
+async fn drained_node_sees_the_new_holders_after_rejoining(fixture: Fixture) {
+    let first = fixture.register(3, "k").await.unwrap();
+    fixture.converge_on("k", Some(first)).await;
+    let handles = fixture.handles(3);
+    assert_eq!(handles.registry.drain().await, Ok(1));
+    fixture.converge_on("k", None).await;
+    let next = fixture.register(1, "k").await.unwrap();
+    let left = handles.membership.leave(CONVERGENCE).await;
+    assert_eq!(left, Ok(()));
+    handles.membership.join(NodeId(2)).unwrap();
+    fixture.converge_on("k", Some(next)).await;
+    // A node that hands over is shutting down and accepts no more registrations.
+    let late = fixture.register(3, "late").await;
+    assert_matches!(late, Err(RegistryError::Unavailable { .. }));
+}

@@ -1,0 +1,234 @@
+//! Fault-free cases of the distributed registry on tokio: two nodes on one executor with
+//! paused time, started from configuration only.
+//!
+//! The other distributed cases need partitions, loss, delay or crashes, so they run only in
+//! simulation.
+
+use std::time::Duration;
+
+use steadfast::membership::MembershipConfig;
+use steadfast::process::{Node, ProcessId, ProcessSpec};
+use steadfast::registry::replicated::ReplicatedConfig;
+use steadfast::registry::{
+    BackendConfig, Keys, Metadata, MetadataValue, Notice, Query, Registration, Registry,
+    RegistryChange, RegistryConfig, RegistryError, Removal, Update,
+};
+use steadfast::runtime::tokio::{LocalNetwork, TokioRuntime};
+use steadfast::runtime::{Clock as _, NodeId, timeout};
+
+use super::fixture::{GROUPS, NAMES};
+use crate::conformance::harness::on_local_network;
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// One of the nodes, with its registry.
+struct TestNode {
+    node: Node<TokioRuntime>,
+    registry: Registry<TokioRuntime>,
+}
+
+impl TestNode {
+    async fn start(network: &LocalNetwork, node: u32) -> Self {
+        let runtime = TokioRuntime::builder(NodeId(node)).local_network(network);
+        let runtime = runtime.build().unwrap();
+        let node = Node::new(runtime);
+        let membership = MembershipConfig::fast("pair").seeds([NodeId(1), NodeId(2)]);
+        let backend = BackendConfig::replicated(membership, ReplicatedConfig::default());
+        let config = RegistryConfig::new().backend(backend);
+        let config = config.scope(NAMES, Keys::Unique);
+        let registry = Registry::start(&node, "names", config).await.unwrap();
+        Self { node, registry }
+    }
+
+    async fn register(&self, name: &str) -> Result<ProcessId, RegistryError> {
+        let body = |_context| std::future::pending::<()>();
+        let process = self.node.start(ProcessSpec::new("person"), body).unwrap();
+        let metadata = Metadata::new().with("of", i64::from(process.node.0));
+        let registration = Registration::new(NAMES, name, process).metadata(metadata);
+        self.registry.register(registration).await.map(|_| process)
+    }
+
+    fn holder(&self, name: &str) -> Option<ProcessId> {
+        self.registry.whereis(NAMES, name).unwrap()
+    }
+
+    /// Waits until a condition holds.
+    async fn until(&self, description: &str, condition: impl Fn() -> bool) {
+        let clock = self.node.runtime();
+        let started_at = clock.now();
+        while !condition() {
+            assert!(
+                clock.now().since(started_at) < LIMIT,
+                "waited for {description}"
+            );
+            clock.sleep(Duration::from_millis(10)).await;
+        }
+    }
+}
+
+async fn start_pair(network: &LocalNetwork) -> [TestNode; 2] {
+    [
+        TestNode::start(network, 1).await,
+        TestNode::start(network, 2).await,
+    ]
+}
+
+async fn finish(test_nodes: [TestNode; 2]) {
+    for test_node in test_nodes {
+        let problems = test_node.registry.audit();
+        assert!(problems.is_empty(), "{problems:?}");
+        assert!(
+            test_node.node.stop(LIMIT).await,
+            "the node did not stop gracefully"
+        );
+    }
+}
+
+#[test]
+fn registration_is_replicated_once_with_its_metadata() {
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
+        let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
+        assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
+        let process = one.register("k").await.unwrap();
+        other
+            .until("the name", || other.holder("k").is_some())
+            .await;
+        let entry = other.registry.lookup(NAMES, "k").unwrap().unwrap();
+        assert_eq!(entry.process, process);
+        assert_eq!(entry.metadata, Metadata::new().with("of", 1_i64));
+        let Some(Notice::Changes(changes)) = watch.try_next() else {
+            panic!("nothing was delivered");
+        };
+        assert!(
+            matches!(&changes[..], [RegistryChange::Registered(received)] if *received == entry)
+        );
+        let (key, holder) = (entry.key.clone(), process);
+        let rejected = other.register("k").await;
+        assert_eq!(
+            rejected,
+            Err(RegistryError::AlreadyRegistered { key, holder })
+        );
+        one.node.kill(process);
+        other
+            .until("the removal", || other.holder("k").is_none())
+            .await;
+        finish([one, other]).await;
+    });
+}
+
+#[test]
+fn late_joiner_receives_all_entries() {
+    on_local_network(|network| async move {
+        let one = TestNode::start(&network, 1).await;
+        let mut held = Vec::new();
+        for number in 0..50 {
+            let name = format!("k{number}");
+            held.push((one.register(&name).await.unwrap(), name));
+        }
+        let other = TestNode::start(&network, 2).await;
+        let all = || {
+            held.iter()
+                .all(|(it, name)| other.holder(name) == Some(*it))
+        };
+        other.until("everything", all).await;
+        finish([one, other]).await;
+    });
+}
+
+#[test]
+fn registrations_before_first_contact_converge_on_one_holder() {
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
+        let both = [one.register("k").await, other.register("k").await];
+        let [Ok(first), Ok(second)] = both else {
+            panic!("{both:?}: the nodes had not synchronized yet");
+        };
+        let agreed = || one.holder("k").is_some() && one.holder("k") == other.holder("k");
+        // Each node sees its own holder until they synchronize; then one holder loses.
+        one.until("one winner", agreed).await;
+        let winner = one.holder("k").unwrap();
+        let (loser, home) = match winner == first {
+            true => (second, &other),
+            false => (first, &one),
+        };
+        assert!([first, second].contains(&winner));
+        home.node.exited(loser).await;
+        assert_eq!(one.holder("k"), Some(winner), "the winner keeps the name");
+        finish([one, other]).await;
+    });
+}
+
+#[test]
+fn changes_of_one_node_are_replicated_in_order() {
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
+        let mut watch = other.registry.watch(NAMES, Query::all()).unwrap();
+        for _ in 0..5 {
+            one.register("k").await.unwrap();
+            let metadata = Metadata::new().with("v", 1);
+            let update = Update::replace(NAMES, "k", metadata);
+            one.registry.update(update).await.unwrap();
+            let removal = Removal::new(NAMES, "k");
+            one.registry.unregister(removal).await.unwrap();
+        }
+        let mut words = Vec::new();
+        let clock = other.node.runtime();
+        while words.len() < 15 {
+            let notice = timeout(clock, LIMIT, watch.next()).await;
+            let Some(Notice::Changes(changes)) = notice.unwrap() else {
+                continue;
+            };
+            words.extend(changes.iter().map(|change| match change {
+                RegistryChange::Registered(_) => "registered",
+                RegistryChange::Updated { .. } => "updated",
+                RegistryChange::Unregistered { .. } => "unregistered",
+            }));
+        }
+        assert_eq!(words, ["registered", "updated", "unregistered"].repeat(5));
+        finish([one, other]).await;
+    });
+}
+
+#[test]
+fn closed_scope_and_empty_group_are_removed_on_peers() {
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
+        one.registry
+            .open_scope(GROUPS, Keys::Duplicate)
+            .await
+            .unwrap();
+        let process = one.register("k").await.unwrap();
+        let registration = Registration::new(GROUPS, "g", process);
+        one.registry.register(registration).await.unwrap();
+        let size = || other.registry.members(GROUPS, "g").map(|all| all.len());
+        other.until("the group", || size() == Ok(1)).await;
+        assert_eq!(one.registry.close_scope(NAMES).await, Ok(1));
+        other
+            .until("the removal", || other.holder("k").is_none())
+            .await;
+        assert_eq!(size(), Ok(1), "other scopes stay");
+        one.node.kill(process);
+        other.until("no member", || size() == Ok(0)).await;
+        let scopes = other.registry.stats().scopes;
+        assert!(scopes.iter().all(|scope| scope.names == 0), "{scopes:?}");
+        finish([one, other]).await;
+    });
+}
+
+#[test]
+fn registry_values_and_their_deletion_are_replicated() {
+    on_local_network(|network| async move {
+        let [one, other] = start_pair(&network).await;
+        let put = one.registry.put_meta("f", 1).await;
+        assert_eq!(put, Ok(None));
+        let value = Some(MetadataValue::Int(1));
+        other
+            .until("the value", || other.registry.meta("f") == value)
+            .await;
+        assert_eq!(other.registry.delete_meta("f").await, Ok(value));
+        one.until("the removal", || one.registry.meta("f").is_none())
+            .await;
+        finish([one, other]).await;
+    });
+}

@@ -1,0 +1,163 @@
+//! Unsupervised processes. These cases also test the bench.
+
+use std::time::Duration;
+
+use steadfast::process::{Context, ExitReason, FullPolicy, ProcessSpec, Signal, mailbox};
+
+use crate::conformance::harness::{Bench, Command, SharedLog, cases, panicked};
+
+cases! {
+    monitor_delivers_one_down_signal_with_the_reason,
+    cancelled_monitor_delivers_no_signal,
+    monitor_of_a_dead_process_fires_immediately,
+    panic_before_first_poll_exits_only_that_process,
+    duplicate_exit_requests_are_coalesced,
+    time_advances_only_when_all_tasks_are_idle,
+}
+
+async fn collect(context: Context, received: SharedLog<Signal>) -> ExitReason {
+    loop {
+        let signal = context.signal().await;
+        received.write(signal);
+    }
+}
+
+/// Starts a process that does `first` and then collects signals forever.
+fn watcher(bench: &Bench, first: impl FnOnce(&Context) + Send + 'static) -> SharedLog<Signal> {
+    let received = SharedLog::default();
+    let collected = received.clone();
+    let body = |context: Context| async move {
+        first(&context);
+        collect(context, collected).await
+    };
+    bench
+        .node()
+        .start(ProcessSpec::new("watcher"), body)
+        .unwrap();
+    received
+}
+
+fn downs(received: &SharedLog<Signal>) -> Vec<ExitReason> {
+    let signals = received.take().into_iter();
+    let reasons = signals.filter_map(|signal| match signal {
+        Signal::Down { reason, .. } => Some(reason),
+        Signal::Exit { .. } | Signal::ChildExited { .. } => None,
+    });
+    reasons.collect()
+}
+
+async fn monitor_delivers_one_down_signal_with_the_reason(bench: Bench) {
+    let target = bench.start_scripted("target");
+    let received = watcher(&bench, move |context| {
+        context.monitor(target);
+    });
+    bench.settle().await;
+    bench.crash("target");
+    let reason = bench.exit_of(target).await;
+    assert_eq!(reason, panicked("boom"));
+    bench.settle().await;
+    assert_eq!(downs(&received), [reason]);
+}
+
+async fn cancelled_monitor_delivers_no_signal(bench: Bench) {
+    let target = bench.start_scripted("target");
+    let received = watcher(&bench, move |context| {
+        let kept = context.monitor(target);
+        context.demonitor(kept);
+    });
+    bench.settle().await;
+    bench.command("target", Command::Exit(ExitReason::Normal));
+    bench.exit_of(target).await;
+    bench.settle().await;
+    assert_eq!(downs(&received), []);
+}
+
+async fn monitor_of_a_dead_process_fires_immediately(bench: Bench) {
+    let target = bench.start_scripted("target");
+    bench.command("target", Command::Exit(ExitReason::Normal));
+    bench.exit_of(target).await;
+    let received = watcher(&bench, move |context| {
+        context.monitor(target);
+    });
+    bench.settle().await;
+    assert_eq!(downs(&received), [ExitReason::NoProcess]);
+}
+
+async fn panic_before_first_poll_exits_only_that_process(bench: Bench) {
+    /// Panics when it is called rather than when it is run.
+    fn body(_: Context) -> std::future::Pending<()> {
+        panic!("no body")
+    }
+    let panicked = panicked("no body");
+    let root = bench.start(ProcessSpec::new("root"), body);
+    assert_eq!(bench.exit_of(root).await, panicked);
+
+    let parent_signals = SharedLog::default();
+    let signals = parent_signals.clone();
+    let parent = |context: Context| async move {
+        let child = context
+            .spawn_child(ProcessSpec::new("child"), body)
+            .unwrap();
+        let signal = context.signal().await;
+        signals.write(signal);
+        ExitReason::failed(child.to_string())
+    };
+    let parent = bench
+        .node()
+        .start(ProcessSpec::new("parent"), parent)
+        .unwrap();
+    let ended = bench.exit_of(parent).await;
+    assert!(matches!(ended, ExitReason::Error(_)), "{ended}");
+    let signals = parent_signals.take();
+    let [Signal::ChildExited { reason, .. }] = &signals[..] else {
+        panic!("{signals:?}");
+    };
+    assert_eq!(*reason, panicked);
+    assert_eq!(bench.node().process_count(), 0);
+}
+
+async fn duplicate_exit_requests_are_coalesced(bench: Bench) {
+    let received = SharedLog::default();
+    let collected = received.clone();
+    let (gate, mut gate_receiver) = mailbox(1, FullPolicy::Reject);
+    let busy = |context: Context| async move {
+        gate_receiver.receive().await;
+        collect(context, collected).await
+    };
+    let spec = ProcessSpec::new("busy").trap_exit(true);
+    let busy = bench.start(spec, busy);
+    let (first, second) = (ExitReason::SHUTDOWN, ExitReason::failed("again"));
+    for reason in [&first, &second, &first, &second, &first] {
+        bench.node().exit(busy, reason);
+    }
+    gate.try_send(()).unwrap();
+    bench.settle().await;
+    let request = |reason: &ExitReason| Signal::Exit {
+        from: None,
+        reason: reason.clone(),
+        linked: false,
+    };
+    assert_eq!(received.take(), [request(&first), request(&second)]);
+    // An exit request that was already received does not mask the next one.
+    bench.node().exit(busy, &first);
+    bench.settle().await;
+    assert_eq!(received.take(), [request(&first)]);
+    bench.node().kill(busy);
+    bench.exit_of(busy).await;
+}
+
+async fn time_advances_only_when_all_tasks_are_idle(bench: Bench) {
+    let started_at = bench.now();
+    let target = bench.start_scripted("target");
+    bench.settle().await;
+    bench.sleep(Duration::from_secs(60)).await;
+    bench.command("target", Command::Exit(ExitReason::failed("late")));
+    bench.exit_of(target).await;
+    let ended = bench.exit_time(target).unwrap();
+    let minute = Duration::from_secs(60) + Duration::from_millis(10);
+    let error = ended.since(started_at + minute);
+    assert!(
+        ended >= started_at + minute && error < Duration::from_millis(1),
+        "{error:?}"
+    );
+}

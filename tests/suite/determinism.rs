@@ -1,0 +1,90 @@
+//! For every scenario and specimen, a seed produces the same run alone and in a two-job
+//! batch in another process.
+//!
+//! One seed each, since this build is slow; `.ci/run` compares more seeds, with one and
+//! with two jobs, in the release build.
+
+#![expect(clippy::unwrap_used, reason = "a test fails by panicking")]
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast_scenarios::{catalogue, specimens};
+use steadfast_sim::Scenario;
+use steadfast_sim::isolation::{Separation, relay};
+use steadfast_sim::sweep::{Keep, Seeds, Source, Sweep, Watchdog, run_isolated};
+use steadfast_sim::trace::Digest;
+
+/// Number of seeds per scenario and specimen.
+const SEEDS: u64 = 1;
+
+/// A scenario's name, a seed, the digest and the key of the outcome.
+type RunSummary = (String, u64, Digest, String);
+
+fn watchdog() -> Watchdog {
+    Watchdog::new(Duration::from_secs(120))
+}
+
+/// Runs each seed in its own inner process.
+fn run_separately(scenarios: fn() -> Vec<Arc<dyn Scenario>>) -> Vec<RunSummary> {
+    relay(|separation| {
+        assert_eq!(separation, Separation::Process);
+        let mut runs = Vec::new();
+        for scenario in scenarios() {
+            for seed in 0..SEEDS {
+                let source = Source::Seed(seed);
+                let planned = run_isolated(&*scenario, source, Keep::Report, watchdog()).unwrap();
+                let report = planned.run.report;
+                let name = scenario.name().to_owned();
+                runs.push((name, seed, report.digest, report.outcome.key()));
+            }
+        }
+        runs
+    })
+    .unwrap()
+}
+
+/// Runs all seeds in one sweep, in one inner process.
+fn run_in_a_sweep(scenarios: fn() -> Vec<Arc<dyn Scenario>>, jobs: usize) -> Vec<RunSummary> {
+    relay(|_| {
+        let mut runs = Vec::new();
+        let scenarios = scenarios();
+        let names: Vec<_> = scenarios.iter().map(|scenario| scenario.name()).collect();
+        let sweep = Sweep::new(scenarios, jobs, watchdog());
+        let record = |result: steadfast_sim::sweep::SeedResult| {
+            let report = result.planned.run.report;
+            let name = names[result.scenario].to_owned();
+            runs.push((name, result.seed, report.digest, report.outcome.key()));
+            ControlFlow::Continue(())
+        };
+        let seeds = Seeds::new(0..SEEDS).unwrap();
+        sweep.run(seeds, |_| (), record).unwrap();
+        runs
+    })
+    .unwrap()
+}
+
+/// Compares the runs of `scenarios`.
+fn compare(scenarios: fn() -> Vec<Arc<dyn Scenario>>) {
+    let expected = run_separately(scenarios);
+    assert_eq!(expected.len() as u64, scenarios().len() as u64 * SEEDS);
+    assert_eq!(
+        run_in_a_sweep(scenarios, 2),
+        expected,
+        "in another process, in a batch, with two jobs"
+    );
+}
+
+#[test]
+fn scenario_digests_match_alone_and_in_a_sweep() {
+    compare(catalogue);
+}
+
+#[test]
+fn specimen_digests_match_alone_and_in_a_sweep() {
+    compare(|| {
+        let specimens = specimens().into_iter();
+        specimens.map(|specimen| specimen.scenario).collect()
+    });
+}
