@@ -4,9 +4,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::envelope::ENVELOPE_LEN;
 use super::error::ConfigError;
-use super::packet::Packet;
+use super::wire::{ENVELOPE_LEN, Packet};
 use crate::label::Label;
 use crate::runtime::{NodeId, Port};
 

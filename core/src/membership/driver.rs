@@ -9,15 +9,12 @@ use std::time::Duration;
 use foca::{Header, Message as Kind, State};
 
 use super::config::MembershipConfig;
-use super::envelope::Refusal;
 use super::error::{MembershipError, ProtocolError};
-use super::graceful_leave::{GracefulLeave, notice};
 use super::hub::{Hub, Wishes};
-use super::identity::Identity;
 use super::outbox::{Outbox, Sent};
-use super::packet::Packet;
-use super::protocol::{Effects, Protocol};
+use super::protocol::{Effects, GracefulLeave, Protocol, notice};
 use super::report_once::Problem;
+use super::wire::{Identity, Packet, Refusal};
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::label::Label;

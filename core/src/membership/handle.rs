@@ -6,11 +6,10 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::config::MembershipConfig;
-use super::counts::MembershipCounts;
 use super::driver;
 use super::error::{ConfigError, JoinError, LeaveError};
-use super::hub::Hub;
-use super::peer::{Peer, PeerState};
+use super::hub::{Hub, MembershipCounts};
+use super::roster::{Peer, PeerState};
 use super::subscription::Subscription;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Incarnation, NodeId, Runtime};

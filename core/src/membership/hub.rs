@@ -7,15 +7,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::config::MembershipConfig;
-use super::counts::MembershipCounts;
-use super::envelope::ClusterId;
 use super::error::{JoinError, LeaveError, MembershipError};
-use super::identity::Identity;
-use super::peer::Peer;
 use super::report_once::ReportOnce;
-use super::roster::Roster;
+use super::roster::{Peer, Roster};
 use super::subscription::{MemberChange, Queue};
+use super::wire::{ClusterId, Identity};
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
@@ -372,4 +371,27 @@ const fn fact(change: &MemberChange) -> Option<MembershipEvent> {
         MemberChange::Down(member) => Some(MembershipEvent::MemberDown { member: *member }),
         MemberChange::Left(member) => Some(MembershipEvent::MemberLeft { member: *member }),
     }
+}
+
+/// Counts of messages dropped by a membership, cumulative across driver restarts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MembershipCounts {
+    /// Received messages that were malformed or corrupt.
+    pub garbage: u64,
+    /// Received messages that belong to another cluster.
+    pub foreign: u64,
+    /// Received messages with another protocol version.
+    pub other_version: u64,
+    /// Received messages that named a node beyond the member limit.
+    pub unadmitted: u64,
+    /// Received messages from or about an incarnation superseded by one that was seen up.
+    pub outdated: u64,
+    /// Outgoing messages that the network rejected.
+    pub refused: u64,
+    /// Outgoing messages dropped by the rate limit.
+    pub over_ration: u64,
+    /// Number of times this node was found to have been paused. Paused time does not count
+    /// against its peers.
+    pub stood_still: u64,
 }

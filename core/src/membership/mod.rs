@@ -5,7 +5,7 @@
 //! clock and entropy. Each node probes one random member per period, first directly and
 //! then through other members. A member that does not respond is *suspected*, and declared
 //! dead unless it refutes the suspicion in time. Updates are piggybacked on probes and
-//! gossiped. `protocol.rs` describes the extensions to SWIM.
+//! gossiped. `protocol/swim.rs` describes the extensions to SWIM.
 //!
 //! ```
 //! # use steadfast::membership::{Membership, MembershipConfig};
@@ -43,47 +43,34 @@
 //! - Malformed messages, and messages of another cluster or version, are counted and
 //!   dropped.
 //!
-//! | contents | file |
+//! | file | contents |
 //! |---|---|
-//! | configuration | `config.rs` |
-//! | the handle, its shared state, and the driver | `handle.rs`, `hub.rs`, `driver.rs` |
-//! | the protocol and its timers | `protocol.rs`, `alarms.rs`, `graceful_leave.rs`, `outbox.rs`, `rate_limiter.rs` |
-//! | identities and the member list | `peer.rs`, `identity.rs`, `roster.rs` |
-//! | the wire format | `envelope.rs`, `packet.rs`, `codec.rs` |
-//! | subscriptions | `subscription.rs` |
-//! | counters and error reporting | `counts.rs`, `report_once.rs`, `error.rs` |
+//! | `handle.rs`, `subscription.rs`, `config.rs`, `error.rs` | the public API |
+//! | `hub.rs`, `roster.rs` | the state shared with the driver; the member list |
+//! | `driver.rs`, `outbox.rs`, `report_once.rs` | the driver process, its rate limit and its incident reports |
+//! | `protocol/` | the state machines |
+//! | `wire/` | identities and the wire format |
 
-mod alarms;
-mod codec;
 mod config;
-mod counts;
 mod driver;
-mod envelope;
 mod error;
-mod graceful_leave;
 mod handle;
 mod hub;
-mod identity;
 mod outbox;
-mod packet;
-mod peer;
 mod protocol;
-#[cfg(test)]
-mod protocol_tests;
-mod rate_limiter;
 mod report_once;
-mod rng;
 mod roster;
 mod subscription;
+mod wire;
 
 pub use crate::types::Member;
 pub use config::MembershipConfig;
-pub use counts::MembershipCounts;
 pub use error::{
     ConfigError as MembershipConfigError, JoinError, LeaveError, MembershipError, ProtocolError,
 };
 pub use handle::Membership;
-pub use peer::{Peer, PeerState};
+pub use hub::MembershipCounts;
+pub use roster::{Peer, PeerState};
 pub use subscription::{MemberChange, Subscription as MembershipSubscription};
 
 /// Renamed to [`MembershipSubscription`].

@@ -9,7 +9,7 @@ use std::task::{Context, Poll, Waker};
 use serde::{Deserialize, Serialize};
 
 use super::hub::Hub;
-use super::peer::Peer;
+use super::roster::Peer;
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::types::Member;
 

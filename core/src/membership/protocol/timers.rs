@@ -8,12 +8,12 @@ use std::time::Duration;
 
 use foca::Timer;
 
-use super::identity::Identity;
+use crate::membership::wire::Identity;
 use crate::runtime::{NodeId, Timestamp};
 
 /// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Alarm {
+pub(crate) enum Alarm {
     /// A timer of the SWIM protocol.
     Protocol(Timer<Identity>),
     /// Challenge the members that this node suspects.
@@ -59,7 +59,7 @@ impl Slot {
 
 /// The pending alarms. Alarms with the same deadline fire in the order they were set.
 #[derive(Debug, Default)]
-pub(super) struct Alarms {
+pub(crate) struct Alarms {
     due: BTreeMap<(Timestamp, u64), Alarm>,
     slots: BTreeMap<Slot, (Timestamp, u64)>,
     set: u64,
@@ -69,7 +69,7 @@ impl Alarms {
     /// Sets an alarm, replacing any alarm in its slot, which belongs to an obsolete
     /// protocol state. The first timeout of a suspicion is kept instead, so that repeated
     /// accusations do not postpone it.
-    pub(super) fn set(&mut self, at: Timestamp, alarm: Alarm) {
+    pub(crate) fn set(&mut self, at: Timestamp, alarm: Alarm) {
         let slot = Slot::of(&alarm);
         if let Some(present) = self.slots.get(&slot).copied() {
             let is_current = match (&alarm, self.due.get(&present)) {
@@ -91,7 +91,7 @@ impl Alarms {
     }
 
     /// Cancels all protocol timers.
-    pub(super) fn clear_protocol(&mut self) {
+    pub(crate) fn clear_protocol(&mut self) {
         self.due
             .retain(|_, alarm| !matches!(alarm, Alarm::Protocol(_)));
         let due = self.due.iter();
@@ -99,12 +99,12 @@ impl Alarms {
     }
 
     /// Returns the earliest deadline.
-    pub(super) fn next(&self) -> Option<Timestamp> {
+    pub(crate) fn next(&self) -> Option<Timestamp> {
         self.due.first_key_value().map(|((at, _), _)| *at)
     }
 
     /// Removes and returns the next alarm that is due.
-    pub(super) fn take(&mut self, now: Timestamp) -> Option<Alarm> {
+    pub(crate) fn take(&mut self, now: Timestamp) -> Option<Alarm> {
         self.next().filter(|at| *at <= now)?;
         let (_, alarm) = self.due.pop_first()?;
         self.slots.remove(&Slot::of(&alarm));
@@ -113,7 +113,7 @@ impl Alarms {
 
     /// Returns the suspicions that this node is timing, as the suspect and its refutation
     /// count.
-    pub(super) fn verdicts(&self) -> impl Iterator<Item = (Identity, u16)> + '_ {
+    pub(crate) fn verdicts(&self) -> impl Iterator<Item = (Identity, u16)> + '_ {
         self.slots.keys().filter_map(|slot| match slot {
             Slot::Verdict(identity, refutations) => Some((*identity, *refutations)),
             Slot::Probe
@@ -132,7 +132,7 @@ impl Alarms {
     ///
     /// A paused node cannot receive responses, so the time it was paused must not count
     /// against its peers.
-    pub(super) fn forgive(&mut self, now: Timestamp, tolerance: Duration) -> bool {
+    pub(crate) fn forgive(&mut self, now: Timestamp, tolerance: Duration) -> bool {
         let Some(late) = self.next().map(|at| now.since(at)) else {
             return false;
         };

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use foca::{Message, State};
 
-use super::config::MembershipConfig;
-use super::identity::Identity;
-use super::packet::Packet;
-use super::protocol::{Effects, Protocol};
+use super::swim::{Effects, Protocol};
+use crate::membership::config::MembershipConfig;
+use crate::membership::wire::{ENVELOPE_LEN, Identity, Packet};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
 
 const LEN_MAX: usize = 1_400;
@@ -335,7 +334,7 @@ fn what_exceeds_the_limit_of_members_is_left_out() {
 #[test]
 fn h12_no_packet_is_longer_than_the_limit() {
     let len_max = MembershipConfig::MESSAGE_LEN_MIN + 32;
-    let packet_len_max = len_max - super::envelope::ENVELOPE_LEN;
+    let packet_len_max = len_max - ENVELOPE_LEN;
     let config = MembershipConfig::fast("test").message_len_max(len_max);
     let table = (2..=60).map(|node| member(node, State::Alive)).collect();
     let mut bench = Bench::new(config, table);

@@ -8,13 +8,12 @@ use std::time::Duration;
 
 use foca::{Message, State};
 
-use super::identity::Identity;
-use super::packet::Packet;
+use crate::membership::wire::{Identity, Packet};
 use crate::runtime::{EntropyStream, NodeId, Timestamp};
 
 /// The state of a graceful leave.
 #[derive(Debug)]
-pub(super) struct GracefulLeave {
+pub(crate) struct GracefulLeave {
     /// The departing identity of this node.
     identity: Identity,
     /// Members that have not acknowledged, in notification order.
@@ -29,10 +28,10 @@ pub(super) struct GracefulLeave {
 
 impl GracefulLeave {
     /// Number of notification rounds before the node leaves without acknowledgement.
-    pub(super) const ROUNDS: u32 = 8;
+    pub(crate) const ROUNDS: u32 = 8;
 
     /// Starts notifying `members` at `now`.
-    pub(super) fn new(
+    pub(crate) fn new(
         own: Identity,
         mut members: Vec<Identity>,
         (period, fanout): (Duration, u8),
@@ -53,23 +52,23 @@ impl GracefulLeave {
         }
     }
 
-    pub(super) const fn identity(&self) -> Identity {
+    pub(crate) const fn identity(&self) -> Identity {
         self.identity
     }
 
     /// Returns when [`wake`](Self::wake) must be called next, or `None` if the leave is
     /// complete.
-    pub(super) fn due(&self) -> Option<Timestamp> {
+    pub(crate) fn due(&self) -> Option<Timestamp> {
         (self.answers_missing > 0).then_some(self.next)
     }
 
     /// Returns `true` if any member has acknowledged, or there were no members.
-    pub(super) const fn is_answered(&self) -> bool {
+    pub(crate) const fn is_answered(&self) -> bool {
         self.answered
     }
 
     /// Returns the members to notify in this round.
-    pub(super) fn wake(&mut self, now: Timestamp) -> Vec<Identity> {
+    pub(crate) fn wake(&mut self, now: Timestamp) -> Vec<Identity> {
         if self.answers_missing == 0 || now < self.next {
             return Vec::new();
         }
@@ -85,7 +84,7 @@ impl GracefulLeave {
     }
 
     /// Records a member's acknowledgement.
-    pub(super) fn hear(&mut self, from: NodeId) {
+    pub(crate) fn hear(&mut self, from: NodeId) {
         if self.strike(from) {
             self.answered = true;
             self.answers_missing = self.answers_missing.saturating_sub(1);
@@ -93,7 +92,7 @@ impl GracefulLeave {
     }
 
     /// Stops waiting for an unreachable member.
-    pub(super) fn give_up(&mut self, on: NodeId) {
+    pub(crate) fn give_up(&mut self, on: NodeId) {
         if self.strike(on) {
             self.answers_missing = self.answers_missing.min(self.unanswered.len());
         }
@@ -107,7 +106,7 @@ impl GracefulLeave {
 }
 
 /// Returns the packet that notifies `to` that `departing` has left.
-pub(super) fn notice(departing: Identity, to: Identity) -> Packet {
+pub(crate) fn notice(departing: Identity, to: Identity) -> Packet {
     let left = foca::Member::new(departing, 0, State::Down);
     Packet::new(departing, to, Message::Ping(0)).with(left)
 }

@@ -17,15 +17,15 @@ use crate::runtime::{Incarnation, NodeId};
 /// The length of an identity, in bytes.
 const IDENTITY_LEN: usize = 13;
 /// The offset of the message kind in a packet, in bytes.
-pub(super) const KIND_AT: usize = 2 * IDENTITY_LEN + 2;
+pub(crate) const KIND_AT: usize = 2 * IDENTITY_LEN + 2;
 /// The length of one member, in bytes.
-pub(super) const MEMBER_LEN: usize = IDENTITY_LEN + 3;
+pub(crate) const MEMBER_LEN: usize = IDENTITY_LEN + 3;
 /// The length of the longest header, in bytes.
-pub(super) const HEADER_LEN_MAX: usize = 3 * IDENTITY_LEN + 4;
+pub(crate) const HEADER_LEN_MAX: usize = 3 * IDENTITY_LEN + 4;
 
 /// An error from encoding or decoding a protocol value.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
-pub(super) enum CodecError {
+pub(crate) enum CodecError {
     /// The input ends in the middle of a value.
     #[error("the packet is truncated")]
     Truncated,
@@ -50,7 +50,7 @@ impl From<TryGetError> for CodecError {
 
 /// The codec for the layout in the module documentation.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct FixedCodec;
+pub(crate) struct FixedCodec;
 
 impl foca::Codec<Identity> for FixedCodec {
     type Error = CodecError;
@@ -173,7 +173,7 @@ const fn parts(message: &Message<Identity>) -> (u8, Option<u8>, Option<Identity>
 }
 
 /// Returns `true` for message kinds that are not part of failure detection.
-pub(super) const fn is_news(kind: u8) -> bool {
+pub(crate) const fn is_news(kind: u8) -> bool {
     // Announce, feed, gossip and broadcast.
     matches!(kind, 6..=9)
 }

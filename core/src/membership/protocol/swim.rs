@@ -26,29 +26,27 @@
 //!   without peers. A new node also requests member lists more often.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
 use foca::{Config, Foca, Message, NoCustomBroadcast, Notification, PeriodicParams, State, Timer};
+use rand_chacha::rand_core::TryRng;
 
-use super::alarms::{Alarm, Alarms};
-use super::codec::FixedCodec;
-use super::config::MembershipConfig;
-use super::envelope::ENVELOPE_LEN;
-use super::identity::Identity;
-use super::packet::Packet;
-use super::rng::Rng;
+use super::timers::{Alarm, Alarms};
+use crate::membership::config::MembershipConfig;
+use crate::membership::wire::{ENVELOPE_LEN, FixedCodec, Identity, Packet};
 use crate::runtime::{EntropyStream, NodeId, Timestamp};
 
 /// The output of a protocol step.
 #[derive(Debug, Default)]
-pub(super) struct Effects {
+pub(crate) struct Effects {
     /// Packets to send, in order.
-    pub(super) sends: Vec<(NodeId, Vec<u8>)>,
+    pub(crate) sends: Vec<(NodeId, Vec<u8>)>,
     /// The new identity, if it was renewed.
-    pub(super) renewed: Option<Identity>,
+    pub(crate) renewed: Option<Identity>,
     /// Whether the node was found to have been paused.
-    pub(super) stood_still: bool,
+    pub(crate) stood_still: bool,
     /// Whether this node was declared dead.
     defunct: bool,
     /// Whether no active peer remains.
@@ -94,7 +92,7 @@ struct Pace {
 }
 
 /// One node's protocol state across its successive identities.
-pub(super) struct Protocol {
+pub(crate) struct Protocol {
     foca: Foca<Identity, FixedCodec, Rng, NoCustomBroadcast>,
     alarms: Alarms,
     pace: Pace,
@@ -111,7 +109,7 @@ const QUESTIONS: u8 = 8;
 
 impl Protocol {
     /// Creates the protocol state for `identity`. `message_len_max` is the network's limit.
-    pub(super) fn new(
+    pub(crate) fn new(
         identity: Identity,
         config: &MembershipConfig,
         message_len_max: usize,
@@ -144,7 +142,7 @@ impl Protocol {
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(super) fn begin(
+    pub(crate) fn begin(
         &mut self,
         table: Vec<foca::Member<Identity>>,
         now: Timestamp,
@@ -217,22 +215,22 @@ impl Protocol {
     }
 
     /// Returns this node's current identity.
-    pub(super) const fn identity(&self) -> Identity {
+    pub(crate) const fn identity(&self) -> Identity {
         *self.foca.identity()
     }
 
     /// Returns all known members, including dead ones.
-    pub(super) fn table(&self) -> impl ExactSizeIterator<Item = &foca::Member<Identity>> {
+    pub(crate) fn table(&self) -> impl ExactSizeIterator<Item = &foca::Member<Identity>> {
         self.foca.iter_membership_state()
     }
 
     /// Returns when [`wake`](Self::wake) must be called next.
-    pub(super) fn due(&self) -> Option<Timestamp> {
+    pub(crate) fn due(&self) -> Option<Timestamp> {
         self.alarms.next()
     }
 
     /// Adds a node to contact as a seed.
-    pub(super) fn want(&mut self, node: NodeId, now: Timestamp) {
+    pub(crate) fn want(&mut self, node: NodeId, now: Timestamp) {
         if node != self.identity().node {
             self.wanted.insert(node, Timestamp::MAX);
             self.alarms.set(now, Alarm::Seek);
@@ -241,7 +239,7 @@ impl Protocol {
 
     /// Removes the nodes beyond the member limit from a packet. Returns the first one
     /// removed.
-    pub(super) fn admit(&self, packet: &mut Packet) -> Option<NodeId> {
+    pub(crate) fn admit(&self, packet: &mut Packet) -> Option<NodeId> {
         let mut known: BTreeSet<NodeId> = self.table().map(|member| member.id().node).collect();
         known.insert(self.identity().node);
         let mut refused = None;
@@ -261,11 +259,11 @@ impl Protocol {
     }
 
     /// Returns `true` if the node is known or the member limit is not reached.
-    pub(super) fn admits(&self, node: NodeId) -> bool {
+    pub(crate) fn admits(&self, node: NodeId) -> bool {
         self.has_room() || self.table().any(|member| member.id().node == node)
     }
 
-    pub(super) fn has_room(&self) -> bool {
+    pub(crate) fn has_room(&self) -> bool {
         self.table().len() < self.pace.members_max
     }
 
@@ -275,7 +273,7 @@ impl Protocol {
     ///
     /// Returns [`foca::Error`] if the protocol rejects the input. The protocol remains
     /// usable.
-    pub(super) fn receive(
+    pub(crate) fn receive(
         &mut self,
         packet: &[u8],
         from: NodeId,
@@ -302,7 +300,7 @@ impl Protocol {
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(super) fn replace(
+    pub(crate) fn replace(
         &mut self,
         other: Identity,
         from: NodeId,
@@ -321,7 +319,7 @@ impl Protocol {
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(super) fn stand_aside(
+    pub(crate) fn stand_aside(
         &mut self,
         now: Timestamp,
         effects: &mut Effects,
@@ -359,7 +357,7 @@ impl Protocol {
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(super) fn wake(
+    pub(crate) fn wake(
         &mut self,
         now: Timestamp,
         effects: &mut Effects,
@@ -441,7 +439,7 @@ impl Protocol {
     }
 
     /// Announces this node to some of the missing seeds and members.
-    pub(super) fn seek(
+    pub(crate) fn seek(
         &mut self,
         now: Timestamp,
         effects: &mut Effects,
@@ -522,5 +520,30 @@ fn settings(config: &MembershipConfig, packet_len_max: usize) -> Config {
             frequency: config.gossip_period,
             num_members: count(config.gossip_fanout),
         }),
+    }
+}
+
+/// An entropy stream as a random number generator.
+#[derive(Debug)]
+struct Rng(EntropyStream);
+
+impl TryRng for Rng {
+    type Error = Infallible;
+
+    fn try_next_u32(&mut self) -> Result<u32, Infallible> {
+        // Either half is equally random.
+        Ok((self.0.next_u64() >> 32) as u32)
+    }
+
+    fn try_next_u64(&mut self) -> Result<u64, Infallible> {
+        Ok(self.0.next_u64())
+    }
+
+    fn try_fill_bytes(&mut self, bytes: &mut [u8]) -> Result<(), Infallible> {
+        for chunk in bytes.chunks_mut(8) {
+            let word = self.0.next_u64().to_le_bytes();
+            chunk.copy_from_slice(&word[..chunk.len()]);
+        }
+        Ok(())
     }
 }

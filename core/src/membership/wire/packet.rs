@@ -10,14 +10,14 @@ use super::identity::Identity;
 /// well-formed and admitted data. Also used to build packets that the protocol does not
 /// generate itself.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Packet {
-    pub(super) header: Header<Identity>,
-    pub(super) members: Vec<Member<Identity>>,
+pub(crate) struct Packet {
+    pub(crate) header: Header<Identity>,
+    pub(crate) members: Vec<Member<Identity>>,
 }
 
 /// The priority of a packet under the rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Urgency {
+pub(crate) enum Urgency {
     /// Gossip and announcements, which are repeated anyway.
     Spare,
     /// Probes and acknowledgements, whose loss causes false suspicions.
@@ -26,9 +26,9 @@ pub(super) enum Urgency {
 
 impl Packet {
     /// The smallest usable packet size, in bytes: the longest header and a few members.
-    pub(super) const LEN_MIN: usize = HEADER_LEN_MAX + 2 + 8 * MEMBER_LEN;
+    pub(crate) const LEN_MIN: usize = HEADER_LEN_MAX + 2 + 8 * MEMBER_LEN;
 
-    pub(super) const fn new(from: Identity, to: Identity, message: Message<Identity>) -> Self {
+    pub(crate) const fn new(from: Identity, to: Identity, message: Message<Identity>) -> Self {
         Self {
             header: Header {
                 src: from,
@@ -41,7 +41,7 @@ impl Packet {
         }
     }
 
-    pub(super) fn with(mut self, member: Member<Identity>) -> Self {
+    pub(crate) fn with(mut self, member: Member<Identity>) -> Self {
         self.members.push(member);
         self
     }
@@ -51,7 +51,7 @@ impl Packet {
     /// # Errors
     ///
     /// Returns [`CodecError`] if the bytes are not a valid packet.
-    pub(super) fn decode(mut bytes: &[u8]) -> Result<Self, CodecError> {
+    pub(crate) fn decode(mut bytes: &[u8]) -> Result<Self, CodecError> {
         let mut codec = FixedCodec;
         let header = codec.decode_header(&mut bytes)?;
         let mut members = Vec::new();
@@ -78,7 +78,7 @@ impl Packet {
     /// # Errors
     ///
     /// Returns [`CodecError::Full`] if the encoding would exceed `len_max` bytes.
-    pub(super) fn encode(&self, len_max: usize) -> Result<Vec<u8>, CodecError> {
+    pub(crate) fn encode(&self, len_max: usize) -> Result<Vec<u8>, CodecError> {
         let mut codec = FixedCodec;
         let mut buf = Vec::with_capacity(len_max).limit(len_max);
         codec.encode_header(&self.header, &mut buf)?;
@@ -96,7 +96,7 @@ impl Packet {
     }
 
     /// Returns the priority of an encoded packet.
-    pub(super) fn urgency(packet: &[u8]) -> Urgency {
+    pub(crate) fn urgency(packet: &[u8]) -> Urgency {
         match packet.get(KIND_AT) {
             Some(kind) if is_news(*kind) => Urgency::Spare,
             _ => Urgency::Vital,

@@ -14,15 +14,15 @@ use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 const VERSION: u8 = 1;
 
 /// Length of the envelope, in bytes.
-pub(super) const ENVELOPE_LEN: usize = 13;
+pub(crate) const ENVELOPE_LEN: usize = 13;
 
 /// The hash of a cluster's name, which identifies its packets.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct ClusterId(u64);
+pub(crate) struct ClusterId(u64);
 
 /// The reason an envelope is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refusal {
+pub(crate) enum Refusal {
     /// The message is corrupt or belongs to another protocol.
     Garbage,
     /// The message has another protocol version.
@@ -32,12 +32,12 @@ pub(super) enum Refusal {
 }
 
 impl ClusterId {
-    pub(super) fn of(name: &str) -> Self {
+    pub(crate) fn of(name: &str) -> Self {
         Self(xxh3_64(name.as_bytes()))
     }
 
     /// Wraps a packet in an envelope.
-    pub(super) fn seal(self, packet: &[u8]) -> Vec<u8> {
+    pub(crate) fn seal(self, packet: &[u8]) -> Vec<u8> {
         let mut message = Vec::with_capacity(ENVELOPE_LEN + packet.len());
         message.push(VERSION);
         message.extend(self.0.to_be_bytes());
@@ -51,7 +51,7 @@ impl ClusterId {
     /// # Errors
     ///
     /// Returns [`Refusal`] if the message is corrupt, or has another version or cluster.
-    pub(super) fn open(self, message: &[u8]) -> Result<&[u8], Refusal> {
+    pub(crate) fn open(self, message: &[u8]) -> Result<&[u8], Refusal> {
         let (header, packet) = message
             .split_first_chunk::<ENVELOPE_LEN>()
             .ok_or(Refusal::Garbage)?;

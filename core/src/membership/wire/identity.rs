@@ -14,19 +14,19 @@ use crate::types::Member;
 /// The greater of two identities of a node wins. They are ordered by [epoch](Self::epoch),
 /// then incarnation, then generation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Identity {
-    pub(super) node: NodeId,
-    pub(super) incarnation: Incarnation,
+pub(crate) struct Identity {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
     /// Starts at 0 and increases with each renewal within the incarnation. The upper 16
     /// bits are the epoch.
-    pub(super) generation: u32,
+    pub(crate) generation: u32,
     /// Marks the last identity of a node before it leaves.
-    pub(super) departing: bool,
+    pub(crate) departing: bool,
 }
 
 impl Identity {
     /// Creates an identity that is not departing.
-    pub(super) const fn new(node: NodeId, incarnation: Incarnation, generation: u32) -> Self {
+    pub(crate) const fn new(node: NodeId, incarnation: Incarnation, generation: u32) -> Self {
         Self {
             node,
             incarnation,
@@ -36,13 +36,13 @@ impl Identity {
     }
 
     /// Returns a wildcard identity of `node`, used as the destination of an announce.
-    pub(super) const fn whoever(node: NodeId) -> Self {
+    pub(crate) const fn whoever(node: NodeId) -> Self {
         Self::new(node, Incarnation(0), 0)
     }
 
     /// Returns the next identity of a node declared dead, or `None` if it is departing or
     /// the generations are exhausted.
-    pub(super) fn renewed(self) -> Option<Self> {
+    pub(crate) fn renewed(self) -> Option<Self> {
         let generation = self.generation.checked_add(1)?;
         (!self.departing).then_some(Self { generation, ..self })
     }
@@ -50,12 +50,12 @@ impl Identity {
     /// Returns the epoch, which takes precedence over the incarnation number. It starts at
     /// 0 and increases only when that number fails to identify the running incarnation:
     /// after a clock was set back, or when two nodes shared an ID.
-    pub(super) const fn epoch(self) -> u32 {
+    pub(crate) const fn epoch(self) -> u32 {
         self.generation >> 16
     }
 
     /// Returns the key by which incarnations are ordered.
-    pub(super) const fn rank(self) -> Rank {
+    pub(crate) const fn rank(self) -> Rank {
         Rank {
             epoch: self.epoch(),
             incarnation: self.incarnation,
@@ -64,7 +64,7 @@ impl Identity {
 
     /// Returns the next identity of this incarnation that wins over `other`, an identity of
     /// the same node. Returns `None` if there is none.
-    pub(super) fn outrank(self, other: Self) -> Option<Self> {
+    pub(crate) fn outrank(self, other: Self) -> Option<Self> {
         let next = self.renewed()?;
         if next > other {
             return Some(next);
@@ -78,14 +78,14 @@ impl Identity {
     }
 
     /// Returns this identity marked as departing.
-    pub(super) const fn departing(self) -> Self {
+    pub(crate) const fn departing(self) -> Self {
         Self {
             departing: true,
             ..self
         }
     }
 
-    pub(super) const fn member(self) -> Member {
+    pub(crate) const fn member(self) -> Member {
         Member {
             node: self.node,
             incarnation: self.incarnation,
@@ -95,14 +95,14 @@ impl Identity {
 
 /// The precedence of an incarnation. The greater rank of a node wins.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) struct Rank {
+pub(crate) struct Rank {
     epoch: u32,
-    pub(super) incarnation: Incarnation,
+    pub(crate) incarnation: Incarnation,
 }
 
 impl Rank {
     /// Returns the first identity of this rank.
-    pub(super) const fn identity(self, node: NodeId) -> Identity {
+    pub(crate) const fn identity(self, node: NodeId) -> Identity {
         Identity::new(node, self.incarnation, self.epoch << 16)
     }
 }
@@ -123,8 +123,8 @@ impl PartialOrd for Identity {
 impl foca::Identity for Identity {
     type Addr = NodeId;
 
-    /// Renewal is left to [`Protocol`](super::protocol::Protocol), because a rejoining node
-    /// must also retract its own failure verdicts.
+    /// Renewal is left to [`Protocol`](crate::membership::protocol::Protocol), because a
+    /// rejoining node must also retract its own failure verdicts.
     fn renew(&self) -> Option<Self> {
         None
     }

@@ -1,0 +1,17 @@
+//! The wire format of the membership protocol.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `envelope.rs` | the version, cluster and checksum that precede every packet |
+//! | `packet.rs`, `codec.rs` | packets, and the encoding of their fields |
+//! | `identity.rs` | a node's identity in the protocol |
+
+mod codec;
+mod envelope;
+mod identity;
+mod packet;
+
+pub(super) use codec::FixedCodec;
+pub(super) use envelope::{ClusterId, ENVELOPE_LEN, Refusal};
+pub(super) use identity::{Identity, Rank};
+pub(super) use packet::{Packet, Urgency};
