@@ -100,74 +100,58 @@
 //!
 //! # Source layout
 //!
-//! | file | contents |
+//! | directory | contents |
 //! |---|---|
-//! | `key.rs`, `metadata.rs`, `entry.rs`, `query.rs` | keys, metadata, entries and queries |
-//! | `operation.rs`, `answer.rs`, `change.rs`, `error.rs`, `report.rs`, `backend_snapshot.rs`, `stamp.rs` | backend requests and results |
-//! | `backend.rs`, `prepare_takeover.rs`, `backend_spec.rs`, `host.rs` | the backend traits, backend construction, and the interface to the node |
-//! | `facade/` | the public API |
-//! | `watch/`, `key_lock.rs`, `monitor/`, `config.rs`, `backend_config.rs` | subscriptions, locks, health checks, the configuration |
+//! | `data/` | keys, metadata, entries, queries, requests and errors |
+//! | `backend/` | the interface that every backend implements |
 //! | `tables/` | data structures and access rules shared by all backends |
 //! | `local/`, `replicated/`, `consistent/` | the backends `memory` and `partitioned`; the backend `replicated`; the backend `consistent` |
+//! | `watch/` | delivery of changes to subscriptions |
+//! | `config/` | the configuration, which selects a backend |
+//! | `facade/` | the public API, backend switches and the health monitor |
+//!
+//! Each directory uses only those above it.
 
-mod answer;
 mod backend;
-mod backend_config;
-mod backend_snapshot;
-mod backend_spec;
-mod change;
 mod config;
 pub mod consistent;
-mod entry;
-mod error;
+mod data;
 mod facade;
-mod host;
-mod key;
-mod key_lock;
 mod local;
-mod metadata;
-mod monitor;
-mod operation;
-mod prepare_takeover;
-mod query;
 pub mod replicated;
-mod report;
-mod stamp;
 mod tables;
 #[cfg(test)]
 mod tests;
 mod watch;
 
-pub use answer::Answer;
-pub use backend::{Backend, Host, SharedHost};
-pub use backend_config::{BackendConfig, StoreConfig};
-pub use backend_snapshot::{BackendSnapshot, TransferEntry};
-pub use backend_spec::BackendSpec;
-pub use change::{Cause, Change as RegistryChange, Rule};
-pub use config::{ConfigError as RegistryConfigError, RegistryConfig};
-pub use entry::{Entry as RegistryEntry, EntryParts, Handle};
+pub use backend::{
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendSpec, BackendStats, Host, NameConflict,
+    PartitionStats, PrepareTakeover, ScopeStats, SharedHost, TransferEntry,
+};
+pub use config::{
+    BackendConfig, ConfigError as RegistryConfigError, FailOver, MonitorConfig, RegistryConfig,
+    StoreConfig,
+};
+pub use data::{
+    Caller, Cause, Change as RegistryChange, Condition, Entry as RegistryEntry, EntryParts, Handle,
+    Key as RegistryKey, Keys, Metadata, MetadataUpdate, Query, Registered, Registration,
+    RegistryError, Removal, Rule, Update, Updated, Value as MetadataValue,
+};
+pub use facade::{
+    CallResult, Cleared, Dispatched, KeyGuard, Operation as RegistryOperation, OperationStats,
+    Outcome, RegisterAllError, Registry, StartRegistryError, Subscription as RegistrySubscription,
+    SwitchError, SwitchOptions, Switched, Via, ViaCallError, ViaError,
+};
+pub use local::{Local, LocalOptions as MemoryOptions};
+pub use watch::{Notice, Snapshot};
+
 /// Renamed to [`Caller`].
 #[doc(no_inline)]
-pub use error::Caller as Asker;
-pub use error::{Caller, RegistryError};
-pub use facade::{
-    CallResult, Cleared, Dispatched, Operation as RegistryOperation, OperationStats, Outcome,
-    RegisterAllError, Registry, StartRegistryError, SwitchError, SwitchOptions, Switched, Via,
-    ViaCallError, ViaError,
-};
-pub use key::{Key as RegistryKey, Keys};
-pub use key_lock::KeyGuard;
-pub use local::{Local, LocalOptions as MemoryOptions};
-pub use metadata::{Metadata, Value as MetadataValue};
-pub use monitor::{FailOver, MonitorConfig};
-pub use operation::{MetadataUpdate, Registered, Registration, Removal, Update, Updated};
+pub use self::Caller as Asker;
+
 /// Renamed to [`PrepareTakeover`].
 #[doc(no_inline)]
-pub use prepare_takeover::PrepareTakeover as Claimant;
-pub use prepare_takeover::{NameConflict, PrepareTakeover};
-pub use query::{Condition, Query};
-pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
-pub use watch::{Notice, Snapshot, Subscription as RegistrySubscription};
+pub use self::PrepareTakeover as Claimant;
 
 /// Renamed to [`MetadataUpdate`]. A deprecated alias would hide its variants from imports.
 #[doc(no_inline)]

@@ -2,25 +2,21 @@
 
 use super::config::OnLoss;
 use super::job::{Job, Reply};
-use super::store::Consistent;
+use super::shared_view::Consistent;
 use super::view::{Outcome, Role, View};
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::answer::Answer;
-use crate::registry::backend::Backend;
-use crate::registry::backend_snapshot::{BackendSnapshot, TransferEntry};
-use crate::registry::change::Cause;
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
+use crate::registry::backend::{
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, NameConflict, PartitionStats,
+    PrepareTakeover, ScopeStats, TransferEntry,
+};
+use crate::registry::data::{
+    Cause, Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update,
+    Updated, Value,
+};
 use crate::registry::local::LocalOptions;
-use crate::registry::metadata::Value;
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
-use crate::registry::prepare_takeover::{NameConflict, PrepareTakeover};
-use crate::registry::query::Query;
-use crate::registry::report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
 use crate::registry::tables::{keys, keys_held, table_reads, unknown_scope};
 
 type Asked<T> = Answer<Result<T, RegistryError>>;

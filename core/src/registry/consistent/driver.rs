@@ -9,18 +9,18 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::error::ConsistencyError;
+use super::encoding::encoded;
 use super::job::Pending;
 use super::plan::awaited;
-use super::row::encoded;
-use super::store::Shared;
+use super::shared_view::Shared;
 use super::view::{Outcome, Role};
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Context, ExitReason};
+use crate::process::{Context, ExitReason, ends_a_process};
 use crate::runtime::{AnyRuntime, Clock};
 use crate::store::{
-    self, Compare, KeepAlive, KeyRange, Operation, Read, Revision, Store, Transaction, Watch,
+    self, Compare, KeepAlive, KeyRange, LeaseEnd, Operation, Read, Revision, Store, Transaction,
+    Watch,
 };
 
 /// Startup timeout of the driver.
@@ -354,3 +354,31 @@ async fn either<A: Future, B: Future>(one: A, other: B) -> Either<A::Output, B::
     })
     .await
 }
+
+/// A store problem reported to the operator. The registry keeps running.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum ConsistencyError {
+    /// The store is unavailable. Changes are rejected, reads return the last known state,
+    /// and the driver retries. Reported once per outage.
+    #[error("the store of registry {registry} is unavailable: {why}")]
+    StoreSilent {
+        /// The registry.
+        registry: Label,
+        /// The error from the store or its handle.
+        why: Label,
+    },
+    /// This node's store session ended, and its processes lost their names. A new session
+    /// is opened, but the names are not re-registered.
+    #[error("the session of {registry} has ended ({end:?}); {entries} names were lost")]
+    SessionLost {
+        /// The registry.
+        registry: Label,
+        /// Number of lost names.
+        entries: usize,
+        /// The reason the session ended.
+        end: LeaseEnd,
+    },
+}
+
+ends_a_process!(ConsistencyError);

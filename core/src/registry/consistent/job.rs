@@ -2,10 +2,9 @@
 
 use crate::label::Label;
 use crate::process::reply::ReplySender;
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::metadata::{Metadata, Value};
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
+use crate::registry::data::{
+    Entry, Metadata, Registered, Registration, RegistryError, Removal, Update, Updated, Value,
+};
 use crate::store;
 
 /// The result of a batch of registrations: all results, or the first error.

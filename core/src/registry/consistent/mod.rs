@@ -1,27 +1,26 @@
 //! The `consistent` backend, which commits each registration to a store first. It accepts
 //! changes only while the store is available.
 //!
-//! | contents | file |
+//! | file | contents |
 //! |---|---|
-//! | configuration and errors | `config.rs`, `error.rs` |
-//! | key layout and value encoding in the store | `naming.rs`, `row.rs` |
-//! | this node's view and its own registrations (no I/O) | `view.rs` |
-//! | queued changes and their transactions (no I/O) | `job.rs`, `plan.rs` |
-//! | shared state, the `Backend` implementation, the driver process | `store.rs`, `backend.rs`, `driver.rs` |
+//! | `config.rs` | the configuration |
+//! | `encoding.rs` | the keys and values in the store |
+//! | `view.rs` | this node's view and its own registrations (no I/O) |
+//! | `job.rs`, `plan.rs` | queued changes and their transactions (no I/O) |
+//! | `shared_view.rs`, `backend.rs` | the view behind its lock, and the `Backend` implementation |
+//! | `driver.rs` | the process that maintains the session and calls the store |
 
 mod backend;
 mod config;
 mod driver;
-mod error;
+mod encoding;
 mod job;
-mod naming;
 mod plan;
-mod row;
-mod store;
+mod shared_view;
 #[cfg(test)]
 mod tests;
 mod view;
 
 pub use config::{ConsistentConfig, ConsistentConfigError, OnLoss};
-pub use error::ConsistencyError;
-pub use store::Consistent;
+pub use driver::ConsistencyError;
+pub use shared_view::Consistent;

@@ -3,17 +3,15 @@
 
 use std::collections::BTreeMap;
 
+use super::encoding::{Row, decoded, encoded};
 use super::job::{Given, Job, Pending, Reply};
-use super::row::{Row, decoded, encoded};
 use super::view::{Admits, Known, Outcome, Role, View};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::revised;
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
+use crate::registry::data::{
+    Entry, Key, Keys, Registered, Registration, RegistryError, Removal, Update, Updated, revised,
+};
 use crate::registry::tables::{Batch, NameClaim, already_registered, keys};
 use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted, Transaction};
 

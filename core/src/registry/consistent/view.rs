@@ -5,18 +5,15 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use super::config::ConsistentConfig;
+use super::encoding::{Naming, Place, Row, decoded};
 use super::job::Job;
-use super::naming::{Naming, Place};
-use super::row::{Row, decoded};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::backend_snapshot::{BackendSnapshot, TransferEntry};
-use crate::registry::change::{Cause, Change};
-use crate::registry::entry::{Entry, EntryParts, Handle};
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::Value;
+use crate::registry::backend::{BackendSnapshot, TransferEntry};
+use crate::registry::data::{
+    Cause, Change, Entry, EntryParts, Handle, Key, Keys, RegistryError, Value,
+};
 use crate::registry::tables::{Rules, Table};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 use crate::store::{self, LeaseHandle, LeaseId, Revision};

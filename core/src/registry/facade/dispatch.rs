@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::shared::Shared;
 use crate::label::Label;
 use crate::process::{Address, DeliveryError, ProcessId};
-use crate::registry::entry::Entry;
+use crate::registry::data::Entry;
 use crate::runtime::panic_text;
 
 /// The outcome of sending a message to one group member.

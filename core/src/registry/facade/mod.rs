@@ -3,38 +3,43 @@
 //! | file | contents |
 //! |---|---|
 //! | `registry.rs` | the handle, with all operations |
-//! | `starting.rs` | starting a registry |
-//! | `active_backend.rs` | the currently active backend |
-//! | `shared.rs`, `notify.rs` | state shared by handles; the gate that blocks changes during a switch |
-//! | `changes.rs`, `meter.rs` | mutating operations and their metrics |
-//! | `waiting.rs`, `clearing.rs` | waiting for a name and for its lock; clearing a scope |
+//! | `start.rs`, `supervisors.rs` | starting a registry; its supervision tree |
+//! | `shared.rs`, `active_backend.rs` | state shared by handles; the gate that blocks writes during a switch |
+//! | `writes.rs`, `metrics.rs` | mutating operations and their metrics |
+//! | `subscription.rs`, `key_lock.rs`, `wait.rs` | subscriptions and name locks, and waiting on them |
 //! | `via.rs`, `dispatch.rs` | sending to a name, and to a group |
-//! | `tree.rs` | the processes of a registry |
-//! | `switch.rs`, `switching.rs` | options, results and steps of a backend switch |
+//! | `clear.rs` | clearing a scope |
+//! | `switch.rs`, `monitor.rs` | backend switches; health checks and failover |
 
 mod active_backend;
-mod changes;
-mod clearing;
+mod clear;
 mod dispatch;
-mod meter;
+mod key_lock;
+mod metrics;
+mod monitor;
 mod notify;
 mod registry;
 mod shared;
-mod starting;
+mod start;
+mod subscription;
+mod supervisors;
 mod switch;
-mod switching;
-mod tree;
 mod via;
-mod waiting;
+mod wait;
+mod writes;
 
-#[cfg(test)]
-pub(super) use active_backend::ActiveBackend;
-pub use changes::RegisterAllError;
-pub use clearing::Cleared;
+pub use clear::Cleared;
 pub use dispatch::{CallResult, Dispatched, Outcome};
-pub use meter::{Operation, OperationStats};
+pub use key_lock::KeyGuard;
+pub use metrics::{Operation, OperationStats};
 pub use registry::Registry;
-pub(super) use shared::Shared;
-pub use starting::StartRegistryError;
+pub use start::StartRegistryError;
+pub use subscription::Subscription;
 pub use switch::{SwitchError, SwitchOptions, Switched};
 pub use via::{Via, ViaCallError, ViaError};
+pub use writes::RegisterAllError;
+#[cfg(test)]
+pub(super) use {
+    active_backend::ActiveBackend,
+    key_lock::{Claim, KeyLocks},
+};

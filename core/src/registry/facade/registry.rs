@@ -4,32 +4,29 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::changes::{self, RegisterAllError};
-use super::clearing::{self, Cleared};
+use super::clear::{self, Cleared};
 use super::dispatch::{self, CallResult, Dispatched};
-use super::meter::OperationStats;
+use super::key_lock::KeyGuard;
+use super::metrics::OperationStats;
 use super::shared::Shared;
-use super::starting::{self, StartRegistryError};
-use super::switch::{SwitchError, SwitchOptions, Switched};
-use super::switching;
-use super::tree::{self, Tree};
+use super::start::{self, StartRegistryError};
+use super::subscription::Subscription;
+use super::supervisors::{self, Tree};
+use super::switch::{self, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
-use super::waiting;
+use super::wait;
+use super::writes::{self, RegisterAllError};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, Node, ProcessId};
-use crate::registry::backend::{Backend, SharedHost};
-use crate::registry::backend_spec::{BackendSpec, Fitted};
+use crate::registry::backend::{
+    Backend, BackendHealth, BackendSpec, BackendStats, Fitted, SharedHost,
+};
 use crate::registry::config::RegistryConfig;
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::key_lock::KeyGuard;
-use crate::registry::metadata::Value;
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
-use crate::registry::query::Query;
-use crate::registry::report::{BackendHealth, BackendStats};
-use crate::registry::watch::Subscription;
+use crate::registry::data::{
+    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
+    Value,
+};
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::{ChildSpec, SupervisorRef};
 
@@ -71,7 +68,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let registry = starting::start(node.erased(), name.into(), config).await?;
+        let registry = start::start(node.erased(), name.into(), config).await?;
         Ok(registry.cast())
     }
 
@@ -104,7 +101,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let registry = starting::new(node.erased(), name.into(), config).await?;
+        let registry = start::new(node.erased(), name.into(), config).await?;
         Ok(registry.cast())
     }
 
@@ -121,7 +118,7 @@ impl<R: Runtime> Registry<R> {
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
         let (node, backend) = (node.erased(), backend.cast());
-        let registry = starting::new_on(node, name.into(), backend, config).await?;
+        let registry = start::new_on(node, name.into(), backend, config).await?;
         Ok(registry.cast())
     }
 
@@ -136,7 +133,7 @@ impl<R: Runtime> Registry<R> {
             driver: None,
         });
         let config = RegistryConfig::default();
-        starting::assembled(node.erased(), name.into(), config, make).cast()
+        start::assembled(node.erased(), name.into(), config, make).cast()
     }
 
     /// Returns a handle to the same registry with the runtime type erased.
@@ -196,7 +193,7 @@ impl<R: Runtime> Registry<R> {
     /// These processes do not own the registrations, so a crash loses no data.
     #[must_use]
     pub fn child_spec(&self) -> ChildSpec<R> {
-        tree::child_spec(self.erased()).cast()
+        supervisors::child_spec(self.erased()).cast()
     }
 
     /// Replaces the backend and migrates all registrations while the registry is in use.
@@ -230,7 +227,7 @@ impl<R: Runtime> Registry<R> {
         backend: BackendSpec<R>,
         options: SwitchOptions,
     ) -> Result<Switched, SwitchError> {
-        switching::switch(self.erased(), backend.cast(), options).await
+        switch::switch(self.erased(), backend.cast(), options).await
     }
 }
 
@@ -246,7 +243,7 @@ impl<R: Runtime> Registry<R> {
 /// determine whether it took effect.
 impl<R: Runtime> Registry<R> {
     /// Maximum number of registrations in one call to [`register_all`](Self::register_all).
-    pub const ROWS_MAX: usize = changes::ROWS_MAX;
+    pub const ROWS_MAX: usize = writes::ROWS_MAX;
 
     /// Opens a scope, which is a separate namespace. Reopening a scope with the same key
     /// kind has no effect.
@@ -412,7 +409,7 @@ impl<R: Runtime> Registry<R> {
         scope: &str,
         limit: Duration,
     ) -> Result<Cleared, RegistryError> {
-        clearing::clear_scope(&self.shared, scope.into(), limit, self.limit).await
+        clear::clear_scope(&self.shared, scope.into(), limit, self.limit).await
     }
 }
 
@@ -588,7 +585,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         limit: Duration,
     ) -> Result<Entry, RegistryError> {
-        waiting::registered(&self.shared, Key::new(scope, name), limit).await
+        wait::registered(&self.shared, Key::new(scope, name), limit).await
     }
 
     /// Acquires a node-local advisory lock on a name, for example to make a lookup followed
@@ -613,7 +610,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         limit: Duration,
     ) -> Result<KeyGuard, RegistryError> {
-        waiting::locked(&self.shared, Key::new(scope, name), limit).await
+        wait::locked(&self.shared, Key::new(scope, name), limit).await
     }
 
     /// Returns the mailbox address registered under a unique name with

@@ -5,18 +5,14 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use super::active_backend::ActiveBackend;
-use super::meter::Meters;
+use super::key_lock::KeyLocks;
+use super::metrics::Meters;
 use super::notify::Notify;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
-use crate::registry::answer::Answer;
-use crate::registry::backend::{Backend, SharedHost};
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::Key;
-use crate::registry::key_lock::KeyLocks;
-use crate::registry::query::Query;
+use crate::registry::backend::{Answer, Backend, SharedHost};
+use crate::registry::data::{Entry, Key, Query, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
 

@@ -1,18 +1,26 @@
-//! Options, results and errors of a live backend switch.
+//! The live switch from one backend to another: its options, results and steps.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::registry::Registry;
+use super::shared::ClosedGate;
+use super::supervisors::{self, Tree};
+use crate::event::RegistryEvent;
 use crate::label::Label;
-use crate::process::{ProcessId, ends_a_process};
-use crate::registry::error::RegistryError;
-use crate::registry::key::Key;
+use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
+use crate::registry::backend::{Backend, BackendSnapshot, BackendSpec, Fitted, NameConflict};
+use crate::registry::data::{Cause, Change, Entry, Key, Query, RegistryError, Rule};
+use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
 
 /// Options for a backend switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SwitchOptions {
-    pub(super) limit: Duration,
-    pub(super) gives_up_remote: bool,
-    pub(super) gives_up_taken: bool,
+    limit: Duration,
+    gives_up_remote: bool,
+    gives_up_taken: bool,
 }
 
 impl SwitchOptions {
@@ -147,4 +155,341 @@ ends_a_process!(SwitchError);
 fn first(names: &[(Key, ProcessId)]) -> String {
     let first = names.first();
     first.map_or_else(String::new, |(name, holder)| format!("{name} by {holder}"))
+}
+
+/// The result of migrating the registrations.
+struct Moved {
+    from: &'static str,
+    /// Number of local registrations migrated.
+    entries: usize,
+    /// Local registrations whose names are held by remote processes.
+    taken: Vec<(Entry, NameConflict)>,
+    /// Remote registrations that were dropped.
+    lost: Vec<Entry>,
+}
+
+type Exits = Vec<(ProcessId, ExitReason)>;
+
+/// See [`Registry::switch_to`].
+pub(super) fn switch(
+    registry: Registry,
+    backend: BackendSpec,
+    options: SwitchOptions,
+) -> BoxFuture<'static, Result<Switched, SwitchError>> {
+    Box::pin(async move {
+        let begun = registry.node.runtime().now();
+        let switch = Switch {
+            registry,
+            options,
+            begun,
+        };
+        switch.run(backend).await
+    })
+}
+
+/// A switch in progress.
+struct Switch {
+    registry: Registry,
+    options: SwitchOptions,
+    begun: Timestamp,
+}
+
+impl Switch {
+    async fn run(&self, backend: BackendSpec) -> Result<Switched, SwitchError> {
+        let (node, shared) = (&self.registry.node, &self.registry.shared);
+        let limit = self.options.limit;
+        let busy = SwitchError::Busy { limit };
+        // A full queue is reported like a timeout.
+        let claim = shared.switches().claim(Key::new("switch", "switch"));
+        let turn = claim.map_err(|_| busy.clone())?;
+        timeout(node.runtime(), limit, turn.granted())
+            .await
+            .map_err(|_| busy)?;
+
+        let fitted = backend.make(node, shared.host().clone());
+        let to = fitted.backend.kind();
+        let switched = if fitted.backend.claimant().is_some() {
+            self.to_prepared(fitted).await
+        } else {
+            self.to_unprepared(fitted).await
+        };
+        switched.inspect_err(|why| self.refused(to, why))
+    }
+
+    /// Returns the time remaining until the timeout.
+    fn rest(&self) -> Duration {
+        let now = self.registry.node.runtime().now();
+        self.options.limit.saturating_sub(now.since(self.begun))
+    }
+
+    fn refused(&self, to: &str, why: &SwitchError) {
+        if matches!(why, SwitchError::Driver { .. }) {
+            // The new backend is active despite this error.
+            return;
+        }
+        self.registry.announce(RegistryEvent::SwitchRefused {
+            registry: self.registry.name().clone(),
+            from: self.registry.backend_kind().into(),
+            to: to.into(),
+            why: crate::process::ErrorCause::new(why).to_string().into(),
+        });
+    }
+
+    /// Switches to a backend whose driver, if any, starts after the takeover.
+    async fn to_unprepared(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
+        let Registry { node, tree, .. } = &self.registry;
+        let Fitted { backend, driver } = fitted;
+        let gate = self.drained().await?;
+        if driver.is_some() && !tree.is_running(node) {
+            return Err(SwitchError::NoSupervisor);
+        }
+        let (switched, _) = self.take_over(&backend, &[])?;
+        let stale = tree
+            .set_driver(driver)
+            .then(|| StaleDriver(Some((&**tree, node))));
+        drop(gate);
+        if let Some(mut stale) = stale {
+            let restarted = tree.restart_driver(self.rest()).await;
+            restarted.map_err(|error| SwitchError::Driver {
+                why: error.to_string().into(),
+            })?;
+            stale.0 = None;
+        }
+        Ok(switched)
+    }
+
+    /// Switches to a backend that must first reserve all names through its driver.
+    async fn to_prepared(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
+        let Registry { node, tree, .. } = &self.registry;
+        if !tree.is_running(node) {
+            return Err(SwitchError::NoSupervisor);
+        }
+        let switched = self.prepare_and_take_over(fitted).await;
+        // Stop the old backend's driver, or the new one's if the switch failed.
+        tree.stop_other_driver(self.rest()).await;
+        switched
+    }
+
+    async fn prepare_and_take_over(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
+        let Fitted { backend, driver } = fitted;
+        let mut candidate = Candidate(Some(&*backend));
+        if let Some(claimant) = backend.claimant() {
+            claimant.stand_by(self.registry.backend_kind());
+        }
+        if let Some(driver) = driver {
+            let started = supervisors::start_next_driver(&self.registry, driver, self.rest()).await;
+            started.map_err(|error| SwitchError::NotReady {
+                why: error.to_string().into(),
+            })?;
+        }
+        let gate = self.drained().await?;
+        let taken = self.claim(&*backend).await?;
+        let (switched, exits) = self.take_over(&backend, &taken)?;
+        candidate.0 = None;
+        self.registry.tree.next_is_active();
+        drop(gate);
+        for (process, reason) in exits {
+            self.registry.shared.host().exit(process, &reason);
+        }
+        Ok(switched)
+    }
+
+    /// Closes the gate and waits until no change is in flight.
+    async fn drained(&self) -> Result<ClosedGate<'_>, SwitchError> {
+        let shared = &self.registry.shared;
+        let gate = shared.close();
+        let drained = timeout(shared.clock(), self.rest(), shared.drained()).await;
+        drained.map_err(|_| SwitchError::Underway {
+            changes: shared.underway(),
+            limit: self.options.limit,
+        })?;
+        Ok(gate)
+    }
+
+    /// Reserves the old backend's names in the new one. Returns the names held elsewhere.
+    async fn claim(&self, new: &dyn Backend) -> Result<Vec<NameConflict>, SwitchError> {
+        let Some(claimant) = new.claimant() else {
+            return Ok(Vec::new());
+        };
+        let (shared, options) = (&self.registry.shared, self.options);
+        let exported = |old: &dyn Backend| contained(|| export(old, new, options));
+        let (transfer, _) = shared.exclusive(exported)?;
+        let claimed = timeout(shared.clock(), self.rest(), claimant.claim(transfer)).await;
+        let limit = options.limit;
+        let claimed = claimed.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }));
+        let taken = claimed.map_err(SwitchError::Import)?;
+        if taken.is_empty() || options.gives_up_taken {
+            return Ok(taken);
+        }
+        let names = taken.into_iter().map(|taken| (taken.key, taken.holder));
+        Err(SwitchError::NamesTaken {
+            names: names.collect(),
+        })
+    }
+
+    /// Migrates the state atomically. Also returns the exit signals to send.
+    fn take_over(
+        &self,
+        new: &Arc<dyn Backend>,
+        taken: &[NameConflict],
+    ) -> Result<(Switched, Exits), SwitchError> {
+        let carry_over = |old: &dyn Backend| {
+            let moved = contained(|| self.carry_over(old, &**new, taken))?;
+            old.retire();
+            Ok((new.clone(), moved))
+        };
+        self.registry.shared.exchange(carry_over, |moved| {
+            let switched = Switched {
+                from: moved.from.into(),
+                to: new.kind().into(),
+                entries: moved.entries,
+                given_up: moved.lost.len(),
+                taken: moved.taken.len(),
+            };
+            let mut exits = self.tell(&switched, moved);
+            if let Some(claimant) = new.claimant() {
+                exits.extend(claimant.take_charge());
+            }
+            (switched, exits)
+        })
+    }
+
+    /// Migrates all registrations except those whose names are held elsewhere.
+    fn carry_over(
+        &self,
+        old: &dyn Backend,
+        new: &dyn Backend,
+        taken: &[NameConflict],
+    ) -> Result<Moved, SwitchError> {
+        let (mut transfer, remote) = export(old, new, self.options)?;
+        let seen = if remote > 0 {
+            everything(old)
+        } else {
+            Vec::new()
+        };
+        let taken: BTreeMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
+        let mut losses = Vec::new();
+        transfer.entries.retain(|row| {
+            let taken = taken.get(&row.entry.key);
+            losses.extend(taken.map(|taken| (row.entry.clone(), NameConflict::clone(taken))));
+            taken.is_none()
+        });
+        let entries = transfer.entries.len();
+        let scopes = transfer.scopes.iter();
+        let scopes: Vec<_> = scopes.map(|(scope, _)| scope.clone()).collect();
+        new.import(transfer).map_err(SwitchError::Import)?;
+        let counts = scopes.iter();
+        let counts = counts.map(|scope| new.count(scope, &Query::all()).unwrap_or(0));
+        let found = counts.sum();
+        if found < entries {
+            let expected = entries;
+            return Err(SwitchError::Incomplete { expected, found });
+        }
+        let remote = seen.into_iter();
+        let remote = remote.filter(|entry| !self.registry.shared.is_local(entry.process));
+        let kept = everything(new).into_iter();
+        let kept: BTreeSet<_> = kept
+            .map(|entry| (entry.key.clone(), entry.process))
+            .collect();
+        let lost = remote.filter(|it| !kept.contains(&(it.key.clone(), it.process)));
+        Ok(Moved {
+            from: old.kind(),
+            entries,
+            taken: losses,
+            lost: lost.collect(),
+        })
+    }
+
+    /// Reports the lost registrations and the completed switch. Returns the exit signals to
+    /// send.
+    fn tell(&self, switched: &Switched, moved: Moved) -> Exits {
+        let shared = &self.registry.shared;
+        let registry = || shared.name().clone();
+        let mut exits = Exits::new();
+        for (entry, NameConflict { key, holder, exit }) in moved.taken {
+            let (winner, loser, rule) = (holder, entry.process, Rule::Store);
+            let cause = Cause::Conflict { winner, rule };
+            let gone = Change::Unregistered { entry, cause };
+            shared.host().changed(&[gone]);
+            shared.announce(RegistryEvent::ConflictLost {
+                registry: registry(),
+                key,
+                winner,
+                loser,
+                rule,
+            });
+            exits.extend(exit.map(|reason| (loser, reason)));
+        }
+        shared.announce(RegistryEvent::BackendSwitched {
+            registry: registry(),
+            from: switched.from.clone(),
+            to: switched.to.clone(),
+            entries: switched.entries as u64,
+        });
+        let lost = moved.lost.into_iter().map(|entry| Change::Unregistered {
+            entry,
+            cause: Cause::NodeGone,
+        });
+        let lost: Vec<_> = lost.collect();
+        if !lost.is_empty() {
+            shared.host().changed(&lost);
+        }
+        exits
+    }
+}
+
+/// Returns the state exported by `old`, and the number of remote registrations visible in
+/// it.
+fn export(
+    old: &dyn Backend,
+    new: &dyn Backend,
+    options: SwitchOptions,
+) -> Result<(BackendSnapshot, usize), SwitchError> {
+    let mut transfer = old.export().map_err(SwitchError::Export)?;
+    let remote = transfer.remote_entries;
+    if !new.sees_other_nodes() || new.claimant().is_some() {
+        if remote > 0 && !options.gives_up_remote {
+            return Err(SwitchError::RemoteEntries { entries: remote });
+        }
+        transfer.remote_entries = 0;
+    }
+    Ok((transfer, remote))
+}
+
+/// Returns all registrations visible in a backend.
+fn everything(backend: &dyn Backend) -> Vec<Entry> {
+    let scopes = backend.scopes().into_iter();
+    let entries = scopes.filter_map(|(scope, _)| backend.select(&scope, &Query::all()).ok());
+    entries.flatten().collect()
+}
+
+/// Runs `act`, converting a backend panic into an error.
+fn contained<T>(act: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, SwitchError> {
+    catch_unwind(AssertUnwindSafe(act)).unwrap_or_else(|panic| {
+        let text = Label::from(panic_text(&*panic));
+        Err(SwitchError::Panicked { text })
+    })
+}
+
+/// A guard that retires a candidate backend, releasing its reservations, unless it becomes
+/// active.
+struct Candidate<'a>(Option<&'a dyn Backend>);
+
+impl Drop for Candidate<'_> {
+    fn drop(&mut self) {
+        if let Some(backend) = self.0 {
+            backend.retire();
+        }
+    }
+}
+
+/// A guard that restarts the driver of a replaced backend even if the switch is cancelled.
+struct StaleDriver<'a>(Option<(&'a Tree, &'a Node)>);
+
+impl Drop for StaleDriver<'_> {
+    fn drop(&mut self) {
+        if let Some((tree, node)) = self.0 {
+            tree.ask_to_restart_driver(node);
+        }
+    }
 }

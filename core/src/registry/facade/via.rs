@@ -7,8 +7,7 @@ use std::time::Duration;
 
 use super::shared::Shared;
 use crate::process::{Address, CallError, DeliveryError, ExitReason, Reply};
-use crate::registry::error::RegistryError;
-use crate::registry::key::Key;
+use crate::registry::data::{Key, RegistryError};
 use crate::runtime::Runtime;
 
 /// An address that resolves a name on each use, like `{via, Module, Name}` in Erlang. Cheap

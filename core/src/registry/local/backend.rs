@@ -4,19 +4,18 @@ use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
 
 use super::options::LocalOptions;
-use super::partition::State;
-use super::store::{Local, candidates};
+use super::partitions::{Local, State, candidates};
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::entry::Entry;
-use crate::registry::key::Key;
-use crate::registry::metadata::Value;
-use crate::registry::tables::{Candidates, Rows, Seen, is_a_group, keys, keys_held, unknown_scope};
-use crate::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Keys, Query, Registered,
-    Registration, RegistryError, Removal, ScopeStats, TransferEntry, Update, Updated,
+use crate::registry::backend::{
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, ScopeStats, TransferEntry,
 };
+use crate::registry::data::{
+    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
+    Value,
+};
+use crate::registry::tables::{Candidates, Rows, Seen, is_a_group, keys, keys_held, unknown_scope};
 
 impl Local {
     /// Determines why a unique name was not found. Called only on a miss, so that a hit

@@ -3,18 +3,17 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `store.rs`, `options.rs` | state, mutations and options |
+//! | `options.rs` | options |
+//! | `partitions.rs` | the tables with their locks, and all mutations |
 //! | `backend.rs` | the `Backend` implementation |
-//! | `partition.rs`, `holders.rs`, `fields.rs` | a table with its lock, the partitions of each process, registry-wide values |
+//! | `holders.rs` | the partitions in which each process has registrations |
 
 mod backend;
-mod fields;
 mod holders;
 mod options;
-mod partition;
-mod store;
+mod partitions;
 #[cfg(test)]
-pub(super) mod tests;
+mod tests;
 
 pub use options::LocalOptions;
-pub use store::Local;
+pub use partitions::Local;

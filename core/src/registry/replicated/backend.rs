@@ -2,20 +2,17 @@
 
 use super::inspection;
 use super::replica::Replica;
-use super::store::Replicated;
+use super::shared_replica::Replicated;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::answer::Answer;
-use crate::registry::backend::Backend;
-use crate::registry::backend_snapshot::BackendSnapshot;
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::Value;
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
-use crate::registry::query::Query;
-use crate::registry::report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
+use crate::registry::backend::{
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, PartitionStats, ScopeStats,
+};
+use crate::registry::data::{
+    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
+    Value,
+};
 use crate::registry::tables::{keys_held, table_reads};
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;

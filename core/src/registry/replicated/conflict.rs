@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::Rule;
-use crate::registry::key::Key;
-use crate::registry::stamp::Stamp;
+use crate::registry::data::{Key, Rule, Stamp};
 use crate::runtime::panic_text;
 
 /// A claim to a name, containing all inputs to conflict resolution. It is fixed at

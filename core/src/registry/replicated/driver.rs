@@ -10,12 +10,11 @@ use std::time::Duration;
 use super::error::ReplicationError;
 use super::feed::{MemberFeed, MemberUpdate};
 use super::replica::Replica;
-use super::store::Shared;
+use super::shared_replica::Shared;
 use super::wire::{PACKET_LEN, Refusal};
 use crate::failure::{Failure, Severity};
 use crate::process::{Context, ExitReason, Signal};
-use crate::registry::key::Key;
-use crate::registry::metadata::Metadata;
+use crate::registry::data::{Key, Metadata};
 use crate::runtime::{
     Clock, Entropy, EntropyStream, Inbox, Message, Network, NodeId, SendError, Timestamp,
 };

@@ -4,9 +4,7 @@ use super::wire::Body;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
-use crate::registry::key::Keys;
+use crate::registry::data::{Change, Entry, Keys};
 use crate::runtime::NodeId;
 
 /// A side effect produced by a replica. Effects must be applied in order.

@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use super::row::{Record, Row, ScopeClaim, Step};
 use crate::label::Label;
-use crate::registry::change::Cause;
+use crate::registry::data::Cause;
 
 /// The scopes and rows of one owner after its step number `sequence`.
 #[derive(Debug, Clone, Default)]

@@ -1,7 +1,11 @@
 //! Statistics, audits, export and import of a replica.
 
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
+use super::conflict::Claim;
 use super::log::Log;
 use super::peer::Peer;
 use super::replica::Replica;
@@ -10,14 +14,9 @@ use super::snapshot::Cuts;
 use super::view::{Contender, View};
 use crate::label::Label;
 use crate::membership::Member;
-use crate::registry::backend_snapshot::{BackendSnapshot, TransferEntry};
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
+use crate::registry::backend::{BackendSnapshot, TransferEntry};
+use crate::registry::data::{Key, Keys, RegistryError};
 use crate::runtime::{NodeId, Timestamp};
-use std::sync::Arc;
-use std::time::Duration;
-
-use super::conflict::Claim;
 
 /// The state of replication with one other node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -76,7 +76,7 @@ fn weight(step: &Step) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::change::Cause;
+    use crate::registry::data::Cause;
 
     fn removed(row: u64) -> Step {
         let cause = Cause::Exited;

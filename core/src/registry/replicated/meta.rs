@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::origin::Origin;
+use super::row::Origin;
 use crate::label::Label;
-use crate::registry::metadata::Value;
-use crate::registry::stamp::Stamp;
+use crate::registry::data::{Stamp, Value};
 
 /// The last write to a field.
 ///

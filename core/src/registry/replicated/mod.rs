@@ -3,20 +3,18 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `row.rs`, `origin.rs`, `log.rs`, `holdings.rs` | the rows of an owner, and its numbered changes |
+//! | `config.rs`, `error.rs` | the configuration; errors and drop counters |
+//! | `row.rs`, `log.rs`, `holdings.rs`, `meta.rs` | the rows of an owner and its numbered changes; registry-wide values |
 //! | `view.rs`, `conflict.rs` | the view for readers; conflict resolution |
-//! | `replica.rs` | the replica state machine (no I/O): local requests, incremental bulk changes |
-//! | `peers.rs`, `peer.rs`, `snapshot.rs`, `moves.rs` | members, their changes, anti-entropy, snapshots |
-//! | `meta.rs`, `inspection.rs` | registry-wide values; reports, export and import |
-//! | `store.rs`, `backend.rs` | the locked replica, and the `Backend` implementation |
-//! | `driver.rs`, `feed.rs`, `wire.rs`, `effect.rs`, `error.rs`, `counts.rs` | the process that sends and receives |
-//! | `clustered.rs` | the backend built from a configuration, with its own membership |
+//! | `replica.rs`, `effect.rs` | the state machine (no I/O): local requests, incremental bulk changes |
+//! | `protocol.rs`, `peer.rs`, `snapshot.rs`, `wire.rs` | membership, propagation of changes, anti-entropy, snapshots, messages |
+//! | `inspection.rs` | statistics, audits, export and import |
+//! | `shared_replica.rs`, `backend.rs` | the replica behind its lock, and the `Backend` implementation |
+//! | `driver.rs`, `feed.rs` | the process that sends and receives, and its source of membership |
 
 mod backend;
-mod clustered;
 mod config;
 mod conflict;
-mod counts;
 mod driver;
 mod effect;
 mod error;
@@ -25,29 +23,26 @@ mod holdings;
 mod inspection;
 mod log;
 mod meta;
-mod moves;
-mod origin;
 mod peer;
-mod peers;
+mod protocol;
 mod replica;
 mod row;
+mod shared_replica;
 mod snapshot;
-mod store;
 #[cfg(test)]
 mod tests;
 mod view;
 mod wire;
 
-pub use super::stamp::Stamp;
-pub(super) use clustered::clustered;
+pub use super::data::Stamp;
 pub use config::{OnConflict, ReplicatedConfig, ReplicatedConfigError};
 pub use conflict::{Claim, Resolver};
-pub use counts::ReplicationCounts;
-pub use error::ReplicationError;
+pub use error::{ReplicationCounts, ReplicationError};
 pub use feed::{ManualFeed, ManualReader, MemberFeed, MemberUpdate};
 pub use inspection::PeerStats;
-pub use origin::Origin;
-pub use store::Replicated;
+pub use row::Origin;
+pub use shared_replica::Replicated;
+pub(super) use shared_replica::clustered;
 
 /// Renamed to [`MemberUpdate`]. A deprecated alias would hide its variants from imports.
 #[doc(no_inline)]

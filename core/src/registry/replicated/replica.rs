@@ -12,11 +12,9 @@ use super::effect::Effect;
 use super::holdings::{Holdings, Moved};
 use super::log::Log;
 use super::meta::{Meta, Written};
-use super::moves::{Arrival, Departure};
-use super::origin::Origin;
-use super::peer::Peer;
-use super::peers::Question;
-use super::row::{Record, Row, ScopeClaim, Step};
+use super::peer::{Arrival, Departure, Peer};
+use super::protocol::Question;
+use super::row::{Origin, Record, Row, ScopeClaim, Step};
 use super::snapshot::{Cuts, Cutting};
 use super::view::{Contender, View};
 use super::wire::Body;
@@ -24,15 +22,10 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::Member;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::change::{Cause, Rule};
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::Value;
-use crate::registry::metadata::revised;
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
-use crate::registry::query::Query;
-use crate::registry::stamp::Stamp;
+use crate::registry::data::{
+    Cause, Entry, Handle, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Rule,
+    Stamp, Update, Updated, Value, revised,
+};
 use crate::registry::tables::{Batch, NameClaim, Rules, already_registered};
 use crate::runtime::NodeId;
 
@@ -554,7 +547,7 @@ impl Replica {
     }
 
     /// Replaces the handle of a local row.
-    fn refresh(&mut self, number: u64, handle: Option<crate::registry::entry::Handle>) {
+    fn refresh(&mut self, number: u64, handle: Option<Handle>) {
         let Some(row) = self.own.rows.get_mut(&number) else {
             return;
         };

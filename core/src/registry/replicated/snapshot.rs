@@ -2,8 +2,7 @@
 
 use std::vec::IntoIter;
 
-use super::origin::Origin;
-use super::row::Record;
+use super::row::{Origin, Record};
 use crate::runtime::{NodeId, Timestamp};
 
 /// Maximum number of parts in a snapshot.
@@ -219,10 +218,9 @@ impl Cuts {
 
 #[cfg(test)]
 mod tests {
-    use super::super::row::ScopeClaim;
     use super::*;
-    use crate::registry::key::Keys;
-    use crate::registry::stamp::Stamp;
+    use crate::registry::data::{Keys, Stamp};
+    use crate::registry::replicated::row::ScopeClaim;
     use crate::runtime::Incarnation;
 
     fn record(name: &str) -> Record {

@@ -10,10 +10,7 @@ use super::row::Row;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::{Cause, Change, Rule};
-use crate::registry::entry::{Entry, EntryParts};
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::Metadata;
+use crate::registry::data::{Cause, Change, Entry, EntryParts, Key, Keys, Metadata, Rule};
 use crate::registry::tables::Held;
 use crate::runtime::NodeId;
 

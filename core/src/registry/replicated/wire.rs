@@ -14,8 +14,7 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::meta::Written;
-use super::origin::Origin;
-use super::row::{Record, Step};
+use super::row::{Origin, Record, Step};
 use crate::label::Label;
 use crate::membership::Member;
 
@@ -165,7 +164,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::registry::change::Cause;
+    use crate::registry::data::Cause;
     use crate::runtime::{Incarnation, NodeId};
 
     fn packet(body: Body) -> Packet {

@@ -2,15 +2,12 @@
 
 use std::collections::BTreeSet;
 
-use super::index::terms;
-use super::scope::Scope;
+use super::indexes::terms;
 use super::size::Size;
-use super::table::Table;
+use super::table::{Scope, Table};
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::Keys;
-use crate::registry::entry::Entry;
-use crate::registry::key::Key;
+use crate::registry::data::{Entry, Key, Keys};
 
 impl Table {
     /// Checks cheaply that the counters agree. The error describes the mismatch.

@@ -2,9 +2,7 @@
 
 use super::rows::{Placed, Rows};
 use super::visibility::Hidden;
-use crate::registry::Query;
-use crate::registry::entry::Entry;
-use crate::registry::key::Key;
+use crate::registry::data::{Entry, Key, Query};
 
 /// A snapshot of the registrations that may match a query. It is cloned cheaply under the
 /// table locks and scanned without them.

@@ -6,12 +6,14 @@
 
 use std::hash::{BuildHasherDefault, Hash, Hasher};
 
+use foldhash::SharedSeed;
+use foldhash::quality::FoldHasher;
 use papaya::{Equivalent, HashMap};
 
-use super::hash::KeyHash;
-use super::image::Image;
+use super::inline_key::Image;
 use super::tombstones::{Leaving, Tombstones};
-use crate::registry::key::Key;
+use crate::registry::data::Key;
+use crate::runtime::Entropy;
 
 /// A lookup key with its precomputed hash.
 #[derive(Clone, Copy)]
@@ -253,6 +255,39 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
     }
 }
 
+/// A key hasher with a per-backend seed, so that an attacker cannot precompute colliding
+/// names. The same seed yields the same hashes on every 64-bit machine, which keeps
+/// partitions identical in replays; `ahash` does not guarantee that. A timing attack on
+/// lookups may still find collisions.
+#[derive(Clone)]
+pub(crate) struct KeyHash {
+    first: u64,
+    rest: SharedSeed,
+}
+
+impl KeyHash {
+    /// Creates a hasher seeded from the entropy stream `label`.
+    pub(crate) fn new<E: Entropy>(entropy: &E, label: &str) -> Self {
+        let mut stream = entropy.stream(label);
+        Self {
+            first: stream.next_u64(),
+            rest: SharedSeed::from_u64(stream.next_u64()),
+        }
+    }
+
+    /// Returns the hash of a key.
+    #[inline(always)]
+    pub(crate) fn of(&self, scope: &str, name: &str) -> u64 {
+        let mut hasher = FoldHasher::with_seed(self.first, &self.rest);
+        hasher.write(scope.as_bytes());
+        // The length separates scope and name, so that shifting their boundary changes the
+        // hash.
+        hasher.write_u64(scope.len() as u64);
+        hasher.write(name.as_bytes());
+        hasher.finish()
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use std::collections::BTreeMap;
@@ -260,7 +295,7 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::registry::local::tests::fixture::Seeded;
+    use crate::registry::tests::mock_host::Seeded;
 
     fn held(map: &KeyMap<u16, u16>, key: &Key) -> Option<u16> {
         let probe = map.probe(&key.scope, &key.name);

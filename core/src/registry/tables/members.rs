@@ -2,10 +2,9 @@
 
 use std::cmp::Ordering;
 
-use super::tree::Tree;
+use super::btree::Tree;
 use crate::process::ProcessId;
-use crate::registry::entry::Entry;
-use crate::registry::entry::WeakEntry;
+use crate::registry::data::{Entry, WeakEntry};
 
 /// A member's identity: the process, and the revision that distinguishes its joins.
 type MemberId = (ProcessId, u64);

@@ -2,14 +2,11 @@
 
 use std::sync::Arc;
 
-use super::hash::KeyHash;
-use super::key_map::{KeyMap, Probe};
+use super::key_map::{KeyHash, KeyMap, Probe};
 use super::members::Members;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::entry::Entry;
-use crate::registry::entry::WeakEntry;
-use crate::registry::key::Key;
+use crate::registry::data::{Entry, Key, WeakEntry};
 
 /// The value stored for a key. It references entries weakly, and the table owns them:
 /// papaya defers freeing removed values, but a mailbox closes with its last address, which

@@ -3,8 +3,8 @@
 use std::cmp::Ordering;
 use std::mem;
 
-use super::tree::Tree;
-use crate::registry::entry::Entry;
+use super::btree::Tree;
+use crate::registry::data::Entry;
 
 /// A registration with an inline prefix of its name as the sort key.
 #[derive(Clone)]
@@ -167,8 +167,7 @@ mod tests {
 
     use super::*;
     use crate::process::ProcessId;
-    use crate::registry::key::Key;
-    use crate::registry::{EntryParts, Metadata};
+    use crate::registry::data::{EntryParts, Key, Metadata};
     use crate::runtime::{Incarnation, NodeId};
 
     fn entry(name: &str) -> Entry {

@@ -5,10 +5,10 @@ use std::collections::BTreeMap;
 
 use super::table::Table;
 use crate::process::ProcessId;
-use crate::registry::entry::Entry;
-use crate::registry::error::Caller;
-use crate::registry::key::Key;
-use crate::registry::{Host, Keys, Metadata, Registration, RegistryError, Removal, Update};
+use crate::registry::backend::Host;
+use crate::registry::data::{
+    Caller, Entry, Key, Keys, Metadata, Registration, RegistryError, Removal, Update,
+};
 use crate::runtime::{Incarnation, NodeId};
 
 /// A registration as a backend stores it.

@@ -2,15 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use super::image::Image;
+use super::inline_key::Image;
 use super::members::Member;
 use super::names::Slot;
 use super::rows::{Placed, Rows};
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::key::Key;
-use crate::registry::metadata::Value;
-use crate::registry::{EntryParts, Keys, Metadata};
+use crate::registry::data::{EntryParts, Key, Keys, Metadata, Value};
 
 /// The size of a table excluding its index, updated on every change.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]

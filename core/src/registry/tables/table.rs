@@ -9,21 +9,17 @@ use std::mem;
 use std::sync::Arc;
 
 use super::candidates::Candidates;
-use super::holdings::Holdings;
+use super::indexes::{Holdings, Index};
 use super::key_map::Probe;
 use super::members::Members;
 use super::names::{Names, Seen, Slot};
 use super::rows::Rows;
 use super::rules::keys;
-use super::scope::Scope;
 use super::size::Size;
 use super::visibility::Hidden;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::entry::Entry;
-use crate::registry::entry::WeakEntry;
-use crate::registry::key::Key;
-use crate::registry::{Keys, Query, RegistryError};
+use crate::registry::data::{Entry, Key, Keys, Query, RegistryError, WeakEntry};
 
 /// The registrations of one partition.
 pub(crate) struct Table {
@@ -302,5 +298,31 @@ impl Table {
         let values = scopes.clone().map(|scope| scope.index.values()).sum();
         let postings = scopes.map(|scope| scope.index.postings()).sum();
         self.size.bytes(values, postings)
+    }
+}
+
+/// One scope of a table: its registrations in order, and its index.
+pub(crate) struct Scope {
+    /// The scope's name, shared by all its keys.
+    pub(crate) label: Label,
+    /// The key kind.
+    pub(crate) keys: Keys,
+    /// All registrations.
+    pub(crate) rows: Rows,
+    /// Number of registered names.
+    pub(crate) names: usize,
+    /// Registrations by the values of their fields.
+    pub(crate) index: Index,
+}
+
+impl Scope {
+    pub(crate) fn new(label: Label, keys: Keys, indexed: &[Label]) -> Self {
+        Self {
+            label,
+            keys,
+            rows: Rows::default(),
+            names: 0,
+            index: Index::new(indexed),
+        }
     }
 }

@@ -3,7 +3,7 @@
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
 
-use crate::registry::entry::Entry;
+use crate::registry::data::Entry;
 use crate::runtime::NodeId;
 
 /// The registrations in a table that are not yet visible: those of one node after a

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 
+use super::mock_host::Seeded;
 use crate::label::Label;
 use crate::process::Node;
 use crate::registry::consistent::{Consistent, ConsistentConfig};
 use crate::registry::local::LocalOptions;
-use crate::registry::local::tests::fixture::Seeded;
 use crate::registry::replicated::{Replicated, ReplicatedConfig};
 use crate::registry::{Backend, Local, SharedHost};
 use crate::store::LocalStore;

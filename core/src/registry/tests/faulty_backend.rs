@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
+use super::mock_host::Seeded;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
-use crate::registry::key::Key;
+use crate::registry::data::{
+    Change, Entry, EntryParts, Key, Keys, Metadata, Query, Registered, Registration, RegistryError,
+    Removal, Update, Updated, Value,
+};
 use crate::registry::local::LocalOptions;
-use crate::registry::local::tests::fixture::Seeded;
-use crate::registry::metadata::Value;
 use crate::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, EntryParts, Keys, Local,
-    Metadata, Query, Registered, Registration, RegistryError, Removal, SharedHost, Update, Updated,
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Local, SharedHost,
 };
 
 /// The faults and response timing of a backend.

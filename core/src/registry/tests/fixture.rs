@@ -6,11 +6,10 @@ use std::time::Duration;
 use super::faulty_backend::{Faults, FaultyBackend};
 use crate::event::{Event, RegistryEvent};
 use crate::process::{Context, Node, ProcessId, ProcessSpec};
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
+use crate::registry::data::{Change, Entry, Keys, Registration};
+use crate::registry::facade::Subscription;
 use crate::registry::local::LocalOptions;
-use crate::registry::watch::Subscription;
-use crate::registry::{BackendSpec, Keys, Local, Notice, Registration, Registry, RegistryConfig};
+use crate::registry::{BackendSpec, Local, Notice, Registry, RegistryConfig};
 use crate::testing::{self, TestRuntime};
 
 pub(super) const SEEDS: u64 = 50;

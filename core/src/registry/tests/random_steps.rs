@@ -3,10 +3,9 @@
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::model::Filter;
-use crate::registry::local::tests::fixture::process;
-use crate::registry::metadata::Value;
-use crate::registry::{Keys, Metadata, Registration, Removal};
+use super::mock_host::process;
+use super::reference_model::Filter;
+use crate::registry::data::{Keys, Metadata, Registration, Removal, Value};
 
 pub(super) const SCOPES: [(&str, Keys); 3] = [
     ("g", Keys::Duplicate),

@@ -1,21 +1,18 @@
 //! Matching of changes against subscription filters.
 
 use crate::label::Label;
-use crate::registry::change::Change;
-use crate::registry::error::RegistryError;
-use crate::registry::key::check_scope;
-use crate::registry::query::Query;
+use crate::registry::data::{Change, Query, RegistryError, check_scope};
 
 /// A scope and a query that select changes. Equal filters are treated as the same filter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Filter {
-    pub(super) scope: Label,
-    pub(super) query: Query,
+pub(crate) struct Filter {
+    pub(crate) scope: Label,
+    pub(crate) query: Query,
 }
 
 impl Filter {
     /// Creates a validated filter.
-    pub(super) fn new(scope: Label, query: Query) -> Result<Self, RegistryError> {
+    pub(crate) fn new(scope: Label, query: Query) -> Result<Self, RegistryError> {
         check_scope(&scope)?;
         query.check()?;
         if query.most().is_some() {
@@ -27,7 +24,7 @@ impl Filter {
     }
 
     /// Returns `true` if the entry matches the query, or matched it before this change.
-    pub(super) fn concerns(&self, change: &Change) -> bool {
+    pub(crate) fn concerns(&self, change: &Change) -> bool {
         let entry = change.entry();
         if self.scope != entry.key.scope {
             return false;
@@ -44,9 +41,7 @@ impl Filter {
 mod tests {
     use super::*;
     use crate::process::ProcessId;
-    use crate::registry::entry::Entry;
-    use crate::registry::key::Key;
-    use crate::registry::{Cause, EntryParts, Metadata};
+    use crate::registry::data::{Cause, Entry, EntryParts, Key, Metadata};
     use crate::runtime::{Incarnation, NodeId};
 
     fn entry(metadata: Metadata) -> Entry {

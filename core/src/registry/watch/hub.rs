@@ -8,13 +8,13 @@ use super::filter::Filter;
 use super::queue::Queue;
 use super::routes::Routes;
 use crate::process::ProcessId;
-use crate::registry::change::Change;
+use crate::registry::data::Change;
 
 /// The subscribers of one registry, independent of its backend.
 ///
 /// Lock order: the backend's lock is acquired before the hub's, never the reverse.
 #[derive(Default)]
-pub(in crate::registry) struct Hub {
+pub(crate) struct Hub {
     /// Number of filters. If it is zero, a change costs only this load.
     filters: AtomicUsize,
     subscriptions: AtomicU64,
@@ -22,13 +22,13 @@ pub(in crate::registry) struct Hub {
 }
 
 impl Hub {
-    pub(super) fn subscribe(&self, capacity: usize) -> Arc<Queue> {
+    pub(crate) fn subscribe(&self, capacity: usize) -> Arc<Queue> {
         let id = self.subscriptions.fetch_add(1, Ordering::Relaxed);
         Arc::new(Queue::new(id, capacity))
     }
 
     /// Delivers changes to the matching subscribers. Called with the backend's lock held.
-    pub(in crate::registry) fn changed(&self, changes: &[Change]) {
+    pub(crate) fn changed(&self, changes: &[Change]) {
         if self.filters.load(Ordering::Acquire) == 0 {
             return;
         }
@@ -42,30 +42,30 @@ impl Hub {
     }
 
     /// Routes changes that match a filter to a queue.
-    pub(super) fn connect(&self, filter: &Filter, queue: &Arc<Queue>) {
+    pub(crate) fn connect(&self, filter: &Filter, queue: &Arc<Queue>) {
         self.write().connect(filter, queue);
         self.filters.fetch_add(1, Ordering::Release);
     }
 
     /// Undoes one [`connect`](Self::connect).
-    pub(super) fn disconnect(&self, filter: &Filter, queue: &Queue) {
+    pub(crate) fn disconnect(&self, filter: &Filter, queue: &Queue) {
         if self.write().disconnect(filter, queue) {
             self.filters.fetch_sub(1, Ordering::Release);
         }
     }
 
     /// Ties a subscription to the lifetime of a process.
-    pub(super) fn tie(&self, process: ProcessId, queue: &Arc<Queue>) {
+    pub(crate) fn tie(&self, process: ProcessId, queue: &Arc<Queue>) {
         self.write().tie(process, queue);
     }
 
     /// Undoes [`tie`](Self::tie).
-    pub(super) fn untie(&self, process: ProcessId, queue: &Queue) {
+    pub(crate) fn untie(&self, process: ProcessId, queue: &Queue) {
         self.write().untie(process, queue);
     }
 
     /// Closes the subscriptions tied to an exited process.
-    pub(in crate::registry) fn process_exited(&self, process: ProcessId) {
+    pub(crate) fn process_exited(&self, process: ProcessId) {
         // Most processes have no subscriptions, so avoid contending for the write lock.
         if !self.read().has_tied(process) {
             return;
@@ -82,7 +82,7 @@ impl Hub {
     }
 
     /// Returns the number of filters.
-    pub(in crate::registry) fn filters(&self) -> usize {
+    pub(crate) fn filters(&self) -> usize {
         self.filters.load(Ordering::Acquire)
     }
 

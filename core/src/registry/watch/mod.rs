@@ -1,21 +1,18 @@
-//! Subscriptions to the changes of a registry.
+//! Delivery of a registry's changes to its subscriptions.
 //!
 //! | file | contents |
 //! |---|---|
 //! | `filter.rs` | matching of changes against filters |
-//! | `notice.rs` | the messages to a subscriber |
-//! | `queue.rs` | a subscriber's queue and its overflow handling |
+//! | `queue.rs` | a subscriber's notices and their queue |
 //! | `routes.rs` | routing of changes to candidate subscribers |
 //! | `hub.rs` | all subscribers of a registry |
-//! | `subscription.rs` | the subscriber's handle |
 
 mod filter;
 mod hub;
-mod notice;
 mod queue;
 mod routes;
-mod subscription;
 
+pub(super) use filter::Filter;
 pub(super) use hub::Hub;
-pub use notice::{Notice, Snapshot};
-pub use subscription::Subscription;
+pub(super) use queue::{FILTERS_MAX, Queue, Slot, SlotFor, Taken};
+pub use queue::{Notice, Snapshot};

@@ -1,22 +1,55 @@
-//! A subscriber's bounded queue and its overflow handling.
+//! The messages to a subscriber, and their bounded queue with its overflow handling.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use super::filter::Filter;
-use super::notice::{Notice, Snapshot};
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
+use crate::label::Label;
+use crate::registry::data::{Change, Entry, Query};
+
+/// The registrations that match one filter of a subscription.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Snapshot {
+    /// The scope of the filter.
+    pub scope: Label,
+    /// The query of the filter.
+    pub query: Query,
+    /// The registrations, sorted by name, process and revision.
+    pub entries: Vec<Entry>,
+}
+
+/// A message to a subscriber.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Notice {
+    /// The registrations that match a filter when it is added. Every later change follows,
+    /// and none already reflected in the snapshot is repeated.
+    Snapshot(Snapshot),
+    /// A non-empty, ordered batch of changes. Each change is delivered once, even if it
+    /// matches several filters.
+    ///
+    /// An update is delivered if the entry matches a filter before or after it. Treat an
+    /// update whose entry stops matching as a removal.
+    Changes(Vec<Change>),
+    /// The subscriber lagged and its queue was dropped. The snapshot supersedes all earlier
+    /// notices for its filter. One is delivered for each filter of the subscription.
+    Resync {
+        /// The current matches of the filter.
+        snapshot: Snapshot,
+        /// Number of missed batches. Reported with the first snapshot, and 0 for the other
+        /// filters.
+        missed: u64,
+    },
+}
 
 /// The index of a filter within a subscription: a bit position in [`Concerned`].
-pub(super) type Slot = u32;
+pub(crate) type Slot = u32;
 
 /// A bitmask of the filters that a change matches.
 type Concerned = u64;
 
 /// Maximum number of filters per subscription.
-pub(super) const FILTERS_MAX: usize = Concerned::BITS as usize;
+pub(crate) const FILTERS_MAX: usize = Concerned::BITS as usize;
 
 enum Item {
     Found {
@@ -45,15 +78,15 @@ struct State {
 }
 
 /// The queue of one subscription.
-pub(super) struct Queue {
+pub(crate) struct Queue {
     /// Increases in the order in which subscriptions were created.
-    pub(super) id: u64,
+    pub(crate) id: u64,
     capacity: usize,
     state: Mutex<State>,
 }
 
 /// The result of polling a queue.
-pub(super) enum Taken {
+pub(crate) enum Taken {
     Notice(Notice),
     /// This filter needs a new snapshot.
     Stale(Slot, Filter),
@@ -64,7 +97,7 @@ pub(super) enum Taken {
 }
 
 impl Queue {
-    pub(super) fn new(id: u64, capacity: usize) -> Self {
+    pub(crate) fn new(id: u64, capacity: usize) -> Self {
         Self {
             id,
             capacity,
@@ -80,7 +113,7 @@ impl Queue {
     }
 
     /// Returns a free slot for a filter, unless the filter is already present.
-    pub(super) fn slot_for(&self, filter: &Filter) -> SlotFor {
+    pub(crate) fn slot_for(&self, filter: &Filter) -> SlotFor {
         let state = self.lock();
         let mut known = state.filters.iter();
         if known.any(|(_, slotted)| slotted.filter == *filter) {
@@ -93,7 +126,7 @@ impl Queue {
     /// Adds a filter or reactivates a stale one, and queues a placeholder snapshot ahead of
     /// all later changes. Must be called while matching entries cannot change. For a stale
     /// filter, returns the number of missed batches.
-    pub(super) fn begin(&self, slot: Slot, filter: &Filter) -> Option<u64> {
+    pub(crate) fn begin(&self, slot: Slot, filter: &Filter) -> Option<u64> {
         let mut state = self.lock();
         let snapshot = Snapshot {
             scope: filter.scope.clone(),
@@ -119,7 +152,7 @@ impl Queue {
     /// Fills in the snapshot queued by [`begin`](Self::begin). It cannot have been
     /// consumed, because the subscriber is the caller. If an overflow has dropped it, the
     /// filter is resynchronized later.
-    pub(super) fn found(&self, slot: Slot, entries: Vec<Entry>) {
+    pub(crate) fn found(&self, slot: Slot, entries: Vec<Entry>) {
         let mut state = self.lock();
         let began = state.items.iter_mut().rev().find_map(|item| match item {
             Item::Found {
@@ -133,7 +166,7 @@ impl Queue {
     }
 
     /// Removes a filter and the queued items that match only it.
-    pub(super) fn remove(&self, filter: &Filter) -> bool {
+    pub(crate) fn remove(&self, filter: &Filter) -> bool {
         let mut state = self.lock();
         let state = &mut *state;
         let mut filters = state.filters.iter();
@@ -158,14 +191,14 @@ impl Queue {
         true
     }
 
-    pub(super) fn filters(&self) -> Vec<Filter> {
+    pub(crate) fn filters(&self) -> Vec<Filter> {
         let state = self.lock();
         let slotted = state.filters.values();
         slotted.map(|slotted| slotted.filter.clone()).collect()
     }
 
     /// Queues the changes that match this subscriber's filters. Never waits.
-    pub(super) fn push(&self, changes: &[Change]) -> Option<Waker> {
+    pub(crate) fn push(&self, changes: &[Change]) -> Option<Waker> {
         let mut state = self.lock();
         let mut missed = false;
         let mut batch = Vec::new();
@@ -198,7 +231,7 @@ impl Queue {
     }
 
     /// Takes the next item, or registers the waker if there is none.
-    pub(super) fn take(&self, waker: &Waker) -> Taken {
+    pub(crate) fn take(&self, waker: &Waker) -> Taken {
         let mut state = self.lock();
         // Resync before delivering queued items, so that a busy filter cannot starve a
         // stale one.
@@ -235,7 +268,7 @@ impl Queue {
     }
 
     /// Closes the queue. Queued items can still be taken.
-    pub(super) fn close(&self) -> Option<Waker> {
+    pub(crate) fn close(&self) -> Option<Waker> {
         let mut state = self.lock();
         state.closed = true;
         state.waker.take()
@@ -248,7 +281,7 @@ impl Queue {
 }
 
 /// The result of finding a slot for a filter.
-pub(super) enum SlotFor {
+pub(crate) enum SlotFor {
     /// The filter is already present.
     Known,
     /// This slot is free.

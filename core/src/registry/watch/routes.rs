@@ -8,7 +8,7 @@ use super::filter::Filter;
 use super::queue::Queue;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::Change;
+use crate::registry::data::Change;
 
 /// Queues by the name or prefix of their filters, with one entry per filter.
 type ByText = BTreeMap<Label, Vec<Arc<Queue>>>;

@@ -1,6 +1,6 @@
 //! Tests of the consistent backend on one node and its store.
 
-mod refused_switches;
-mod scene;
-mod stories;
-mod switching;
+mod failed_switch;
+mod fixture;
+mod sessions;
+mod switch;

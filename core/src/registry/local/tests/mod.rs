@@ -1,8 +1,6 @@
 //! Tests of the local backends.
 
-mod active_backend;
-pub(in crate::registry) mod fixture;
 #[cfg(feature = "tokio")]
-mod races;
+mod on_tokio;
 mod rules;
 mod threads;

@@ -1,13 +1,12 @@
 //! Tests of the rules for registering, updating and removing entries.
 
-use super::fixture::{assert_sound, both, done, joined, process, wanted};
 use crate::event::RegistryEvent;
-use crate::registry::change::Change;
-use crate::registry::key::Key;
-use crate::registry::local::LocalOptions;
-use crate::registry::{
-    Backend, Cause, Handle, Metadata, MetadataUpdate, Query, RegistryError, Removal, Update,
+use crate::registry::Backend;
+use crate::registry::data::{
+    Cause, Change, Handle, Key, Metadata, MetadataUpdate, Query, RegistryError, Removal, Update,
 };
+use crate::registry::local::LocalOptions;
+use crate::registry::tests::mock_host::{assert_sound, both, done, joined, process, wanted};
 
 #[test]
 fn a_name_has_one_holder_and_the_others_learn_who() {

@@ -4,11 +4,10 @@ use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
-use super::fixture::{assert_sound, both, done, process, wanted};
-use crate::registry::key::Key;
+use crate::registry::Backend;
+use crate::registry::data::{Key, Metadata, MetadataUpdate, RegistryError, Removal, Update, Value};
 use crate::registry::local::LocalOptions;
-use crate::registry::metadata::Value;
-use crate::registry::{Backend, Metadata, MetadataUpdate, RegistryError, Removal, Update};
+use crate::registry::tests::mock_host::{assert_sound, both, done, process, wanted};
 
 /// A barrier that starts each round on all threads together.
 struct Rounds(AtomicU64);

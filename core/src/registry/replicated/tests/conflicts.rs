@@ -2,15 +2,11 @@
 
 use std::sync::Arc;
 
-use super::super::config::{OnConflict, ReplicatedConfig};
-use super::super::conflict::Resolver;
 use super::network::{Flight, Network, SCOPE};
 use crate::event::RegistryEvent;
 use crate::process::ProcessId;
-use crate::registry::change::{Cause, Change, Rule};
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::operation::Registration;
+use crate::registry::data::{Cause, Change, Key, Keys, Registration, RegistryError, Rule};
+use crate::registry::replicated::{OnConflict, ReplicatedConfig, Resolver};
 
 fn network(nodes: u32) -> Network {
     Network::new(nodes, ReplicatedConfig::default())

@@ -1,10 +1,10 @@
 //! Tests of replicas without a runtime: the test drives every message, tick and membership
 //! update.
 
-mod coming;
+mod anti_entropy;
 mod conflicts;
+mod joins;
 mod model;
 mod network;
+mod partitions;
 mod requests;
-mod stories;
-mod syncing;

@@ -6,17 +6,14 @@ use std::time::Duration;
 
 use proptest::prelude::*;
 
-use super::super::config::ReplicatedConfig;
-use super::super::conflict::{Rank, decide};
-use super::super::feed::MemberUpdate;
-use super::super::inspection::audit;
-use super::super::replica::Replica;
-use super::super::row::Row;
 use super::network::{GROUPS, Network, SCOPE};
 use crate::process::ProcessId;
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::{Metadata, Value};
-use crate::registry::operation::{MetadataUpdate, Registration, Update};
+use crate::registry::data::{Key, Keys, Metadata, MetadataUpdate, Registration, Update, Value};
+use crate::registry::replicated::conflict::{Rank, decide};
+use crate::registry::replicated::inspection::audit;
+use crate::registry::replicated::replica::Replica;
+use crate::registry::replicated::row::Row;
+use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
 
 /// A reader's view: names with holders and metadata, without node-local fields.
 type Seen = BTreeSet<(Key, ProcessId, Metadata, usize)>;

@@ -4,21 +4,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::super::config::ReplicatedConfig;
-use super::super::effect::Effect;
-use super::super::feed::MemberUpdate;
-use super::super::origin::Origin;
-use super::super::replica::Replica;
-use super::super::wire::{Packet, Seal};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::Member;
 use crate::process::ProcessId;
-use crate::registry::change::{Cause, Change};
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::operation::{Registered, Registration, Removal};
+use crate::registry::data::{
+    Cause, Change, Entry, Key, Keys, Registered, Registration, RegistryError, Removal,
+};
+use crate::registry::replicated::effect::Effect;
+use crate::registry::replicated::replica::Replica;
+use crate::registry::replicated::wire::{Packet, Seal};
+use crate::registry::replicated::{MemberUpdate, Origin, ReplicatedConfig};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
 
 /// Maximum number of local rows visible under one name in a unique scope.

@@ -1,15 +1,12 @@
 //! Tests of requests from local callers.
 
-use super::super::config::ReplicatedConfig;
-use super::super::inspection::{export, import};
 use super::network::{GROUPS, Network, SCOPE};
-use crate::registry::change::{Cause, Change};
-use crate::registry::entry::Handle;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::{Metadata, Value};
-use crate::registry::operation::{MetadataUpdate, Registration, Removal, Update};
-use crate::registry::query::Query;
+use crate::registry::data::{
+    Cause, Change, Handle, Key, Keys, Metadata, MetadataUpdate, Query, Registration, RegistryError,
+    Removal, Update, Value,
+};
+use crate::registry::replicated::ReplicatedConfig;
+use crate::registry::replicated::inspection::{export, import};
 
 fn pair() -> Network {
     Network::new(2, ReplicatedConfig::default())

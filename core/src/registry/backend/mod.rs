@@ -1,0 +1,22 @@
+//! The interface between the facade and a backend.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `traits.rs` | the traits of a backend and of its host |
+//! | `answer.rs` | the immediate or deferred result of a write |
+//! | `spec.rs` | construction of a backend and its driver |
+//! | `takeover.rs` | the state transferred in a switch, and the reservation of names |
+//! | `report.rs` | health and statistics |
+
+mod answer;
+mod report;
+mod spec;
+mod takeover;
+mod traits;
+
+pub use answer::Answer;
+pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
+pub use spec::BackendSpec;
+pub(super) use spec::Fitted;
+pub use takeover::{BackendSnapshot, NameConflict, PrepareTakeover, TransferEntry};
+pub use traits::{Backend, Host, SharedHost};

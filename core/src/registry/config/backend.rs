@@ -1,0 +1,162 @@
+//! Backend selection in a registry configuration.
+
+use serde::{Deserialize, Serialize};
+
+use super::registry::ConfigError;
+use crate::membership::MembershipConfig;
+use crate::registry::consistent::{ConsistentConfig, ConsistentConfigError};
+use crate::registry::local::Local;
+use crate::registry::replicated::{ReplicatedConfig, ReplicatedConfigError};
+
+/// The backend of a registry, which determines where registrations are stored and which
+/// nodes see them.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "kind", rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum BackendConfig {
+    /// Node-local and in memory: one table with one writer lock.
+    Memory {},
+    /// Like `memory`, but partitioned with one lock per partition, for many concurrent
+    /// writers.
+    Partitioned {
+        /// Number of partitions, from 1 to [`Local::PARTITIONS_MAX`]. Defaults to 8.
+        #[serde(default = "partitions")]
+        partitions: usize,
+    },
+    /// Replicated across the nodes of a cluster, and available on every side of a network
+    /// partition. Runs its own membership protocol. To share one
+    /// [`Membership`](crate::membership::Membership) among several registries of a node,
+    /// use [`Replicated::spec`](crate::registry::replicated::Replicated::spec).
+    Replicated {
+        /// The membership configuration. Its port is exclusive to this registry's
+        /// membership.
+        membership: Box<MembershipConfig>,
+        /// The replication settings. Defaults to [`ReplicatedConfig::default`].
+        #[serde(default)]
+        replication: Box<ReplicatedConfig>,
+    },
+    /// Registers a name only after a consistent store has confirmed it, and rejects changes
+    /// while the store is unavailable.
+    Consistent {
+        /// The store to use. For a store shared by several nodes, use
+        /// [`Consistent::spec`](crate::registry::consistent::Consistent::spec).
+        #[serde(default)]
+        store: StoreConfig,
+        /// The session settings. Defaults to [`ConsistentConfig::default`].
+        #[serde(default)]
+        session: Box<ConsistentConfig>,
+    },
+}
+
+/// The store of a consistent registry.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(tag = "engine", rename_all = "snake_case", deny_unknown_fields)]
+#[non_exhaustive]
+pub enum StoreConfig {
+    /// A private in-memory store, for a single-node cluster.
+    #[default]
+    Local,
+}
+
+const fn partitions() -> usize {
+    8
+}
+
+impl BackendConfig {
+    /// Selects the `memory` backend.
+    #[must_use]
+    pub const fn memory() -> Self {
+        Self::Memory {}
+    }
+
+    /// Selects the `partitioned` backend with the given number of partitions.
+    #[must_use]
+    pub const fn partitioned(partitions: usize) -> Self {
+        Self::Partitioned { partitions }
+    }
+
+    /// Selects the `replicated` backend with the given membership and replication settings.
+    #[must_use]
+    pub fn replicated(membership: MembershipConfig, replication: ReplicatedConfig) -> Self {
+        Self::Replicated {
+            membership: Box::new(membership),
+            replication: Box::new(replication),
+        }
+    }
+
+    /// Selects the `consistent` backend on a private local store.
+    #[must_use]
+    pub fn consistent(session: ConsistentConfig) -> Self {
+        Self::Consistent {
+            store: StoreConfig::Local,
+            session: Box::new(session),
+        }
+    }
+
+    /// Returns the backend kind, as reported by
+    /// [`Backend::kind`](crate::registry::Backend::kind).
+    #[must_use]
+    pub const fn kind(&self) -> &'static str {
+        match self {
+            Self::Memory {} => "memory",
+            Self::Partitioned { .. } => "partitioned",
+            Self::Replicated { .. } => "replicated",
+            Self::Consistent { .. } => "consistent",
+        }
+    }
+
+    /// Validates the configuration. `at` is its field path, used in errors.
+    pub(crate) fn validate(&self, at: &str) -> Result<(), ConfigError> {
+        match self {
+            Self::Memory {} => Ok(()),
+            Self::Partitioned { partitions: 0 } => Err(ConfigError::Zero {
+                field: format!("{at}.partitions").into(),
+            }),
+            Self::Partitioned { partitions } if *partitions > Local::PARTITIONS_MAX => {
+                Err(ConfigError::TooLarge {
+                    field: format!("{at}.partitions").into(),
+                    value: *partitions,
+                    most: Local::PARTITIONS_MAX,
+                })
+            }
+            Self::Partitioned { .. } => Ok(()),
+            Self::Replicated {
+                membership,
+                replication,
+            } => replicated(at, membership, replication),
+            Self::Consistent { session, .. } => {
+                session
+                    .validate()
+                    .map_err(|ConsistentConfigError::Zero { field }| ConfigError::Zero {
+                        field: format!("{at}.session.{field}").into(),
+                    })
+            }
+        }
+    }
+}
+
+fn replicated(
+    at: &str,
+    membership: &MembershipConfig,
+    replication: &ReplicatedConfig,
+) -> Result<(), ConfigError> {
+    membership
+        .validate()
+        .map_err(|source| ConfigError::Membership {
+            field: format!("{at}.membership").into(),
+            source,
+        })?;
+    replication
+        .validate()
+        .map_err(|ReplicatedConfigError::Zero { field }| ConfigError::Zero {
+            field: format!("{at}.replication.{field}").into(),
+        })?;
+    if membership.port == replication.port {
+        return Err(ConfigError::SamePort {
+            one: format!("{at}.membership.port").into(),
+            other: format!("{at}.replication.port").into(),
+            port: replication.port,
+        });
+    }
+    Ok(())
+}

@@ -1,0 +1,191 @@
+//! The encoding of registrations and registry-wide values as keys and values of the store.
+
+use serde::{Deserialize, Serialize};
+
+use crate::label::Label;
+use crate::process::ProcessId;
+use crate::registry::data::{Key, Keys, Metadata};
+use crate::runtime::{Incarnation, NodeId};
+use crate::store::{self, KeyRange};
+
+/// A decoded store key.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum Place {
+    /// A unique name, or one membership in a group.
+    Registration(Key, Keys),
+    /// A registry-wide value.
+    Field(Label),
+}
+
+/// The key layout of one registry. Every component but the last is length-prefixed, so that
+/// one name cannot be mistaken for a prefix of another.
+#[derive(Debug)]
+pub(super) struct Naming {
+    prefix: Vec<u8>,
+}
+
+const NAME: u8 = b'n';
+const MEMBER: u8 = b'g';
+const FIELD: u8 = b'm';
+
+impl Naming {
+    pub(super) fn new(registry: &Label) -> Self {
+        let mut prefix = b"steadfast/registry/".to_vec();
+        part(&mut prefix, registry);
+        Self { prefix }
+    }
+
+    /// Returns the range of all keys of the registry.
+    pub(super) fn all(&self) -> KeyRange {
+        KeyRange::prefix(self.prefix.clone())
+    }
+
+    pub(super) fn name(&self, key: &Key) -> store::Key {
+        let mut bytes = self.begin(NAME);
+        part(&mut bytes, &key.scope);
+        bytes.extend_from_slice(key.name.as_bytes());
+        bytes.into()
+    }
+
+    /// Returns the key of one group membership, made unique by its creator and a sequence
+    /// number.
+    pub(super) fn member(
+        &self,
+        key: &Key,
+        node: NodeId,
+        incarnation: Incarnation,
+        life: u64,
+        number: u64,
+    ) -> store::Key {
+        let mut bytes = self.begin(MEMBER);
+        part(&mut bytes, &key.scope);
+        part(&mut bytes, &key.name);
+        bytes.extend_from_slice(&node.0.to_be_bytes());
+        bytes.extend_from_slice(&incarnation.0.to_be_bytes());
+        bytes.extend_from_slice(&life.to_be_bytes());
+        bytes.extend_from_slice(&number.to_be_bytes());
+        bytes.into()
+    }
+
+    pub(super) fn field(&self, field: &str) -> store::Key {
+        let mut bytes = self.begin(FIELD);
+        bytes.extend_from_slice(field.as_bytes());
+        bytes.into()
+    }
+
+    /// Decodes a key. Returns `None` if it does not follow this layout.
+    pub(super) fn read(&self, key: &store::Key) -> Option<Place> {
+        let rest = key.as_bytes().strip_prefix(self.prefix.as_slice())?;
+        let (kind, rest) = rest.split_first()?;
+        match *kind {
+            NAME => {
+                let (scope, name) = take(rest)?;
+                let key = Key::new(scope, text(name)?);
+                Some(Place::Registration(key, Keys::Unique))
+            }
+            MEMBER => {
+                let (scope, rest) = take(rest)?;
+                let (name, _) = take(rest)?;
+                let key = Key::new(scope, name);
+                Some(Place::Registration(key, Keys::Duplicate))
+            }
+            FIELD => Some(Place::Field(text(rest)?)),
+            _ => None,
+        }
+    }
+
+    fn begin(&self, kind: u8) -> Vec<u8> {
+        let mut bytes = self.prefix.clone();
+        bytes.push(kind);
+        bytes
+    }
+}
+
+/// Appends a length-prefixed component. Names are validated earlier and never exceed 65 535
+/// bytes.
+fn part(bytes: &mut Vec<u8>, text: &str) {
+    let len = u16::try_from(text.len()).unwrap_or(u16::MAX);
+    bytes.extend_from_slice(&len.to_be_bytes());
+    bytes.extend_from_slice(text.as_bytes());
+}
+
+fn take(bytes: &[u8]) -> Option<(Label, &[u8])> {
+    let (len, rest) = bytes.split_first_chunk::<2>()?;
+    let (part, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))?;
+    Some((text(part)?, rest))
+}
+
+fn text(bytes: &[u8]) -> Option<Label> {
+    std::str::from_utf8(bytes).ok().map(Label::from)
+}
+
+/// The stored value of one registration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Row {
+    pub(super) process: ProcessId,
+    pub(super) metadata: Metadata,
+    /// The priority of the first registration, kept for export to other backends.
+    pub(super) priority: i32,
+}
+
+impl Row {
+    pub(super) fn encoded(&self) -> store::Value {
+        encoded(self)
+    }
+}
+
+/// Encodes a value.
+pub(super) fn encoded<T: Serialize>(value: &T) -> store::Value {
+    let bytes = postcard::to_allocvec(value);
+    bytes.expect("encoding to memory cannot fail").into()
+}
+
+/// Decodes a value. Returns `None` if the bytes are malformed.
+pub(super) fn decoded<T: for<'de> Deserialize<'de>>(value: &store::Value) -> Option<T> {
+    postcard::from_bytes(value.as_bytes()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::read_damaged;
+
+    #[test]
+    fn every_key_is_read_as_what_it_was_written_for() {
+        let naming = Naming::new(&"r".into());
+        let key = Key::new("s/x", "a/b*");
+        let registration = |keys| Some(Place::Registration(key.clone(), keys));
+        assert_eq!(naming.read(&naming.name(&key)), registration(Keys::Unique));
+        let member = naming.member(&key, NodeId(1), Incarnation(2), 3, 4);
+        assert_eq!(naming.read(&member), registration(Keys::Duplicate));
+        let field = naming.read(&naming.field("f"));
+        assert_eq!(field, Some(Place::Field("f".into())));
+        assert_eq!(naming.read(&"elsewhere".into()), None);
+    }
+
+    #[test]
+    fn registries_of_which_one_begins_like_the_other_share_no_key() {
+        let (short, long) = (Naming::new(&"r".into()), Naming::new(&"rn".into()));
+        let key = Key::new("s", "k");
+        assert!(!short.all().contains(&long.name(&key)));
+        assert_eq!(short.read(&long.name(&key)), None);
+        let (one, other) = (Key::new("ab", "c"), Key::new("a", "bc"));
+        assert_ne!(short.name(&one), short.name(&other));
+    }
+
+    #[test]
+    fn damaged_rows_are_refused_or_read_without_a_panic() {
+        let row = Row {
+            process: ProcessId {
+                node: NodeId(1),
+                incarnation: Incarnation(300),
+                local: 70_000,
+            },
+            metadata: Metadata::from_iter([("zone", "a"), ("weight", "7")]),
+            priority: -1,
+        };
+        read_damaged(&[row.encoded().to_vec()], |bytes| {
+            drop(decoded::<Row>(&store::Value::from(bytes)));
+        });
+    }
+}

@@ -1,0 +1,235 @@
+//! The consistent backend and its locked view, shared by callers and the driver.
+
+use std::fmt;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use super::config::{ConsistentConfig, ConsistentConfigError};
+use super::driver;
+use super::view::{Outcome, Role, View};
+use crate::label::Label;
+use crate::process::{ExitReason, Node, ProcessId};
+use crate::registry::backend::{BackendSpec, SharedHost};
+use crate::registry::tables::Readers;
+use crate::runtime::{AnyRuntime, Clock, Runtime};
+use crate::store::{LocalOptions, LocalStore, Revision, Store};
+use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
+
+pub(super) struct Shared {
+    pub(super) host: SharedHost,
+    pub(super) config: Arc<ConsistentConfig>,
+    pub(super) readers: Readers,
+    view: Mutex<View>,
+}
+
+/// A backend that registers a name only after a [store](crate::store::Store) has confirmed
+/// it (CP). Cheap to clone; clones share the same state.
+///
+/// | situation | behavior |
+/// |---|---|
+/// | a name is registered | one store transaction, which succeeds if the name is free in the store |
+/// | the store is unavailable | changes fail with `Unavailable`; existing registrations remain while the node's session is known to be valid |
+/// | a node fails | its names are released when its session TTL expires |
+/// | a node loses its session | its names are removed **before** another node can register them: watchers receive [`Cause::NodeGone`](crate::registry::Cause::NodeGone), and the holders receive an exit signal unless configured otherwise |
+/// | a holder exits | its names are removed locally at once, and from the store as soon as it is available |
+/// | scopes | each node opens its own; nodes that open a scope with the same key kind share its names |
+/// | a registry switches to this backend | its names are first claimed in the store; a name held there by a remote process stays with that process, and the switch fails unless the caller [accepts](crate::registry::SwitchOptions::giving_up_taken_names) the loss |
+/// | registry-wide values | stored without a lease; on a switch, the previous backend's values are written only where none exists |
+///
+/// **Read consistency.** Reads are local. They return the state delivered by the store's
+/// watch: a state that the store actually had, monotonic but possibly stale. This node's
+/// own changes are visible before they return. To be certain that a name is free, register
+/// it; no other operation is linearizable.
+///
+/// The name of an exited process stays in the store until it is deleted there. A
+/// registration of that name on the same node is ordered after the deletion.
+///
+/// The backend requires its [driver](Self::child_spec), which maintains the session. If the
+/// driver crashes and is restarted in time, all names are kept. If it is shut down, they
+/// are released.
+///
+/// **Switching to this backend.** Nodes that switch one after another see each other's
+/// names once both have switched. A name is visible to other nodes as soon as it is
+/// claimed. If the switch fails, the claim is deleted immediately, or expires with the
+/// lease if the store is unavailable. A registry cannot switch from a store to the same
+/// store, because its own names would conflict.
+#[derive(Clone)]
+pub struct Consistent {
+    pub(super) shared: Arc<Shared>,
+}
+
+impl Consistent {
+    /// Creates the backend for one registry of a node. It rejects changes until its driver
+    /// is running.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ConsistentConfigError`] if `config` is invalid.
+    pub fn new<R: Runtime>(
+        host: SharedHost,
+        runtime: &R,
+        config: ConsistentConfig,
+    ) -> Result<Self, ConsistentConfigError> {
+        config.validate()?;
+        Ok(Self::valid(host, &AnyRuntime::new(runtime.clone()), config))
+    }
+
+    fn valid(host: SharedHost, runtime: &AnyRuntime, config: ConsistentConfig) -> Self {
+        let config = Arc::new(config);
+        let registry = host.registry().clone();
+        let stream = format!("registry {registry} consistent");
+        let (readers, table) = Readers::new(runtime, &stream, &config.indexes);
+        let me = (host.node(), host.incarnation());
+        let view = View::new(me, runtime.now(), &registry, config.clone(), table);
+        let shared = Arc::new(Shared {
+            host,
+            config,
+            readers,
+            view: Mutex::new(view),
+        });
+        Self { shared }
+    }
+
+    /// Returns the child spec of the driver. Place it under a supervisor before the
+    /// processes to be registered. It is permanent, and acknowledges its start once it has
+    /// a session and has loaded the state. On shutdown it closes the session, which removes
+    /// all names of this node.
+    #[must_use]
+    pub fn child_spec<R: Runtime>(&self, id: impl Into<Label>, store: Store) -> ChildSpec<R> {
+        self.driver(id.into(), store).cast()
+    }
+
+    fn driver(&self, id: Label, store: Store) -> ChildSpec {
+        let shared = self.shared.clone();
+        let body = move |context| driver::run(context, shared.clone(), store.clone());
+        ChildSpec::worker(id, body)
+            .trap_exit(true)
+            .system(true)
+            .acknowledged(driver::START_LIMIT)
+    }
+
+    /// Returns a spec of this backend on a possibly shared store, for
+    /// [`Registry::new_on`](crate::registry::Registry::new_on). Only `config` applies:
+    /// `owner_only` and the indexes of the registry's own configuration are ignored.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ConsistentConfigError`] if `config` is invalid.
+    pub fn spec<R: Runtime>(
+        config: ConsistentConfig,
+        store: Store,
+    ) -> Result<BackendSpec<R>, ConsistentConfigError> {
+        config.validate()?;
+        Ok(Self::driven(config, store).cast())
+    }
+
+    fn driven(config: ConsistentConfig, store: Store) -> BackendSpec {
+        BackendSpec::driven(move |node: &Node, host| {
+            let backend = Self::valid(host, node.runtime(), config);
+            let driver = backend.driver("session".into(), store);
+            (Arc::new(backend), driver)
+        })
+    }
+
+    /// Like [`spec`](Self::spec), but on a private local store.
+    pub(in crate::registry) fn on_local_store(config: ConsistentConfig) -> BackendSpec {
+        BackendSpec::driven(move |node: &Node, host| {
+            let backend = Self::valid(host, node.runtime(), config);
+            let options = LocalOptions::default();
+            let (served, store) = LocalStore::child_spec(node.runtime(), "store", options);
+            let spec = SupervisorSpec::new(Strategy::OneForOne)
+                .intensity(5, Duration::from_secs(10))
+                .child(served)
+                .child(backend.driver("session".into(), store));
+            (
+                Arc::new(backend),
+                ChildSpec::supervisor("coordination", spec),
+            )
+        })
+    }
+}
+
+impl fmt::Debug for Consistent {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let view = self.shared.lock();
+        f.debug_struct("Consistent")
+            .field("session", &view.session)
+            .field("entries", &view.shown())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Shared {
+    pub(super) fn lock(&self) -> MutexGuard<'_, View> {
+        // A panic under this lock is a bug. Ignore poisoning so that reads keep working.
+        self.view.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Runs `act` on the view and applies the resulting side effects.
+    pub(super) fn step<T>(&self, act: impl FnOnce(&mut View) -> (T, Outcome)) -> T {
+        let (answer, exits) = self.step_without_exits(act);
+        for (process, reason) in &exits {
+            self.host.exit(*process, reason);
+        }
+        answer
+    }
+
+    /// Like [`step`](Self::step), but returns the exit signals instead of sending them.
+    pub(super) fn step_without_exits<T>(
+        &self,
+        act: impl FnOnce(&mut View) -> (T, Outcome),
+    ) -> (T, Vec<(ProcessId, ExitReason)>) {
+        // User-supplied values are dropped after the lock is released, because their
+        // destructors can run arbitrary code.
+        let (answer, outcome, waker) = {
+            let mut view = self.lock();
+            let (answer, mut outcome) = act(&mut view);
+            match view.role {
+                Role::Active => self.tell(&outcome),
+                Role::Candidate { .. } => {
+                    view.untold.changes.append(&mut outcome.changes);
+                    view.untold.exits.append(&mut outcome.exits);
+                }
+                Role::Retired => outcome.exits.clear(),
+            }
+            (answer, outcome, view.waker.take())
+        };
+        if let Some(waker) = waker {
+            waker.wake();
+        }
+        (answer, outcome.exits)
+    }
+
+    fn tell(&self, outcome: &Outcome) {
+        if let Some(fact) = &outcome.before {
+            self.host.announce(fact.clone());
+        }
+        if !outcome.changes.is_empty() {
+            self.host.changed(&outcome.changes);
+        }
+        if let Some(fact) = &outcome.after {
+            self.host.announce(fact.clone());
+        }
+    }
+
+    /// Polls until another backend has taken over.
+    pub(super) fn poll_retired(&self, waker: &Waker) -> Poll<()> {
+        let mut view = self.lock();
+        if view.role == Role::Retired {
+            return Poll::Ready(());
+        }
+        view.waker = Some(waker.clone());
+        Poll::Pending
+    }
+
+    /// Polls until the view has applied the store's changes up to `revision`.
+    pub(super) fn poll_reached(&self, revision: Revision, waker: &Waker) -> Poll<()> {
+        let mut view = self.lock();
+        if view.applied >= revision {
+            return Poll::Ready(());
+        }
+        view.waker = Some(waker.clone());
+        Poll::Pending
+    }
+}

@@ -1,0 +1,186 @@
+//! Fixture for tests of the consistent backend.
+
+use std::future::Future;
+use std::time::Duration;
+
+use crate::process::{Node, ProcessId, ProcessSpec};
+use crate::registry::consistent::encoding::{Naming, Row};
+use crate::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
+use crate::registry::data::{Key, Keys, Metadata, Registration, RegistryError};
+use crate::registry::{
+    BackendConfig, BackendSpec, Registry, RegistryConfig, SwitchError, SwitchOptions,
+};
+use crate::runtime::{Clock, Incarnation, NodeId};
+use crate::store::{LocalOptions, LocalStore, Read, Store};
+use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorRef, SupervisorSpec};
+use crate::testing::{self, TestRuntime};
+
+pub(super) const TTL: Duration = Duration::from_secs(4);
+pub(super) const LIMIT: Duration = Duration::from_secs(10);
+pub(super) const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
+const SEEDS: u64 = 20;
+
+/// A node with a registry `names`, its unique scope `s`, and a store that the test can
+/// access directly.
+pub(super) struct Scene {
+    pub(super) node: Node<TestRuntime>,
+    pub(super) registry: Registry<TestRuntime>,
+    pub(super) store: Store,
+    pub(super) top: SupervisorRef<TestRuntime>,
+}
+
+/// Runs a test on a registry backed by the store.
+pub(super) fn play<F: Future<Output = ()>>(config: &ConsistentConfig, story: impl Fn(Scene) -> F) {
+    play_on(story, &async |node, store| {
+        let config = config.clone().ttl(TTL);
+        let mut made = None;
+        let registry = Registry::with_backend(node, "names", |host| {
+            let backend = Consistent::new(host, node.runtime(), config).unwrap();
+            made = Some(backend.clone());
+            backend
+        });
+        registry.open_scope("s", Keys::Unique).await.unwrap();
+        (registry, made.unwrap().child_spec("session", store))
+    });
+}
+
+/// Runs a test on an in-memory registry, with the store also running.
+pub(super) fn play_in_memory<F: Future<Output = ()>>(story: impl Fn(Scene) -> F) {
+    play_on(story, &async |node, _store| {
+        let config = RegistryConfig::new()
+            .scope("s", Keys::Unique)
+            .scope("groups", Keys::Duplicate);
+        let registry = Registry::new(node, "names", config).await.unwrap();
+        let child = registry.child_spec();
+        (registry, child)
+    });
+}
+
+fn play_on<F: Future<Output = ()>>(
+    story: impl Fn(Scene) -> F,
+    open: &impl AsyncFn(&Node<TestRuntime>, Store) -> (Registry<TestRuntime>, ChildSpec<TestRuntime>),
+) {
+    for seed in 0..SEEDS {
+        let story = &story;
+        let events = testing::run(seed, |node| async move {
+            let options = LocalOptions::default();
+            let (served, store) = LocalStore::child_spec(node.runtime(), "store", options);
+            let (registry, child) = open(&node, store.clone()).await;
+            let spec = SupervisorSpec::new(Strategy::OneForOne)
+                .intensity(10, Duration::from_secs(1))
+                .child(served)
+                .child(child);
+            let top = Supervisor::start(&node, "top", spec).await.unwrap();
+            let scene = Scene {
+                node: node.clone(),
+                registry,
+                store,
+                top,
+            };
+            story(scene).await;
+            node.stop(LIMIT).await;
+            node.runtime().events()
+        });
+        testing::assert_books_balance(events);
+    }
+}
+
+impl Scene {
+    pub(super) fn process(&self) -> ProcessId {
+        let spec = ProcessSpec::new("idler");
+        let body = |_context| std::future::pending::<()>();
+        self.node.start(spec, body).unwrap()
+    }
+
+    pub(super) async fn register(&self, name: &str) -> Result<ProcessId, RegistryError> {
+        let process = self.process();
+        let wanted = Registration::new("s", name, process);
+        self.registry.register(wanted).await.map(|_| process)
+    }
+
+    pub(super) fn holder(&self, name: &str) -> Option<ProcessId> {
+        self.registry.whereis("s", name).unwrap()
+    }
+
+    pub(super) async fn pass(&self, time: Duration) {
+        self.node.runtime().sleep(time).await;
+    }
+
+    /// Writes a name to the store on behalf of another node.
+    pub(super) async fn elsewhere(&self, name: &str) -> ProcessId {
+        let process = ProcessId {
+            node: NodeId(2),
+            incarnation: Incarnation(1),
+            local: 7,
+        };
+        let row = Row {
+            process,
+            metadata: Metadata::new(),
+            priority: 0,
+        };
+        let place = Naming::new(&"names".into()).name(&Key::new("s", name));
+        self.store.put(place, row.encoded()).await.unwrap();
+        process
+    }
+
+    pub(super) async fn in_store(&self, name: &str) -> bool {
+        let place = Naming::new(&"names".into()).name(&Key::new("s", name));
+        self.store.get(place).await.unwrap().is_some()
+    }
+
+    /// Returns the number of keys that the registry has in the store.
+    pub(super) async fn rows(&self) -> usize {
+        let all = Read::new(Naming::new(&"names".into()).all());
+        self.store.read(all).await.unwrap().entries.len()
+    }
+
+    pub(super) async fn child(&self, id: &str) -> ProcessId {
+        self.top.which_child(id).await.unwrap().process.unwrap()
+    }
+
+    pub(super) fn sound(&self) {
+        let audit = self.registry.audit();
+        assert!(audit.is_empty(), "{audit:?}");
+    }
+}
+
+/// Returns the spec for switching to a store.
+pub(super) fn over(store: &Store, on_loss: OnLoss) -> BackendSpec<TestRuntime> {
+    let config = ConsistentConfig::default().ttl(TTL).on_loss(on_loss);
+    Consistent::spec(config, store.clone()).unwrap()
+}
+
+/// Returns the spec for switching back to memory.
+pub(super) fn memory(scene: &Scene) -> BackendSpec<TestRuntime> {
+    scene
+        .registry
+        .config()
+        .backend_spec_for(&BackendConfig::memory())
+        .cast()
+}
+
+impl Scene {
+    pub(super) async fn switch(&self, options: SwitchOptions) -> Result<usize, SwitchError> {
+        let spec = over(&self.store, OnLoss::Exit);
+        let switched = self.registry.switch_to(spec, options).await;
+        switched.map(|switched| switched.entries)
+    }
+
+    /// The driver of the active backend.
+    pub(super) async fn session(&self) -> ProcessId {
+        let above = self.top.child_supervisor("names").await.unwrap();
+        for group in ["driver", "second driver"] {
+            if let Ok(above) = above.child_supervisor(group).await
+                && let Ok(driver) = above.which_child("session").await
+            {
+                return driver.process.unwrap();
+            }
+        }
+        panic!("no driver runs");
+    }
+
+    pub(super) async fn register_in(&self, scope: &str, name: &str, process: ProcessId) {
+        let wanted = Registration::new(scope, name, process);
+        self.registry.register(wanted).await.unwrap();
+    }
+}

@@ -1,0 +1,74 @@
+//! Validation of names and scopes.
+
+use super::error::RegistryError;
+use crate::label::Label;
+
+pub use crate::types::{Key, Keys};
+
+impl Key {
+    /// Validates the scope and the name.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`RegistryError::InvalidKey`] if either part is empty or longer than
+    /// [`LEN_MAX`](Self::LEN_MAX), or if the name ends in [`SEPARATOR`](Self::SEPARATOR).
+    pub fn check(&self) -> Result<(), RegistryError> {
+        check_scope(&self.scope)?;
+        check_part("name", &self.name)?;
+        if self.name.ends_with(Self::SEPARATOR) {
+            return Err(invalid(&self.name, "a name must not end in '/'"));
+        }
+        Ok(())
+    }
+}
+
+/// Validates the name of a scope.
+pub(crate) fn check_scope(scope: &Label) -> Result<(), RegistryError> {
+    check_part("scope", scope)
+}
+
+fn check_part(part: &str, text: &Label) -> Result<(), RegistryError> {
+    if text.is_empty() {
+        return Err(invalid(text, &format!("a {part} must not be empty")));
+    }
+    if text.len() > Key::LEN_MAX {
+        let start: String = text.chars().take(32).collect();
+        let why = format!(
+            "a {part} must be at most {} bytes long, not {}",
+            Key::LEN_MAX,
+            text.len()
+        );
+        return Err(invalid(&start, &why));
+    }
+    Ok(())
+}
+
+fn invalid(text: &str, why: &str) -> RegistryError {
+    RegistryError::InvalidKey {
+        text: text.into(),
+        why: why.into(),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn why(scope: &str, name: &str) -> Option<String> {
+        let error = Key::new(scope, name).check().err()?;
+        Some(error.to_string())
+    }
+
+    #[test]
+    fn any_text_is_a_name_unless_it_is_empty_too_long_or_ends_like_a_prefix() {
+        assert_eq!(why("s", "*"), None);
+        assert_eq!(why("s", "_ $1 %"), None);
+        assert_eq!(why("s", "a/b"), None);
+        assert_eq!(why("s", &"x".repeat(Key::LEN_MAX)), None);
+        assert!(why("s", "").is_some_and(|why| why.contains("must not be empty")));
+        assert!(why("", "a").is_some_and(|why| why.contains("a scope must not be empty")));
+        assert!(why("s", "a/").is_some_and(|why| why.contains("must not end in '/'")));
+        let long = "x".repeat(Key::LEN_MAX + 1);
+        assert!(why("s", &long).is_some_and(|why| why.contains("not 513")));
+    }
+}

@@ -1,0 +1,126 @@
+//! Clearing a scope: stopping its processes, then closing it.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use super::shared::Shared;
+use crate::label::Label;
+use crate::process::reply::ReplyReceiver;
+use crate::process::{ExitReason, Node, ProcessId};
+use crate::registry::backend::Answer;
+use crate::registry::data::{Query, RegistryError};
+use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
+
+/// Timeout for a killed process to exit. Only a process that never yields to its executor
+/// exceeds it.
+const KILL_LIMIT: Duration = Duration::from_secs(5);
+
+/// Counts of the processes and registrations removed by clearing a scope.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub struct Cleared {
+    /// Processes that shut down gracefully.
+    pub stopped: usize,
+    /// Processes that had to be killed.
+    pub killed: usize,
+    /// Registrations that were removed.
+    pub entries: usize,
+}
+
+/// The contents of a scope, and the result of closing it if it was closed.
+struct Found {
+    holders: BTreeSet<ProcessId>,
+    entries: usize,
+    closed: Option<Answer<Result<usize, RegistryError>>>,
+}
+
+/// See [`Registry::clear_scope`](super::Registry::clear_scope).
+pub(super) fn clear_scope(
+    shared: &Shared,
+    scope: Label,
+    limit: Duration,
+    answer_limit: Duration,
+) -> BoxFuture<'_, Result<Cleared, RegistryError>> {
+    Box::pin(async move {
+        let clock = shared.clock();
+        let deadline = clock.now() + limit;
+        let mut cleared = Cleared::default();
+        let mut ended = Ok(());
+        loop {
+            let close = ended.is_err() || clock.now() >= deadline;
+            let found = find_and_close(shared, &scope, close)?;
+            let these = end_all(shared.node(), &found.holders, deadline, &mut cleared).await;
+            ended = ended.and(these);
+            cleared.entries += found.entries;
+            if let Some(answer) = found.closed {
+                let limit = answer_limit;
+                let answer = timeout(clock, limit, answer).await;
+                answer.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }))?;
+                return ended.map(|()| cleared);
+            }
+        }
+    })
+}
+
+/// Returns the local holders in the scope. Atomically closes the scope if there are none,
+/// or if `close` is set.
+fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, RegistryError> {
+    shared.exclusive(|backend| {
+        let entries = backend.select(scope, &Query::all())?;
+        let local = entries.iter().map(|entry| entry.process);
+        let local: Vec<_> = local.filter(|it| shared.is_local(*it)).collect();
+        let close = close || local.is_empty();
+        let entries = if close { entries.len() } else { local.len() };
+        let holders = local.into_iter().collect();
+        Ok(Found {
+            entries,
+            closed: close.then(|| backend.close_scope(scope)),
+            holders,
+        })
+    })
+}
+
+/// Sends a shutdown signal to the processes, and kills those still running at the deadline.
+async fn end_all(
+    node: &Node,
+    processes: &BTreeSet<ProcessId>,
+    deadline: Timestamp,
+    cleared: &mut Cleared,
+) -> Result<(), RegistryError> {
+    let asked: Vec<_> = processes
+        .iter()
+        .map(|process| {
+            let ended = node.watch_exit(*process);
+            node.exit(*process, &ExitReason::SHUTDOWN);
+            (*process, ended)
+        })
+        .collect();
+    let late = wait_for(node, asked, deadline).await;
+    cleared.stopped += processes.len() - late.len();
+    cleared.killed += late.len();
+    for (process, _) in &late {
+        node.kill(*process);
+    }
+    let killed_by = node.runtime().now() + KILL_LIMIT;
+    if wait_for(node, late, killed_by).await.is_empty() {
+        Ok(())
+    } else {
+        let limit = KILL_LIMIT;
+        Err(RegistryError::DeadlineExceeded { limit })
+    }
+}
+
+/// Waits for the processes to exit. Returns those still running at the deadline.
+async fn wait_for(node: &Node, watched: Vec<Watched>, deadline: Timestamp) -> Vec<Watched> {
+    let clock = node.runtime();
+    let mut late = Vec::new();
+    for (process, mut ended) in watched {
+        let rest = deadline.since(clock.now());
+        if timeout(clock, rest, &mut ended).await.is_err() {
+            late.push((process, ended));
+        }
+    }
+    late
+}
+
+/// A process and the receiver of its exit reason.
+type Watched = (ProcessId, ReplyReceiver<ExitReason>);

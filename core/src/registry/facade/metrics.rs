@@ -1,0 +1,232 @@
+//! Metrics for mutating operations.
+
+use std::fmt;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::registry::data::RegistryError;
+
+/// A mutating registry operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Operation {
+    /// Opening a scope.
+    OpenScope,
+    /// Closing a scope.
+    CloseScope,
+    /// Registering a process.
+    Register,
+    /// Registering a batch atomically.
+    RegisterAll,
+    /// Unregistering a process.
+    Unregister,
+    /// Unregistering the entries that match a query.
+    UnregisterMatching,
+    /// Updating metadata.
+    Update,
+    /// Setting a registry-wide value.
+    PutMeta,
+    /// Deleting a registry-wide value.
+    DeleteMeta,
+    /// Draining the node. See [`Registry::drain`](super::Registry::drain).
+    HandOver,
+}
+
+impl Operation {
+    /// All operations, in declaration order.
+    pub const ALL: [Self; 10] = [
+        Self::OpenScope,
+        Self::CloseScope,
+        Self::Register,
+        Self::RegisterAll,
+        Self::Unregister,
+        Self::UnregisterMatching,
+        Self::Update,
+        Self::PutMeta,
+        Self::DeleteMeta,
+        Self::HandOver,
+    ];
+
+    const fn index(self) -> usize {
+        self as usize
+    }
+}
+
+impl fmt::Display for Operation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::OpenScope => "open_scope",
+            Self::CloseScope => "close_scope",
+            Self::Register => "register",
+            Self::RegisterAll => "register_all",
+            Self::Unregister => "unregister",
+            Self::UnregisterMatching => "unregister_matching",
+            Self::Update => "update",
+            Self::PutMeta => "put_meta",
+            Self::DeleteMeta => "delete_meta",
+            Self::HandOver => "hand_over",
+        })
+    }
+}
+
+/// Counts and durations of one operation since the registry started.
+///
+/// Reads are not metered, because a counter and a clock read would cost more than the
+/// lookup.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct OperationStats {
+    /// The operation.
+    pub operation: Operation,
+    /// Number of completed calls.
+    pub count: u64,
+    /// Number of calls rejected because of the request or the registry's state, such as a
+    /// name that is already held.
+    pub refused: u64,
+    /// Number of calls that failed with `Unavailable` or `DeadlineExceeded`.
+    pub failed: u64,
+    /// Number of timed calls: all that had to wait, and one in [`SAMPLED`](Self::SAMPLED)
+    /// of the others.
+    pub timed: u64,
+    /// Total duration of the timed calls.
+    pub time_total: Duration,
+    /// Duration of the slowest timed call.
+    pub time_max: Duration,
+}
+
+impl OperationStats {
+    /// The sampling interval for timing changes that complete immediately.
+    pub const SAMPLED: u64 = 16;
+}
+
+#[derive(Default)]
+struct Meter {
+    count: AtomicU64,
+    refused: AtomicU64,
+    failed: AtomicU64,
+    timed: AtomicU64,
+    nanoseconds_total: AtomicU64,
+    nanoseconds_max: AtomicU64,
+}
+
+/// A meter for each operation.
+#[derive(Default)]
+pub(super) struct Meters([Meter; Operation::ALL.len()]);
+
+impl Meters {
+    /// Returns `true` if the next call should be timed.
+    pub(super) fn times(&self, operation: Operation) -> bool {
+        let before = self.meter(operation).count.load(Ordering::Relaxed);
+        before.is_multiple_of(OperationStats::SAMPLED)
+    }
+
+    /// Records a completed call and its error, if any.
+    pub(super) fn ended(&self, operation: Operation, error: Option<&RegistryError>) {
+        let meter = self.meter(operation);
+        meter.count.fetch_add(1, Ordering::Relaxed);
+        let Some(error) = error else { return };
+        let counter = match error {
+            RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. } => {
+                &meter.failed
+            }
+            RegistryError::AlreadyRegistered { .. }
+            | RegistryError::NotRegistered { .. }
+            | RegistryError::NotJoined { .. }
+            | RegistryError::NoProcess { .. }
+            | RegistryError::NotLocal { .. }
+            | RegistryError::NotOwner { .. }
+            | RegistryError::Changed { .. }
+            | RegistryError::UnknownScope { .. }
+            | RegistryError::ScopeExists { .. }
+            | RegistryError::InvalidKey { .. }
+            | RegistryError::InvalidMetadata { .. }
+            | RegistryError::InvalidQuery { .. }
+            | RegistryError::NoHandle { .. }
+            | RegistryError::Unsupported { .. }
+            | RegistryError::UpdatePanicked { .. }
+            | RegistryError::LimitReached { .. } => &meter.refused,
+        };
+        counter.fetch_add(1, Ordering::Relaxed);
+    }
+
+    pub(super) fn took(&self, operation: Operation, time: Duration) {
+        let meter = self.meter(operation);
+        let nanoseconds = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
+        meter.timed.fetch_add(1, Ordering::Relaxed);
+        meter
+            .nanoseconds_total
+            .fetch_add(nanoseconds, Ordering::Relaxed);
+        meter
+            .nanoseconds_max
+            .fetch_max(nanoseconds, Ordering::Relaxed);
+    }
+
+    /// Returns the current statistics, in the order of [`Operation::ALL`].
+    pub(super) fn read(&self) -> Vec<OperationStats> {
+        let operations = Operation::ALL.into_iter();
+        operations
+            .map(|operation| {
+                let meter = self.meter(operation);
+                let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
+                // Read the errors first, so that they never exceed the total count.
+                let (refused, failed) = (read(&meter.refused), read(&meter.failed));
+                OperationStats {
+                    operation,
+                    count: read(&meter.count),
+                    refused,
+                    failed,
+                    timed: read(&meter.timed),
+                    time_total: Duration::from_nanos(read(&meter.nanoseconds_total)),
+                    time_max: Duration::from_nanos(read(&meter.nanoseconds_max)),
+                }
+            })
+            .collect()
+    }
+
+    fn meter(&self, operation: Operation) -> &Meter {
+        &self.0[operation.index()]
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn every_operation_has_a_meter_of_its_own() {
+        let meters = Meters::default();
+        for (index, operation) in Operation::ALL.into_iter().enumerate() {
+            assert_eq!(operation.index(), index);
+            meters.ended(operation, None);
+            let stats = meters.read();
+            assert_eq!(stats[index].operation, operation);
+            assert_eq!(stats[index].count, 1);
+        }
+    }
+
+    #[test]
+    fn a_refusal_is_no_failure() {
+        let meters = Meters::default();
+        let scope = "s".into();
+        let refusal = RegistryError::UnknownScope { scope };
+        meters.ended(Operation::Register, Some(&refusal));
+        let limit = Duration::from_secs(1);
+        let failure = RegistryError::DeadlineExceeded { limit };
+        meters.ended(Operation::Register, Some(&failure));
+        let stats = meters.read()[Operation::Register.index()];
+        assert_eq!((stats.count, stats.refused, stats.failed), (2, 1, 1));
+    }
+
+    #[test]
+    fn one_in_so_many_is_timed() {
+        let meters = Meters::default();
+        let timed = (0..2 * OperationStats::SAMPLED).filter(|_| {
+            let timed = meters.times(Operation::Update);
+            meters.ended(Operation::Update, None);
+            timed
+        });
+        assert_eq!(timed.count(), 2);
+    }
+}

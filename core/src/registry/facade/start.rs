@@ -1,0 +1,186 @@
+//! Starting a registry, and the node's implementation of [`Host`].
+
+use std::sync::{Arc, Weak};
+
+use super::registry::Registry;
+use super::shared::Shared;
+use super::supervisors::{self, Tree};
+use crate::event::{Event, RegistryEvent};
+use crate::label::Label;
+use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
+use crate::registry::backend::{BackendSpec, Fitted, Host, SharedHost};
+use crate::registry::config::{ConfigError, RegistryConfig};
+use crate::registry::data::{Change, RegistryError};
+use crate::registry::watch::Hub;
+use crate::runtime::{BoxFuture, Identity, Incarnation, NodeId, Observer};
+use crate::supervision::{StartChildError, StartError, Supervisor};
+
+/// An error from starting a registry. Nothing is left running.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum StartRegistryError {
+    /// The configuration is invalid. Not retryable.
+    #[error("invalid registry configuration")]
+    Config(#[from] ConfigError),
+    /// A configured scope could not be opened. Whether a retry can succeed depends on the
+    /// cause.
+    #[error("scope {scope:?} could not be opened")]
+    Scope {
+        /// The scope.
+        scope: Label,
+        /// The cause.
+        #[source]
+        source: RegistryError,
+    },
+    /// The registry's supervisor failed to start. Whether a retry can succeed depends on
+    /// the cause.
+    #[error("the registry's supervisor failed to start")]
+    Supervisor(#[from] StartError),
+    /// The registry's supervisor failed to start as a child of another supervisor. Whether
+    /// a retry can succeed depends on the cause.
+    #[error("the registry's supervisor failed to start as a child")]
+    Child(#[from] StartChildError),
+}
+
+ends_a_process!(StartRegistryError);
+
+/// Constructs the backend of a registry.
+type Make<'a> = Box<dyn FnOnce(&Node, SharedHost) -> Fitted + 'a>;
+
+type Started = BoxFuture<'static, Result<Registry, StartRegistryError>>;
+
+/// See [`Registry::start`].
+pub(super) fn start(node: Node, name: Label, config: RegistryConfig) -> Started {
+    Box::pin(async move {
+        let registry = new(node.clone(), name, config).await?;
+        let spec = supervisors::supervisor_spec(&registry);
+        Supervisor::start(&node, registry.name(), spec).await?;
+        Ok(registry)
+    })
+}
+
+/// See [`Registry::new`].
+pub(super) fn new(node: Node, name: Label, config: RegistryConfig) -> Started {
+    Box::pin(async move {
+        let backend = config.backend_spec()?;
+        configured(node, name, backend, config).await
+    })
+}
+
+/// See [`Registry::new_on`].
+pub(super) fn new_on(
+    node: Node,
+    name: Label,
+    backend: BackendSpec,
+    config: RegistryConfig,
+) -> Started {
+    Box::pin(async move {
+        config.validate()?;
+        configured(node, name, backend, config).await
+    })
+}
+
+async fn configured(
+    node: Node,
+    name: Label,
+    backend: BackendSpec,
+    config: RegistryConfig,
+) -> Result<Registry, StartRegistryError> {
+    let scopes = config.scopes.clone();
+    let make = Box::new(|node: &Node, host| backend.make(node, host));
+    let registry = assembled(node, name, config, make);
+    for (scope, keys) in scopes {
+        let opened = registry.open_scope(&scope, keys).await;
+        opened.map_err(|source| StartRegistryError::Scope { scope, source })?;
+    }
+    Ok(registry)
+}
+
+/// Creates a registry with the backend returned by `make`, without scopes or processes.
+pub(super) fn assembled(
+    node: Node,
+    name: Label,
+    config: RegistryConfig,
+    make: Make<'_>,
+) -> Registry {
+    let hub = Arc::new(Hub::default());
+    let host: SharedHost = Arc::new(NodeHost::new(name, node.clone(), hub.clone()));
+    let Fitted { backend, driver } = make(&node, host.clone());
+    host.announce(RegistryEvent::RegistryStarted {
+        registry: host.registry().clone(),
+        backend: backend.kind().into(),
+    });
+    let shared = Shared::new(backend, (node.clone(), host), hub, config.watch_capacity);
+    let shared = Arc::new(shared);
+    let hook: Weak<Shared> = Arc::downgrade(&shared);
+    node.on_exit(hook);
+    Registry {
+        node,
+        shared,
+        tree: Tree::new(driver),
+        limit: config.deadline(),
+        config: Arc::new(config),
+    }
+}
+
+/// The host of the backends of one registry.
+struct NodeHost {
+    registry: Label,
+    node: Node,
+    /// Outlives backend switches, and so preserves the subscriptions.
+    hub: Arc<Hub>,
+}
+
+impl NodeHost {
+    const fn new(registry: Label, node: Node, hub: Arc<Hub>) -> Self {
+        Self {
+            registry,
+            node,
+            hub,
+        }
+    }
+}
+
+impl Host for NodeHost {
+    fn registry(&self) -> &Label {
+        &self.registry
+    }
+
+    fn node(&self) -> NodeId {
+        self.node.runtime().node()
+    }
+
+    fn incarnation(&self) -> Incarnation {
+        self.node.runtime().incarnation()
+    }
+
+    fn admits(&self, process: ProcessId) -> bool {
+        self.node.is_well(process)
+    }
+
+    fn lives(&self, process: ProcessId) -> bool {
+        self.node.is_alive(process)
+    }
+
+    fn changed(&self, changes: &[Change]) {
+        let is_heard = self.node.runtime().is_observed() || crate::telemetry::is_heard_in_detail();
+        if is_heard {
+            for change in changes {
+                self.announce(change.fact(&self.registry));
+            }
+        }
+        self.hub.changed(changes);
+    }
+
+    fn announce(&self, event: RegistryEvent) {
+        // The last handle may be dropped after the node has stopped. Closing the scopes
+        // then must not emit events for that node.
+        if !self.node.has_stopped() {
+            self.node.announce(&Event::Registry(event));
+        }
+    }
+
+    fn exit(&self, process: ProcessId, reason: &ExitReason) {
+        self.node.exit(process, reason);
+    }
+}

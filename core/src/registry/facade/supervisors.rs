@@ -1,0 +1,221 @@
+//! The supervision tree of a registry: the backend's driver and the health monitor.
+
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use super::monitor;
+use super::registry::Registry;
+use crate::event::SupervisionEvent;
+use crate::process::{Context, ExitReason, Node};
+use crate::supervision::{
+    ChildSpec, Listener, RestartGroupError, StartChildError, Strategy, SupervisorRef,
+    SupervisorSpec,
+};
+
+/// The IDs of the driver supervisors. One supervises the active backend's driver. The other
+/// is created when a new backend needs its driver before activation; from then on the two
+/// alternate.
+const GROUPS: [&str; 2] = ["driver", "second driver"];
+
+struct Parts {
+    /// The driver of the active backend.
+    driver: Option<ChildSpec>,
+    /// The index in [`GROUPS`] of the active driver's supervisor.
+    group: usize,
+    /// The driver of a backend that is about to become active.
+    next: Option<ChildSpec>,
+    /// The currently running top supervisor.
+    top: Option<SupervisorRef>,
+    /// The driver supervisors, by group.
+    above: [Option<SupervisorRef>; 2],
+}
+
+/// The child specs and supervisors of a registry.
+pub(super) struct Tree(Mutex<Parts>);
+
+impl Tree {
+    pub(super) fn new(driver: Option<ChildSpec>) -> Arc<Self> {
+        Arc::new(Self(Mutex::new(Parts {
+            driver,
+            group: 0,
+            next: None,
+            top: None,
+            above: [None, None],
+        })))
+    }
+
+    /// Returns `true` if the top supervisor is running.
+    pub(super) fn is_running(&self, node: &Node) -> bool {
+        let parts = self.lock();
+        let top = parts.top.as_ref();
+        top.is_some_and(|top| node.is_alive(top.id()))
+    }
+
+    /// Sets the driver for the next start. Returns `true` if a restart is needed to apply
+    /// it.
+    pub(super) fn set_driver(&self, driver: Option<ChildSpec>) -> bool {
+        let mut parts = self.lock();
+        let needed = driver.is_some() || parts.driver.is_some();
+        parts.driver = driver;
+        needed
+    }
+
+    /// Stops the previous driver, if any, and starts the configured one.
+    pub(super) async fn restart_driver(&self, limit: Duration) -> Result<(), RestartGroupError> {
+        let (top, group) = {
+            let parts = self.lock();
+            (parts.top.clone(), GROUPS[parts.group])
+        };
+        match top {
+            Some(top) => top.with_limit(limit).restart_group(group).await,
+            None => Ok(()),
+        }
+    }
+
+    /// Like [`restart_driver`](Self::restart_driver), but does not wait: sends an exit
+    /// signal to the driver's supervisor, which is then restarted.
+    pub(super) fn ask_to_restart_driver(&self, node: &Node) {
+        let above = {
+            let parts = self.lock();
+            parts.above[parts.group].clone()
+        };
+        if let Some(above) = above {
+            node.exit(above.id(), &ExitReason::SHUTDOWN);
+        }
+    }
+
+    /// Records that the backend whose driver was started alongside the previous one is
+    /// active.
+    pub(super) fn next_is_active(&self) {
+        let mut parts = self.lock();
+        parts.driver = parts.next.take();
+        parts.group = 1 - parts.group;
+    }
+
+    /// Stops the inactive backend's driver, if any. On timeout, the next switch finishes
+    /// the job; the backend is retired, so its driver is idle until then.
+    ///
+    /// # Cancel safety
+    ///
+    /// Cancellation has the same effect as a timeout.
+    pub(super) async fn stop_other_driver(&self, limit: Duration) {
+        let (top, other) = {
+            let mut parts = self.lock();
+            parts.next = None;
+            (parts.top.clone(), GROUPS[1 - parts.group])
+        };
+        if let Some(top) = top.map(|top| top.with_limit(limit))
+            && top.terminate_child(other).await.is_ok()
+        {
+            // The child is not restarted even if the deletion fails.
+            drop(top.delete_child(other).await);
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, Parts> {
+        // Nothing that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}
+
+impl Parts {
+    /// Returns the driver that runs in a group.
+    fn driver_of(&self, group: usize) -> Option<ChildSpec> {
+        let driver = match group == self.group {
+            true => &self.driver,
+            false => &self.next,
+        };
+        driver.clone()
+    }
+}
+
+/// See [`Registry::child_spec`].
+pub(super) fn child_spec(registry: Registry) -> ChildSpec {
+    let name = registry.name().clone();
+    ChildSpec::supervisor_with(name, move || supervisor_spec(&registry).into())
+}
+
+/// Returns the spec of the top supervisor with its current children.
+pub(super) fn supervisor_spec(registry: &Registry) -> SupervisorSpec {
+    let spec = SupervisorSpec::new(Strategy::OneForOne)
+        .intensity(5, Duration::from_secs(10))
+        .listener(Arc::new(Top(registry.tree.clone())))
+        .child(above_driver(registry, 0));
+    let monitor = registry.config.monitor.clone();
+    let monitor = monitor.map(|monitor| {
+        let registry = registry.clone();
+        ChildSpec::worker("monitor", move |context| {
+            monitor::run(context, registry.clone(), monitor.clone())
+        })
+    });
+    monitor.into_iter().fold(spec, SupervisorSpec::child)
+}
+
+/// Returns the spec of a driver's supervisor.
+fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
+    // This clone keeps the registry alive after all other handles are dropped.
+    let registry = registry.clone();
+    ChildSpec::supervisor_with(GROUPS[group], move || {
+        // Capture the whole registry, not just the field in use.
+        let registry = &registry;
+        let driver = registry.tree.lock().driver_of(group);
+        let spec = SupervisorSpec::new(Strategy::OneForOne)
+            .intensity(5, Duration::from_secs(10))
+            .listener(Arc::new(AboveDriver(registry.tree.clone(), group)));
+        driver.into_iter().fold(spec, SupervisorSpec::child).into()
+    })
+}
+
+/// Starts the driver of a backend that is about to become active, alongside the active
+/// driver.
+///
+/// # Cancel safety
+///
+/// Dropping the future may leave it running until the next
+/// [`stop_other_driver`](Tree::stop_other_driver).
+pub(super) async fn start_next_driver(
+    registry: &Registry,
+    driver: ChildSpec,
+    limit: Duration,
+) -> Result<(), StartChildError> {
+    let tree = &registry.tree;
+    tree.stop_other_driver(limit).await;
+    let (top, other) = {
+        let mut parts = tree.lock();
+        parts.next = Some(driver);
+        (parts.top.clone(), 1 - parts.group)
+    };
+    match top.map(|top| top.with_limit(limit)) {
+        Some(top) => {
+            let started = top.start_child(above_driver(registry, other)).await;
+            started.map(drop)
+        }
+        None => Ok(()),
+    }
+}
+
+/// A listener that records the handle of the top supervisor.
+struct Top(Arc<Tree>);
+
+impl Listener for Top {
+    fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
+        let mut parts = self.0.lock();
+        parts.top = Some(supervisor.clone());
+        // It starts with one group, which runs the active backend's driver.
+        parts.group = 0;
+        parts.next = None;
+    }
+
+    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+}
+
+/// A listener that records the handle of a driver's supervisor.
+struct AboveDriver(Arc<Tree>, usize);
+
+impl Listener for AboveDriver {
+    fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
+        self.0.lock().above[self.1] = Some(supervisor.clone());
+    }
+
+    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+}

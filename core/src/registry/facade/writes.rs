@@ -1,0 +1,306 @@
+//! Mutating operations. None is `async` or generic over the runtime, so that dependent
+//! crates do not recompile them.
+
+use std::time::Duration;
+
+use super::metrics::Operation;
+use super::shared::{Admitted, Shared};
+use crate::label::Label;
+use crate::process::ProcessId;
+use crate::registry::backend::{Answer, Backend};
+use crate::registry::data::{
+    Entry, Key, Keys, Metadata, MetadataUpdate, Query, Registered, Registration, RegistryError,
+    Removal, Update, Updated, Value, check_scope,
+};
+use crate::runtime::{BoxFuture, Clock, timeout};
+
+/// Maximum number of registrations in one batch.
+pub(super) const ROWS_MAX: usize = 65_536;
+
+/// An error from a batch registration, which applies either all of its rows or none.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum RegisterAllError {
+    /// The first row that could not be registered. The batch had no effect. Whether a retry
+    /// can succeed depends on the cause.
+    #[error("batch rejected: entry {row} ({key}) could not be registered")]
+    Row {
+        /// The zero-based index of the row.
+        row: usize,
+        /// The row's key.
+        key: Key,
+        /// The cause.
+        #[source]
+        error: RegistryError,
+    },
+    /// The batch was rejected as a whole, or timed out.
+    #[error(transparent)]
+    Whole(RegistryError),
+}
+
+impl From<RegistryError> for RegisterAllError {
+    fn from(error: RegistryError) -> Self {
+        Self::Whole(error)
+    }
+}
+
+impl AsRef<RegistryError> for RegisterAllError {
+    fn as_ref(&self) -> &RegistryError {
+        match self {
+            Self::Row { error, .. } | Self::Whole(error) => error,
+        }
+    }
+}
+
+impl AsRef<Self> for RegistryError {
+    fn as_ref(&self) -> &Self {
+        self
+    }
+}
+
+/// The state of a submitted change.
+pub(super) enum Progress<'a, T> {
+    /// Completed immediately, without an allocation, as with local backends.
+    Done(T),
+    /// Waiting for the gate or the backend.
+    Waiting(BoxFuture<'a, T>),
+}
+
+impl<T> Progress<'_, T> {
+    pub(super) async fn finished(self) -> T {
+        match self {
+            Self::Done(result) => result,
+            Self::Waiting(rest) => rest.await,
+        }
+    }
+}
+
+impl<T, E> Progress<'_, Result<T, E>> {
+    const fn refused(error: E) -> Self {
+        Self::Done(Err(error))
+    }
+}
+
+/// Each method takes the timeout of the calling handle.
+impl Shared {
+    pub(super) fn open_scope(
+        &self,
+        scope: Label,
+        keys: Keys,
+        limit: Duration,
+    ) -> Progress<'_, Result<(), RegistryError>> {
+        if let Err(error) = check_scope(&scope) {
+            return Progress::refused(error);
+        }
+        self.change(Operation::OpenScope, limit, move |backend| {
+            backend.open_scope(&scope, keys)
+        })
+    }
+
+    pub(super) fn close_scope(
+        &self,
+        scope: Label,
+        limit: Duration,
+    ) -> Progress<'_, Result<usize, RegistryError>> {
+        self.change(Operation::CloseScope, limit, move |backend| {
+            backend.close_scope(&scope)
+        })
+    }
+
+    pub(super) fn register(
+        &self,
+        wanted: Registration,
+        limit: Duration,
+    ) -> Progress<'_, Result<Registered, RegistryError>> {
+        if let Err(error) = check(&wanted) {
+            return Progress::refused(error);
+        }
+        self.change(Operation::Register, limit, |backend| {
+            backend.register(wanted)
+        })
+    }
+
+    pub(super) fn register_all(
+        &self,
+        wanted: Vec<Registration>,
+        limit: Duration,
+    ) -> Progress<'_, Result<Vec<Registered>, RegisterAllError>> {
+        if wanted.len() > ROWS_MAX {
+            let what = "the number of rows".into();
+            let limit = ROWS_MAX;
+            let error = RegistryError::LimitReached { what, limit };
+            return Progress::refused(error.into());
+        }
+        let wrong = |(row, wanted): (usize, &Registration)| {
+            let error = check(wanted).err()?;
+            let key = wanted.key.clone();
+            Some(RegisterAllError::Row { row, key, error })
+        };
+        if let Some(error) = wanted.iter().enumerate().find_map(wrong) {
+            return Progress::refused(error);
+        }
+        let keys: Vec<Key> = wanted.iter().map(|wanted| wanted.key.clone()).collect();
+        self.change(Operation::RegisterAll, limit, move |backend| {
+            backend.register_all(wanted).map(move |answer| {
+                answer.map_err(|(row, error)| match keys.get(row) {
+                    Some(key) => RegisterAllError::Row {
+                        row,
+                        key: key.clone(),
+                        error,
+                    },
+                    None => RegisterAllError::Whole(error),
+                })
+            })
+        })
+    }
+
+    pub(super) fn unregister(
+        &self,
+        removal: Removal,
+        limit: Duration,
+    ) -> Progress<'_, Result<Entry, RegistryError>> {
+        if let Err(error) = removal.key.check() {
+            return Progress::refused(error);
+        }
+        self.change(Operation::Unregister, limit, |backend| {
+            backend.unregister(removal)
+        })
+    }
+
+    pub(super) fn unregister_matching<'a>(
+        &'a self,
+        scope: Label,
+        query: &'a Query,
+        owner: ProcessId,
+        limit: Duration,
+    ) -> Progress<'a, Result<Vec<Entry>, RegistryError>> {
+        if let Err(error) = query.check() {
+            return Progress::refused(error);
+        }
+        if query.most().is_some() {
+            let why = "a query for removal must not have a limit".into();
+            return Progress::refused(RegistryError::InvalidQuery { why });
+        }
+        self.change(Operation::UnregisterMatching, limit, move |backend| {
+            backend.unregister_matching(&scope, query, owner)
+        })
+    }
+
+    pub(super) fn update(
+        &self,
+        update: Update,
+        limit: Duration,
+    ) -> Progress<'_, Result<Updated, RegistryError>> {
+        let checked = update.key.check().and_then(|()| match &update.revision {
+            MetadataUpdate::Replace(metadata) | MetadataUpdate::CompareAndSet(_, metadata) => {
+                metadata.check()
+            }
+            // The backend validates the function's result.
+            MetadataUpdate::With(_) => Ok(()),
+        });
+        if let Err(error) = checked {
+            return Progress::refused(error);
+        }
+        self.change(Operation::Update, limit, |backend| backend.update(update))
+    }
+
+    pub(super) fn put_meta(
+        &self,
+        field: Label,
+        value: Value,
+        limit: Duration,
+    ) -> Progress<'_, Result<Option<Value>, RegistryError>> {
+        let checked = Metadata::new().with(field.clone(), value.clone()).check();
+        if let Err(error) = checked {
+            return Progress::refused(error);
+        }
+        self.change(Operation::PutMeta, limit, |backend| {
+            backend.put_meta(field, value)
+        })
+    }
+
+    pub(super) fn delete_meta<'a>(
+        &'a self,
+        field: &'a str,
+        limit: Duration,
+    ) -> Progress<'a, Result<Option<Value>, RegistryError>> {
+        self.change(Operation::DeleteMeta, limit, move |backend| {
+            backend.delete_meta(field)
+        })
+    }
+
+    pub(super) fn drain(&self, limit: Duration) -> Progress<'_, Result<usize, RegistryError>> {
+        self.change(Operation::HandOver, limit, |backend| backend.hand_over())
+    }
+
+    /// Executes one change and records its metrics.
+    fn change<'a, T, E, C>(
+        &'a self,
+        operation: Operation,
+        limit: Duration,
+        change: C,
+    ) -> Progress<'a, Result<T, E>>
+    where
+        T: Send + Unpin + 'a,
+        E: From<RegistryError> + AsRef<RegistryError> + Send + Unpin + 'a,
+        C: FnOnce(&dyn Backend) -> Answer<Result<T, E>> + Send + 'a,
+    {
+        let meters = self.meters();
+        let begun = meters.times(operation).then(|| self.clock().now());
+        match self.admit(change) {
+            Ok(Admitted::Now(result)) => {
+                if let Some(begun) = begun {
+                    meters.took(operation, self.clock().now().since(begun));
+                }
+                meters.ended(operation, result.as_ref().err().map(AsRef::as_ref));
+                Progress::Done(result)
+            }
+            waiting => Progress::Waiting(Box::pin(async move {
+                let result = self.finish(operation, limit, waiting).await;
+                meters.ended(operation, result.as_ref().err().map(AsRef::as_ref));
+                result
+            })),
+        }
+    }
+
+    /// Completes a change that must wait for the gate or for its result.
+    async fn finish<T, E, C>(
+        &self,
+        operation: Operation,
+        limit: Duration,
+        admitted: Result<Admitted<'_, Result<T, E>>, C>,
+    ) -> Result<T, E>
+    where
+        T: Unpin,
+        E: From<RegistryError> + Unpin,
+        C: FnOnce(&dyn Backend) -> Answer<Result<T, E>>,
+    {
+        let clock = self.clock();
+        let begun = clock.now();
+        let work = async {
+            let mut admitted = admitted;
+            loop {
+                match admitted {
+                    Ok(Admitted::Now(result)) => return result,
+                    Ok(Admitted::Later(answer, underway)) => {
+                        let result = answer.await;
+                        drop(underway);
+                        return result;
+                    }
+                    Err(change) => {
+                        self.opened().await;
+                        admitted = self.admit(change);
+                    }
+                }
+            }
+        };
+        let result = timeout(clock, limit, work).await;
+        self.meters().took(operation, clock.now().since(begun));
+        result.unwrap_or_else(|_| Err(RegistryError::DeadlineExceeded { limit }.into()))
+    }
+}
+
+fn check(wanted: &Registration) -> Result<(), RegistryError> {
+    wanted.key.check()?;
+    wanted.metadata.check()
+}

@@ -1,0 +1,662 @@
+//! The state and mutations of the local backends.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU64, AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use arc_swap::ArcSwap;
+
+use super::holders::Holders;
+use super::options::LocalOptions;
+use crate::event::RegistryEvent;
+use crate::label::Label;
+use crate::process::ProcessId;
+use crate::registry::backend::{PartitionStats, SharedHost};
+use crate::registry::data::{
+    Cause, Change, Entry, EntryParts, Key, Keys, Query, Registered, Registration, RegistryError,
+    Removal, Update, Updated, Value, revised,
+};
+use crate::registry::tables::{
+    Batch, Candidates, KeyHash, KeyMap, NameClaim, Names, Probe, Rules, Table, already_registered,
+    keys,
+};
+use crate::runtime::Entropy;
+
+/// A backend that keeps the registrations of local processes in memory.
+///
+/// Single-name reads are lock-free. A change holds the writer lock of the name's partition.
+/// Operations on several partitions acquire the locks in index order and so see a
+/// consistent state. A query holds them only to clone the roots of persistent trees, which
+/// it scans after unlocking.
+pub struct Local {
+    pub(super) kind: &'static str,
+    pub(super) host: SharedHost,
+    pub(super) options: LocalOptions,
+    rules: Rules,
+    /// The readers' map, shared by all partitions.
+    pub(super) names: Names,
+    /// The key kind of each scope, keyed by the scope and an empty name.
+    pub(super) scopes: KeyMap<Keys, ()>,
+    pub(super) partitions: Box<[Partition]>,
+    pub(super) holders: Holders,
+    /// Number of registrations in all partitions, including reserved capacity.
+    pub(super) entries: AtomicUsize,
+    pub(super) revision: AtomicU64,
+    pub(super) fields: Fields,
+    pub(super) retired: AtomicBool,
+}
+
+impl Local {
+    /// Maximum number of partitions.
+    pub const PARTITIONS_MAX: usize = 64;
+
+    /// Creates the `memory` backend: one table with one writer lock.
+    pub fn memory<E: Entropy>(host: SharedHost, entropy: &E, options: LocalOptions) -> Self {
+        Self::new("memory", host, entropy, options, 1)
+    }
+
+    /// Creates the `partitioned` backend. `partitions` is clamped between 1 and
+    /// [`PARTITIONS_MAX`](Self::PARTITIONS_MAX), and each has its own writer lock. Keys are
+    /// assigned to partitions by hash.
+    pub fn partitioned<E: Entropy>(
+        host: SharedHost,
+        entropy: &E,
+        options: LocalOptions,
+        partitions: usize,
+    ) -> Self {
+        let partitions = partitions.clamp(1, Self::PARTITIONS_MAX);
+        Self::new("partitioned", host, entropy, options, partitions)
+    }
+
+    fn new<E: Entropy>(
+        kind: &'static str,
+        host: SharedHost,
+        entropy: &E,
+        options: LocalOptions,
+        partitions: usize,
+    ) -> Self {
+        let stream = format!("registry {} {kind}", host.registry());
+        let hash = KeyHash::new(entropy, &stream);
+        let names = Names::new(hash.clone());
+        let indexed: Arc<[Label]> = options.indexed.iter().cloned().collect();
+        let partition = |_| Partition::new(names.clone(), indexed.clone());
+        Self {
+            kind,
+            rules: Rules::new(&*host, options.owner_only),
+            host,
+            options,
+            scopes: KeyMap::new(hash),
+            partitions: (0..partitions).map(partition).collect(),
+            holders: Holders::new(partitions),
+            names,
+            entries: AtomicUsize::new(0),
+            revision: AtomicU64::new(0),
+            fields: Fields::default(),
+            retired: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the hashed lookup key for a name.
+    #[inline(always)]
+    pub(super) fn probe<'a>(&self, scope: &'a str, name: &'a str) -> Probe<'a> {
+        self.names.map().probe(scope, name)
+    }
+
+    /// Returns the partition index for a hash.
+    pub(super) fn number(&self, hash: u64) -> usize {
+        // Use the high bits, because the map uses the low bits.
+        (((hash >> 32) * self.partitions.len() as u64) >> 32) as usize
+    }
+
+    /// Returns the partition for a hash.
+    pub(super) fn partition(&self, hash: u64) -> &Partition {
+        &self.partitions[self.number(hash)]
+    }
+
+    /// Returns the partition index for a key.
+    pub(super) fn number_of(&self, key: &Key) -> usize {
+        self.number(self.probe(&key.scope, &key.name).hash)
+    }
+
+    /// Returns the partition for a key.
+    pub(super) fn partition_of(&self, key: &Key) -> &Partition {
+        &self.partitions[self.number_of(key)]
+    }
+
+    /// Locks all partitions in index order.
+    pub(super) fn lock_all(&self) -> Vec<MutexGuard<'_, State>> {
+        self.partitions.iter().map(Partition::lock).collect()
+    }
+
+    /// Returns the key kind of a scope without locking.
+    pub(super) fn scope(&self, scope: &str) -> Option<Keys> {
+        self.scopes.first(self.probe(scope, ""))
+    }
+
+    /// Allocates the next revision.
+    pub(super) fn next_revision(&self) -> u64 {
+        self.revision.fetch_add(1, Ordering::Relaxed) + 1
+    }
+
+    /// Reserves capacity for `rows` registrations, which must then be inserted.
+    pub(super) fn reserve(&self, rows: usize) -> Result<(), RegistryError> {
+        let limit = self.options.entries_max;
+        let reserved = self
+            .entries
+            .fetch_update(Ordering::Relaxed, Ordering::Relaxed, |entries| {
+                entries.checked_add(rows).filter(|all| *all <= limit)
+            });
+        match reserved {
+            Ok(_) => Ok(()),
+            Err(_) => Err(RegistryError::LimitReached {
+                what: self.host.registry().clone(),
+                limit,
+            }),
+        }
+    }
+
+    /// Fails if another backend has taken over.
+    pub(super) fn serves(&self) -> Result<(), RegistryError> {
+        if self.retired.load(Ordering::Acquire) {
+            let why = "another backend has taken over, and nothing was changed";
+            return Err(RegistryError::Unavailable { why: why.into() });
+        }
+        Ok(())
+    }
+}
+
+/// The result of applying a valid registration.
+enum Settled {
+    /// The registration is new, or its metadata changed.
+    Changed(Change),
+    /// There is no observable change.
+    Same(Entry),
+}
+
+impl Settled {
+    fn change(&self) -> &[Change] {
+        match self {
+            Self::Changed(change) => std::slice::from_ref(change),
+            Self::Same(_) => &[],
+        }
+    }
+
+    fn registered(self) -> Registered {
+        let fresh = matches!(self, Self::Changed(Change::Registered(_)));
+        let entry = match self {
+            Self::Changed(change) => change.into_entry(),
+            Self::Same(entry) => entry,
+        };
+        Registered { entry, fresh }
+    }
+}
+
+/// Mutations. All fail once another backend has replaced this one.
+impl Local {
+    pub(super) fn open(&self, scope: &Label, keys: Keys) -> Result<(), RegistryError> {
+        let mut states = self.lock_all();
+        self.serves()?;
+        if let Some(known) = states[0].table.scope(scope) {
+            return match known.keys {
+                same if same == keys => Ok(()),
+                other => Err(RegistryError::ScopeExists {
+                    scope: scope.clone(),
+                    keys: other,
+                }),
+            };
+        }
+        if states[0].table.scopes.len() >= self.options.scopes_max {
+            return Err(RegistryError::LimitReached {
+                what: "the number of scopes".into(),
+                limit: self.options.scopes_max,
+            });
+        }
+        self.open_locked(&mut states, scope, keys);
+        self.host.announce(RegistryEvent::ScopeOpened {
+            registry: self.host.registry().clone(),
+            scope: scope.clone(),
+            keys,
+        });
+        Ok(())
+    }
+
+    pub(super) fn open_locked(
+        &self,
+        states: &mut [MutexGuard<'_, State>],
+        scope: &Label,
+        keys: Keys,
+    ) {
+        for state in states {
+            state.table.open_scope(scope, keys);
+        }
+        let key = Key::new(scope, "");
+        self.scopes.put(self.probe(scope, "").hash, &key, keys, ());
+    }
+
+    pub(super) fn close(&self, scope: &Label) -> Result<usize, RegistryError> {
+        let mut changes = Vec::new();
+        let mut states = self.lock_all();
+        self.serves()?;
+        keys(&states[0].table, scope)?;
+        let mut gone = Vec::new();
+        for state in &mut states {
+            let closed = state.table.close_scope(scope);
+            state.removed += closed.len() as u64;
+            gone.extend(closed);
+        }
+        self.scopes
+            .remove(self.probe(scope, "").hash, &Key::new(scope, ""));
+        sort(&mut gone);
+        let count = gone.len();
+        self.entries.fetch_sub(count, Ordering::Relaxed);
+        self.tell_gone(&mut changes, gone, &Cause::ScopeClosed);
+        self.host.announce(RegistryEvent::ScopeClosed {
+            registry: self.host.registry().clone(),
+            scope: scope.clone(),
+        });
+        // User-supplied values are dropped after the locks are released.
+        drop(states);
+        Ok(count)
+    }
+
+    pub(super) fn register_one(&self, wanted: &Registration) -> Result<Registered, RegistryError> {
+        let number = self.number_of(&wanted.key);
+        let mut state = self.partitions[number].lock();
+        self.serves()?;
+        keys(&state.table, &wanted.key.scope)?;
+        self.may_register(&state, number, wanted)?;
+        let own = match own(&state.table, wanted) {
+            Ok(own) => own,
+            Err(error) => return Err(self.refused(&mut state, wanted, error)),
+        };
+        if own.is_none() {
+            self.reserve(1)?;
+        }
+        let settled = self.settle(&mut state, wanted, own.as_ref());
+        self.tell(settled.change());
+        // User-supplied values, such as the old handle, are dropped after the lock is
+        // released.
+        drop(state);
+        Ok(settled.registered())
+    }
+
+    pub(super) fn register_many(
+        &self,
+        wanted: &[Registration],
+    ) -> Result<Vec<Registered>, (usize, RegistryError)> {
+        let numbers = wanted.iter().map(|wanted| self.number_of(&wanted.key));
+        let numbers: Vec<usize> = numbers.collect();
+        let mut sorted = numbers.clone();
+        sorted.sort_unstable();
+        sorted.dedup();
+        let (mut before, mut changes) = (Vec::with_capacity(wanted.len()), Vec::new());
+        let lock = |number: usize| (number, self.partitions[number].lock());
+        let mut states: BTreeMap<usize, _> = sorted.into_iter().map(lock).collect();
+        self.serves().map_err(|error| (0, error))?;
+        let mut fresh = 0;
+        let mut batch = Batch::default();
+        for (row, (wanted, number)) in wanted.iter().zip(&numbers).enumerate() {
+            let state = states.get_mut(number).expect("every partition is locked");
+            match self.may_join_batch(state, *number, wanted, &mut batch) {
+                Ok(one) => fresh += usize::from(one),
+                Err(error) => {
+                    self.entries.fetch_sub(fresh, Ordering::Relaxed);
+                    return Err((row, self.refused(state, wanted, error)));
+                }
+            }
+        }
+        let mut registered = Vec::with_capacity(wanted.len());
+        for (wanted, number) in wanted.iter().zip(&numbers) {
+            let state = states.get_mut(number).expect("every partition is locked");
+            let own = own(&state.table, wanted);
+            let own = own.expect("the batch was checked under the same locks");
+            let settled = self.settle(state, wanted, own.as_ref());
+            changes.extend_from_slice(settled.change());
+            registered.push(settled.registered());
+            // User-supplied values are dropped after the locks are released.
+            before.push(own);
+        }
+        self.tell(&changes);
+        drop(states);
+        Ok(registered)
+    }
+
+    /// Checks that the caller may register the process, and records partition `number` for
+    /// cleanup when the process exits.
+    fn may_register(
+        &self,
+        state: &State,
+        number: usize,
+        wanted: &Registration,
+    ) -> Result<(), RegistryError> {
+        self.holders.note(wanted.process, number);
+        let may = self
+            .rules
+            .may_register(wanted, |process| self.host.admits(process));
+        if may.is_err() && !state.table.holdings.has(wanted.process) {
+            self.holders.forget(wanted.process, number);
+        }
+        may
+    }
+
+    /// Checks a batch row against the preceding rows. Returns `true`, and reserves
+    /// capacity, if it is a new registration.
+    fn may_join_batch<'a>(
+        &self,
+        state: &State,
+        number: usize,
+        wanted: &'a Registration,
+        batch: &mut Batch<'a>,
+    ) -> Result<bool, RegistryError> {
+        let table = &state.table;
+        let keys = keys(table, &wanted.key.scope)?;
+        self.may_register(state, number, wanted)?;
+        let holder = || table.holder(table.probe(&wanted.key));
+        match batch.claim(wanted, keys, holder) {
+            NameClaim::New => self.reserve(1).map(|()| true),
+            NameClaim::Own => Ok(false),
+            NameClaim::Held(holder) | NameClaim::Excluded(holder) => {
+                Err(already_registered(&wanted.key, holder))
+            }
+        }
+    }
+
+    /// Stores a validated registration whose capacity is reserved. `own` is the process's
+    /// existing registration of the same unique name.
+    fn settle(&self, state: &mut State, wanted: &Registration, own: Option<&Entry>) -> Settled {
+        let priority = own.map_or(wanted.priority, |own| own.priority);
+        let entry = |revision| {
+            let scope = state.table.scope(&wanted.key.scope);
+            // All keys of a scope share one allocation of its name.
+            let scope = scope.map_or(&wanted.key.scope, |scope| &scope.label);
+            Entry::from(EntryParts {
+                key: Key::new(scope, &wanted.key.name),
+                process: wanted.process,
+                metadata: wanted.metadata.clone(),
+                revision,
+                priority,
+                handle: wanted.handle.clone(),
+            })
+        };
+        match own {
+            None => {
+                let entry = entry(self.next_revision());
+                state.table.add(&entry);
+                state.registered += 1;
+                Settled::Changed(Change::Registered(entry))
+            }
+            Some(own) => {
+                let changed = own.metadata != wanted.metadata;
+                let revision = if changed {
+                    self.next_revision()
+                } else {
+                    own.revision
+                };
+                let entry = entry(revision);
+                state.table.replace(own, &entry);
+                if !changed {
+                    return Settled::Same(entry);
+                }
+                let before = own.metadata.clone();
+                Settled::Changed(Change::Updated { entry, before })
+            }
+        }
+    }
+
+    /// Counts a rejection and emits its event if another process holds the name. A conflict
+    /// between rows of one batch has no existing holder and is not counted.
+    fn refused(
+        &self,
+        state: &mut State,
+        wanted: &Registration,
+        error: RegistryError,
+    ) -> RegistryError {
+        if let RegistryError::AlreadyRegistered { key, holder } = &error
+            && own(&state.table, wanted).is_err()
+        {
+            state.refused += 1;
+            self.host.announce(RegistryEvent::NameRefused {
+                registry: self.host.registry().clone(),
+                key: key.clone(),
+                process: wanted.process,
+                holder: *holder,
+            });
+        }
+        error
+    }
+
+    pub(super) fn unregister_one(&self, removal: &Removal) -> Result<Entry, RegistryError> {
+        let mut state = self.partition_of(&removal.key).lock();
+        self.serves()?;
+        let table = &state.table;
+        let keys = keys(table, &removal.key.scope)?;
+        let probe = || table.probe(&removal.key);
+        let named = || table.entry(probe());
+        let joined = |process| table.membership(probe(), process);
+        let entry = self.rules.removed(keys, removal, named, joined)?;
+        self.remove(&mut state, &entry);
+        let cause = Cause::Unregistered;
+        let change = Change::Unregistered { entry, cause };
+        self.host.changed(std::slice::from_ref(&change));
+        drop(state);
+        Ok(change.into_entry())
+    }
+
+    pub(super) fn unregister_query(
+        &self,
+        scope: &Label,
+        query: &Query,
+        owner: ProcessId,
+    ) -> Result<Vec<Entry>, RegistryError> {
+        let mut changes = Vec::new();
+        let mut states = self.lock_all();
+        self.serves()?;
+        keys(&states[0].table, scope)?;
+        if query.holder().is_some_and(|holder| holder != owner) {
+            return Ok(Vec::new());
+        }
+        let query = query.clone().held_by(owner);
+        let gone = candidates(&states, scope, &query).select(scope, &query);
+        for entry in &gone {
+            let number = self.number_of(&entry.key);
+            self.remove(&mut states[number], entry);
+        }
+        self.tell_gone(&mut changes, gone.clone(), &Cause::Unregistered);
+        drop(states);
+        Ok(gone)
+    }
+
+    pub(super) fn update_one(&self, update: Update) -> Result<Updated, RegistryError> {
+        let mut state = self.partition_of(&update.key).lock();
+        self.serves()?;
+        let table = &state.table;
+        let keys = keys(table, &update.key.scope)?;
+        let named = || table.entry(table.probe(&update.key));
+        let before = self.rules.updated(keys, &update, named)?;
+        let metadata = revised(&update.key, update.revision, &before.metadata)?;
+        if metadata == before.metadata {
+            let updated = Updated {
+                entry: before,
+                before: metadata,
+            };
+            return Ok(updated);
+        }
+        let entry = Entry::from(EntryParts {
+            metadata,
+            revision: self.next_revision(),
+            ..(*before).clone()
+        });
+        state.table.replace(&before, &entry);
+        let change = Change::Updated {
+            entry: entry.clone(),
+            before: before.metadata.clone(),
+        };
+        self.host.changed(std::slice::from_ref(&change));
+        drop(state);
+        Ok(Updated {
+            entry,
+            before: before.metadata.clone(),
+        })
+    }
+
+    pub(super) fn remove_process(&self, process: ProcessId) {
+        for number in self.holders.of(process) {
+            let mut changes = Vec::new();
+            let mut state = self.partitions[number].lock();
+            if self.serves().is_err() {
+                return;
+            }
+            let gone = state.table.remove_process(process);
+            self.holders.forget(process, number);
+            state.removed += gone.len() as u64;
+            self.entries.fetch_sub(gone.len(), Ordering::Relaxed);
+            self.tell_gone(&mut changes, gone, &Cause::Exited);
+            drop(state);
+        }
+    }
+
+    fn remove(&self, state: &mut State, entry: &Entry) {
+        state.table.remove_found(entry);
+        state.removed += 1;
+        self.entries.fetch_sub(1, Ordering::Relaxed);
+    }
+
+    /// Reports removed registrations as one batch, unless there are none.
+    fn tell_gone(&self, changes: &mut Vec<Change>, gone: Vec<Entry>, cause: &Cause) {
+        changes.extend(gone.into_iter().map(|entry| Change::Unregistered {
+            entry,
+            cause: cause.clone(),
+        }));
+        self.tell(changes);
+    }
+
+    fn tell(&self, changes: &[Change]) {
+        if !changes.is_empty() {
+            self.host.changed(changes);
+        }
+    }
+}
+
+impl fmt::Debug for Local {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("Local")
+            .field("kind", &self.kind)
+            .field("options", &self.options)
+            .field("partitions", &self.partitions.len())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Returns the process's existing registration of a unique name, or an error if another
+/// process holds it.
+fn own(table: &Table, wanted: &Registration) -> Result<Option<Entry>, RegistryError> {
+    let key = &wanted.key;
+    if keys(table, &key.scope)? == Keys::Duplicate {
+        return Ok(None);
+    }
+    match table.entry(table.probe(key)) {
+        Some(entry) if entry.process != wanted.process => {
+            Err(already_registered(key, entry.process))
+        }
+        own => Ok(own),
+    }
+}
+
+/// Returns the registrations in the locked partitions that may match a query.
+pub(super) fn candidates(
+    states: &[MutexGuard<'_, State>],
+    scope: &str,
+    query: &Query,
+) -> Candidates {
+    let tables = states.iter().map(|state| &state.table);
+    tables.map(|table| table.candidates(scope, query)).collect()
+}
+
+/// Sorts entries in result order: by name, process and revision.
+pub(super) fn sort(entries: &mut [Entry]) {
+    entries.sort_by(|one, other| {
+        let of = |entry: &Entry| (entry.process, entry.revision);
+        one.key
+            .name
+            .cmp(&other.key.name)
+            .then_with(|| of(one).cmp(&of(other)))
+    });
+}
+
+/// One table with its writer lock.
+pub(super) struct Partition(Mutex<State>);
+
+/// The state protected by a partition's lock.
+pub(super) struct State {
+    pub(super) table: Table,
+    /// Registrations that succeeded.
+    pub(super) registered: u64,
+    /// Registrations rejected because another process held the name.
+    pub(super) refused: u64,
+    /// Registrations that were removed.
+    pub(super) removed: u64,
+}
+
+impl Partition {
+    pub(super) fn new(names: Names, indexed: Arc<[Label]>) -> Self {
+        Self(Mutex::new(State {
+            table: Table::new(names, indexed),
+            registered: 0,
+            refused: 0,
+            removed: 0,
+        }))
+    }
+
+    /// Locks the partition. Poisoning is ignored here and reported in the backend's health.
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns `true` if a writer has panicked, possibly leaving a change partially
+    /// applied.
+    pub(super) fn is_poisoned(&self) -> bool {
+        self.0.is_poisoned()
+    }
+}
+
+impl State {
+    pub(super) fn stats(&self) -> PartitionStats {
+        PartitionStats {
+            entries: self.table.holdings.len(),
+            processes: self.table.holdings.processes(),
+            registered: self.registered,
+            refused: self.refused,
+            removed: self.removed,
+        }
+    }
+}
+
+/// A copy-on-write map of values with lock-free reads. The values are few and rarely
+/// change.
+#[derive(Default)]
+pub(super) struct Fields {
+    now: ArcSwap<BTreeMap<Label, Value>>,
+    writer: Mutex<()>,
+}
+
+impl Fields {
+    /// Returns the value of a field.
+    pub(super) fn get(&self, field: &str) -> Option<Value> {
+        self.now.load().get(field).cloned()
+    }
+
+    /// Returns a copy of all values.
+    pub(super) fn all(&self) -> BTreeMap<Label, Value> {
+        (**self.now.load()).clone()
+    }
+
+    /// Modifies the values with `act`. Writers are serialized.
+    pub(super) fn change<T>(&self, act: impl FnOnce(&mut BTreeMap<Label, Value>) -> T) -> T {
+        let _alone = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut all = self.all();
+        let answer = act(&mut all);
+        self.now.store(Arc::new(all));
+        answer
+    }
+}

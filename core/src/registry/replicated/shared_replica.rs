@@ -1,0 +1,468 @@
+//! The replicated backend and its locked replica, shared by callers and the driver.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use super::config::{ReplicatedConfig, ReplicatedConfigError};
+use super::driver;
+use super::effect::Effect;
+use super::error::{Dropped, ReplicationCounts};
+use super::feed::MemberFeed;
+use super::inspection::{self, PeerStats};
+use super::replica::Replica;
+use super::row::Origin;
+use super::wire::{self, Body, Packet, Seal};
+use crate::event::RegistryEvent;
+use crate::label::Label;
+use crate::membership::{Membership, MembershipConfig};
+use crate::process::{ExitReason, Node, ProcessId};
+use crate::registry::backend::{BackendSpec, SharedHost};
+use crate::registry::data::{Change, Entry};
+use crate::registry::tables::{Hidden, Readers, Revealing, Table};
+use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Runtime, Timestamp};
+use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
+
+/// Effects left to the driver, because they need the network or its process.
+#[derive(Debug, Default)]
+pub(super) struct Outbox {
+    pub(super) sends: Vec<(Vec<NodeId>, Vec<u8>)>,
+    pub(super) warnings: Vec<Label>,
+}
+
+impl Outbox {
+    pub(super) const fn is_empty(&self) -> bool {
+        self.sends.is_empty() && self.warnings.is_empty()
+    }
+}
+
+/// The registrations of a snapshot that is being applied, by revision: subscriptions are
+/// not notified yet.
+pub(super) struct Arriving {
+    node: NodeId,
+    entries: BTreeMap<u64, Entry>,
+}
+
+/// Values to drop and actions to run after the lock is released.
+#[derive(Default)]
+struct Spent<'a> {
+    /// Blocks readers until dropped.
+    revealing: Option<Revealing<'a>>,
+    batch: Vec<Change>,
+    changes: Vec<Change>,
+    entries: Vec<Entry>,
+    exits: Vec<(ProcessId, ExitReason)>,
+}
+
+pub(super) struct State {
+    pub(super) replica: Replica,
+    pub(super) table: Table,
+    pub(super) outbox: Outbox,
+    pub(super) dropped: Dropped,
+    /// Time of the driver's last activity.
+    pub(super) now: Timestamp,
+    pub(super) driven: bool,
+    arriving: Option<Arriving>,
+    driver: Option<Waker>,
+}
+
+pub(super) struct Shared {
+    pub(super) host: SharedHost,
+    pub(super) config: Arc<ReplicatedConfig>,
+    pub(super) readers: Readers,
+    pub(super) seal: Seal,
+    state: Mutex<State>,
+    /// Number of callers waiting for the lock.
+    waiting: AtomicUsize,
+}
+
+/// A backend that is replicated across the nodes of a cluster and available on every side
+/// of a network partition (AP). Cheap to clone; clones share the same state.
+///
+/// | situation | behavior |
+/// |---|---|
+/// | a name is registered | succeeds immediately if the name is free in this node's view |
+/// | visibility on other nodes | as soon as they receive the change |
+/// | two nodes register the same name | the same claim wins on every node; the loser's node unregisters it and, unless configured otherwise, sends it an exit signal |
+/// | a node is declared dead | its names are removed, and restored if that was a false positive |
+/// | scopes | a scope exists on every node while any member has it open; closing it on a node hides it there and removes that node's registrations in it |
+/// | registry-wide values | the last write wins, and outlives its writer |
+///
+/// Conflicts are decided by the [`Resolver`](super::Resolver) if there is one, then by
+/// higher priority, earlier [`Stamp`](super::Stamp) and lower process ID. All of these are
+/// fixed by the first registration; re-registering does not change the priority.
+///
+/// Only messages from cluster members are accepted and responded to.
+///
+/// Before convergence, a node's view reflects the changes received so far, and never has
+/// more than one holder of a unique name:
+///
+/// - A peer's changes arrive in batches. If a remote claim beats a local name and its
+///   process exits within the same batch, watchers see the name removed with
+///   [`Cause::Conflict`](crate::registry::Cause::Conflict) and registered again. The holder
+///   keeps the name throughout and is not notified; a name is released only with a
+///   [`ConflictLost`](crate::event::RegistryEvent::ConflictLost) event. Releasing it
+///   immediately would leave it without any holder.
+/// - All names of a joining node become visible at once. Applying many names takes time,
+///   during which local callers continue; registering one of those names can fail before it
+///   is visible. The names of a departed node are removed incrementally.
+/// - A third node receives the winner's exit from one node and the loser's release from
+///   another. If the exit arrives first, the loser is visible until the release arrives.
+///   This is unavoidable, because the loser might equally have kept the name.
+///
+/// Replication requires the [driver](Self::child_spec). Without it, the backend acts as a
+/// local registry and reports itself unhealthy. All state is in the backend, so a restarted
+/// driver resumes where it stopped.
+#[derive(Clone)]
+pub struct Replicated {
+    pub(super) shared: Arc<Shared>,
+}
+
+/// Creates a feed for each start of the driver.
+type Feeds = Arc<dyn Fn() -> Box<dyn MemberFeed> + Send + Sync>;
+
+impl Replicated {
+    /// Maximum message size in bytes, unless a single registration is larger.
+    const MESSAGE_LEN: usize = 60_000;
+
+    /// Creates the backend for one registry of a node. Nothing is replicated until its
+    /// driver is running.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReplicatedConfigError`] if `config` is invalid.
+    pub fn new<R: Runtime>(
+        host: SharedHost,
+        runtime: &R,
+        config: ReplicatedConfig,
+    ) -> Result<Self, ReplicatedConfigError> {
+        config.validate()?;
+        Ok(Self::valid(host, &AnyRuntime::new(runtime.clone()), config))
+    }
+
+    /// Like [`new`](Self::new), for a validated configuration.
+    pub(super) fn valid(host: SharedHost, runtime: &AnyRuntime, config: ReplicatedConfig) -> Self {
+        let config = Arc::new(config);
+        let me = Origin {
+            node: host.node(),
+            incarnation: host.incarnation(),
+            // Unique within an incarnation, because the clock is monotonic.
+            life: runtime.now().0,
+        };
+        let registry = host.registry().clone();
+        let seal = Seal::of(&registry);
+        let stream = format!("registry {registry} replicated");
+        let (readers, table) = Readers::new(runtime, &stream, &config.indexes);
+        let len_max = runtime.payload_len_max().min(Self::MESSAGE_LEN);
+        let room = len_max.saturating_sub(wire::PACKET_LEN);
+        let replica = Replica::new(me, registry, config.clone(), room);
+        let state = Mutex::new(State {
+            replica,
+            table,
+            outbox: Outbox::default(),
+            dropped: Dropped::default(),
+            now: runtime.now(),
+            driven: false,
+            arriving: None,
+            driver: None,
+        });
+        let shared = Arc::new(Shared {
+            host,
+            config,
+            readers,
+            seal,
+            state,
+            waiting: AtomicUsize::new(0),
+        });
+        Self { shared }
+    }
+
+    /// Returns the child spec of the driver. Place it under a supervisor before the
+    /// processes to be registered. It is permanent, and acknowledges its start once its
+    /// port is bound. `feed` is called at each start to create a new feed, for example with
+    /// [`Membership::subscribe`](crate::membership::Membership::subscribe).
+    ///
+    /// On shutdown, the driver flushes unsent changes and exits.
+    #[must_use]
+    pub fn child_spec<R, M, F>(&self, id: impl Into<Label>, feed: F) -> ChildSpec<R>
+    where
+        R: Runtime,
+        M: MemberFeed,
+        F: Fn() -> M + Send + Sync + 'static,
+    {
+        let feed = Arc::new(move || Box::new(feed()) as Box<dyn MemberFeed>);
+        self.driver(id.into(), feed).cast()
+    }
+
+    fn driver(&self, id: Label, feed: Feeds) -> ChildSpec {
+        let shared = self.shared.clone();
+        let body = move |context| driver::run(context, shared.clone(), feed());
+        ChildSpec::worker(id, body)
+            .trap_exit(true)
+            .system(true)
+            .acknowledged(driver::START_LIMIT)
+    }
+
+    /// Returns a spec of this backend, for
+    /// [`Registry::new_on`](crate::registry::Registry::new_on) and
+    /// [`Registry::switch_to`](crate::registry::Registry::switch_to). See
+    /// [`child_spec`](Self::child_spec) for `feed`. Only `config` applies: `owner_only` and
+    /// the indexes of the registry's own configuration are ignored.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ReplicatedConfigError`] if `config` is invalid.
+    pub fn spec<R, M, F>(
+        config: ReplicatedConfig,
+        feed: F,
+    ) -> Result<BackendSpec<R>, ReplicatedConfigError>
+    where
+        R: Runtime,
+        M: MemberFeed,
+        F: Fn() -> M + Send + Sync + 'static,
+    {
+        config.validate()?;
+        let feed = Arc::new(move || Box::new(feed()) as Box<dyn MemberFeed>);
+        Ok(Self::driven(config, feed).cast())
+    }
+
+    fn driven(config: ReplicatedConfig, feed: Feeds) -> BackendSpec {
+        BackendSpec::driven(move |node: &Node, host| {
+            let backend = Self::valid(host, node.runtime(), config);
+            let driver = backend.driver("replication".into(), feed);
+            (Arc::new(backend), driver)
+        })
+    }
+
+    /// Returns the replication state of each peer, sorted by node.
+    #[must_use]
+    pub fn peers(&self) -> Vec<PeerStats> {
+        let state = self.shared.lock();
+        inspection::peer_stats(&state.replica, state.now)
+    }
+
+    /// Returns the counts of dropped messages.
+    #[must_use]
+    pub fn counts(&self) -> ReplicationCounts {
+        self.shared.lock().dropped.counts
+    }
+}
+
+impl fmt::Debug for Replicated {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let state = self.shared.lock();
+        f.debug_struct("Replicated")
+            .field("origin", &state.replica.me)
+            .field("entries", &state.replica.view.shown())
+            .finish_non_exhaustive()
+    }
+}
+
+impl Spent<'_> {
+    /// Queues a change for subscriptions, unless it is still hidden.
+    fn note(&mut self, change: Change, arriving: &mut Option<Arriving>) {
+        if let Some(Arriving { node, entries }) = arriving {
+            match &change {
+                Change::Registered(entry) if entry.process.node == *node => {
+                    entries.insert(entry.revision, entry.clone());
+                    return;
+                }
+                Change::Unregistered { entry, .. } => {
+                    if let Some(unseen) = entries.remove(&entry.revision) {
+                        self.entries.push(unseen);
+                        return;
+                    }
+                }
+                Change::Registered(_) | Change::Updated { .. } => {}
+            }
+        }
+        self.batch.push(change);
+    }
+}
+
+impl Shared {
+    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+        if let Ok(state) = self.state.try_lock() {
+            return state;
+        }
+        self.waiting.fetch_add(1, Ordering::Relaxed);
+        // A panic under this lock is a bug. Ignore poisoning so that reads keep working.
+        let state = self.state.lock().unwrap_or_else(PoisonError::into_inner);
+        self.waiting.fetch_sub(1, Ordering::Relaxed);
+        state
+    }
+
+    /// Returns `true` if a thread is waiting for the lock. The mutex is unfair: a thread
+    /// that keeps reacquiring it starves waiters unless it pauses.
+    pub(super) fn is_awaited(&self) -> bool {
+        self.waiting.load(Ordering::Relaxed) > 0
+    }
+
+    /// Runs `act` on the replica and applies its effects. Messages are queued for the
+    /// driver.
+    pub(super) fn step<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> T {
+        self.settle(act, true)
+    }
+
+    /// Like [`step`](Self::step), but does not notify subscriptions.
+    pub(super) fn step_unheard<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> T {
+        self.settle(act, false)
+    }
+
+    fn settle<T>(&self, act: impl FnOnce(&mut Replica) -> T, heard: bool) -> T {
+        // User-supplied values are dropped after the lock is released, because their
+        // destructors can run arbitrary code.
+        let mut spent = Spent::default();
+        let (answer, driver) = {
+            let mut state = self.lock();
+            let answer = act(&mut state.replica);
+            for effect in state.replica.effects() {
+                self.show(&mut state.table, &effect);
+                self.perform(&mut state, effect, heard, &mut spent);
+            }
+            spent.revealing = None;
+            self.tell(heard, &mut spent);
+            let waited_for = state.replica.has_news() || !state.outbox.is_empty();
+            (answer, waited_for.then(|| state.driver.take()).flatten())
+        };
+        for (process, reason) in &spent.exits {
+            self.host.exit(*process, reason);
+        }
+        if let Some(driver) = driver {
+            driver.wake();
+        }
+        answer
+    }
+
+    fn perform<'a>(
+        &'a self,
+        state: &mut State,
+        effect: Effect,
+        heard: bool,
+        spent: &mut Spent<'a>,
+    ) {
+        // Consecutive changes are delivered as one batch.
+        if !matches!(effect, Effect::Change(_)) {
+            spent.revealing = None;
+            self.tell(heard, spent);
+        }
+        let registry = || self.host.registry().clone();
+        match effect {
+            Effect::Change(change) => spent.note(change, &mut state.arriving),
+            Effect::Arriving(node, _) => {
+                let entries = BTreeMap::new();
+                state.arriving = Some(Arriving { node, entries });
+            }
+            Effect::Arrived => {
+                let arrived = state.arriving.take().map(|arriving| arriving.entries);
+                let arrived = arrived.into_iter().flat_map(BTreeMap::into_values);
+                spent.batch.extend(arrived.map(Change::Registered));
+                spent.revealing = Some(self.readers.reveal(&mut state.table));
+            }
+            Effect::Refresh { entry, before } => spent.entries.extend([entry, before]),
+            Effect::OpenScope(scope, keys) if heard => {
+                self.host.announce(RegistryEvent::ScopeOpened {
+                    registry: registry(),
+                    scope,
+                    keys,
+                });
+            }
+            Effect::CloseScope(scope) if heard => {
+                self.host.announce(RegistryEvent::ScopeClosed {
+                    registry: registry(),
+                    scope,
+                });
+            }
+            Effect::OpenScope(..) | Effect::CloseScope(_) => {}
+            Effect::Fact(fact) => self.host.announce(fact),
+            Effect::Warn(what) => state.outbox.warnings.push(what),
+            Effect::Exit(process, reason) => spent.exits.push((process, reason)),
+            Effect::Send(to, body) => self.post(state, vec![to], body),
+            Effect::SendAll(to, body) => self.post(state, to, body),
+        }
+    }
+
+    /// Applies an effect to the readers' table, if it affects it.
+    fn show(&self, table: &mut Table, effect: &Effect) {
+        match effect {
+            Effect::OpenScope(scope, keys) => self.readers.open(table, scope, *keys),
+            Effect::CloseScope(scope) => self.readers.close(table, scope),
+            Effect::Change(Change::Registered(entry)) => table.add(entry),
+            Effect::Change(Change::Updated { entry, .. }) | Effect::Refresh { entry, .. } => {
+                let before = table.entry(table.probe(&entry.key));
+                table.replace(&before.expect("an updated entry is in the table"), entry);
+            }
+            Effect::Change(Change::Unregistered { entry, .. }) => {
+                table.remove(&entry.key, entry.process, entry.revision);
+            }
+            Effect::Arriving(node, since) => {
+                let (node, since) = (*node, *since);
+                self.readers.hide(table, Hidden { node, since });
+            }
+            Effect::Arrived
+            | Effect::Fact(_)
+            | Effect::Warn(_)
+            | Effect::Exit(..)
+            | Effect::Send(..)
+            | Effect::SendAll(..) => {}
+        }
+    }
+
+    fn tell(&self, heard: bool, spent: &mut Spent<'_>) {
+        if heard && !spent.batch.is_empty() {
+            self.host.changed(&spent.batch);
+        }
+        spent.changes.append(&mut spent.batch);
+    }
+
+    fn post(&self, state: &mut State, to: Vec<NodeId>, body: Body) {
+        let packet = Packet {
+            from: state.replica.me,
+            clock: state.replica.clock,
+            body,
+        };
+        let bytes = self.seal.encode(&packet);
+        state.outbox.sends.push((to, bytes));
+    }
+
+    /// Polls until there is something to send.
+    pub(super) fn poll_news(&self, waker: &Waker) -> Poll<()> {
+        let mut state = self.lock();
+        if state.replica.has_news() || !state.outbox.is_empty() {
+            return Poll::Ready(());
+        }
+        match &state.driver {
+            Some(known) if known.will_wake(waker) => {}
+            _ => state.driver = Some(waker.clone()),
+        }
+        Poll::Pending
+    }
+}
+
+/// Returns a spec whose driver is a supervisor with two children: the membership, and the
+/// replication subscribed to it. On shutdown the replication stops first, so that it can
+/// flush its changes before the node leaves the cluster.
+///
+/// # Panics
+///
+/// Panics if one of the configurations is invalid.
+pub(in crate::registry) fn clustered(
+    membership: MembershipConfig,
+    config: ReplicatedConfig,
+) -> BackendSpec {
+    BackendSpec::driven(move |node: &Node, host| {
+        let backend = Replicated::valid(host, node.runtime(), config);
+        let members = Membership::new(node.runtime(), membership)
+            .expect("the configuration of the registry was validated");
+        let listener = members.clone();
+        let replication = backend.child_spec("replication", move || listener.subscribe());
+        let spec = SupervisorSpec::new(Strategy::OneForOne)
+            .intensity(5, Duration::from_secs(10))
+            .child(members.child_spec("membership"))
+            .child(replication);
+        (Arc::new(backend), ChildSpec::supervisor("cluster", spec))
+    })
+}

@@ -1,0 +1,289 @@
+//! Tests of nodes that join and leave with many names, and of non-members.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
+use std::time::Duration;
+
+use super::network::{Network, SCOPE};
+use crate::membership::Member;
+use crate::process::ProcessId;
+use crate::registry::Backend as _;
+use crate::registry::data::{Keys, Query, Registration, RegistryError};
+use crate::registry::replicated::effect::Effect;
+use crate::registry::replicated::replica::Replica;
+use crate::registry::replicated::wire::{Body, Packet, Seal};
+use crate::registry::replicated::{MemberUpdate, Origin, Replicated, ReplicatedConfig};
+use crate::registry::tests::mock_host::{done, host, process};
+use crate::runtime::{Incarnation, NodeId, Timestamp};
+use crate::testing;
+
+/// The number of names on the first node, and the batch size in which peers apply them.
+const NAMES: usize = 100;
+const BATCH: usize = 8;
+
+/// Returns one node with many names and a second node that has just started.
+fn joining() -> Network {
+    let config = ReplicatedConfig {
+        apply_batch_max: BATCH,
+        ..ReplicatedConfig::default().log(4, 1 << 20)
+    };
+    let mut network = Network::new(1, config);
+    for number in 0..NAMES {
+        let name = format!("k{number}");
+        network.register(1, SCOPE, &name).expect("free");
+    }
+    network.start(2);
+    network
+}
+
+fn advance(network: &mut Network, node: u32) -> bool {
+    let now = network.now;
+    let more = network.act(node, |replica| replica.advance(BATCH, now));
+    more == Some(true)
+}
+
+#[test]
+fn many_names_come_in_little_by_little_and_are_seen_at_once() {
+    let mut network = joining();
+    network.heal();
+    let (mut steps, mut own) = (0, Vec::new());
+    while !network.flights.is_empty() {
+        network.hand_in(0);
+        while advance(&mut network, 2) {
+            steps += 1;
+            let name = format!("own{steps}");
+            own.push(network.register(2, SCOPE, &name).expect("free"));
+            let seen = network.site(2).seen.len() - own.len();
+            assert!(seen == 0 || seen == NAMES, "{seen} of {NAMES}");
+        }
+        while advance(&mut network, 1) {}
+    }
+    assert!(steps >= NAMES / BATCH, "{steps} steps");
+    network.settle();
+    assert_eq!(network.site(1).seen.len(), NAMES + own.len());
+}
+
+#[test]
+fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
+    let mut network = joining();
+    let early = network.register(2, SCOPE, "k3").expect("free here");
+    network.heal();
+    while !network.flights.is_empty() {
+        network.hand_in(0);
+        if advance(&mut network, 2) {
+            break;
+        }
+        while advance(&mut network, 1) {}
+    }
+    // No name is visible yet, and the last one has not been processed.
+    assert_eq!(network.holder(2, "k99"), None);
+    let late = network.register(2, SCOPE, "k99").expect("free here");
+    // The first one has been processed, so a new claim on it would lose.
+    let refused = network.register(2, SCOPE, "k0");
+    let holder = network.holder(1, "k0").expect("it is held");
+    let is_refused = matches!(
+        refused,
+        Err(RegistryError::AlreadyRegistered { holder: it, .. }) if it == holder
+    );
+    assert!(is_refused, "{refused:?}");
+    assert_eq!(network.holder(2, "k3"), Some(early));
+    network.settle();
+    // The first node knew no peers when it registered its names.
+    for node in 1..=2 {
+        assert_eq!(network.holder(node, "k3"), Some(early));
+        assert_eq!(network.holder(node, "k99"), Some(late));
+    }
+}
+
+#[test]
+fn the_names_of_a_node_that_goes_go_little_by_little_and_are_free_for_whoever_asks() {
+    let mut network = joining();
+    network.heal();
+    network.settle();
+    let gone = network.member(1);
+    network.crash(1);
+    let now = network.now;
+    network.act(2, |replica| replica.member(MemberUpdate::Down(gone), now));
+    assert!(advance(&mut network, 2));
+    assert_eq!(network.site(2).seen.len(), NAMES - BATCH);
+    let process = network.register(2, SCOPE, "k99").expect("nobody has it");
+    assert_eq!(network.holder(2, "k99"), Some(process));
+    while advance(&mut network, 2) {}
+    assert_eq!(network.site(2).seen.len(), 1);
+    // It restarts with other names while the old ones are being removed.
+    network.start(1);
+    network.register(1, SCOPE, "k1").expect("free");
+    network.heal();
+    network.settle();
+    assert_eq!(network.site(2).seen.len(), 2);
+}
+
+#[test]
+fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
+    let mut network = Network::strangers(2, ReplicatedConfig::default());
+    let first = network.register(1, SCOPE, "a").expect("free");
+    let second = network.register(2, SCOPE, "b").expect("free");
+    let field = network.act(2, |replica| {
+        replica.write_meta("field".into(), Some(1.into()))
+    });
+    assert_eq!(field, Some(Ok(None)));
+    // The second node knows the first, which does not know it.
+    network.introduce(2);
+    for _ in 0..4 {
+        network.round();
+    }
+    assert_eq!(network.holder(1, "b"), None);
+    assert_eq!(network.holder(2, "a"), None);
+    let replica = network.sites[&1].replica.as_ref().expect("it is up");
+    assert_eq!(replica.meta.present().count(), 0);
+    // Once it does, no request has to be repeated.
+    network.flights.clear();
+    network.introduce(1);
+    network.deliver_all();
+    assert_eq!(network.holder(1, "b"), Some(second));
+    assert_eq!(network.holder(2, "a"), Some(first));
+    network.settle();
+}
+
+#[test]
+fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
+    let mut network = Network::new(2, ReplicatedConfig::default());
+    let process = network.register(2, SCOPE, "k").expect("free");
+    let early = network.member(2);
+    let incarnation = Incarnation(early.incarnation.0 + 9);
+    let late = Member {
+        incarnation,
+        ..early
+    };
+    for news in [MemberUpdate::Down(early), MemberUpdate::Up(late)] {
+        network.tell(1, news);
+    }
+    network.round();
+    assert_eq!(network.holder(1, "k"), None);
+    // A stale update has no effect.
+    network.tell(1, MemberUpdate::Up(early));
+    assert_eq!(network.holder(1, "k"), None);
+    for news in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
+        network.tell(1, news);
+    }
+    network.deliver_all();
+    assert_eq!(network.holder(1, "k"), Some(process));
+}
+
+const fn member(node: u32) -> Member {
+    Member {
+        node: NodeId(node),
+        incarnation: Incarnation(1),
+    }
+}
+
+/// Returns a replica of node 2 with the given number of names.
+fn owner(names: usize) -> Replica {
+    let Member { node, incarnation } = member(2);
+    let me = Origin {
+        node,
+        incarnation,
+        life: 1,
+    };
+    let config = ReplicatedConfig::default().log(4, 1 << 20);
+    let mut replica = Replica::new(me, "names".into(), Arc::new(config), 10_000);
+    assert_eq!(replica.open_scope(&"s".into(), Keys::Unique), Ok(()));
+    for number in 0..names {
+        let process = ProcessId {
+            node,
+            incarnation,
+            local: number as u64,
+        };
+        let wanted = Registration::new("s", format!("k{number}"), process);
+        assert!(replica.register(wanted, &|_| true).is_ok());
+    }
+    replica.member(MemberUpdate::All(vec![member(1)]), Timestamp(1));
+    replica.effects();
+    replica
+}
+
+/// Exchanges messages until none remain, yielding to other threads in between.
+fn bring(backend: &Replicated, owner: &mut Replica) {
+    let (shared, seal, now) = (&backend.shared, Seal::of("names"), Timestamp(1));
+    loop {
+        let sent = std::mem::take(&mut shared.lock().outbox.sends);
+        if sent.is_empty() {
+            return;
+        }
+        for (_, bytes) in sent {
+            owner.receive(seal.decode(&bytes).expect("it is ours"), now);
+        }
+        while owner.advance(64, now) {}
+        for effect in owner.effects() {
+            let Effect::Send(_, body @ Body::Part { .. }) = effect else {
+                continue;
+            };
+            let (from, clock) = (owner.me, owner.clock);
+            let packet = Packet { from, clock, body };
+            shared.step(|replica| replica.receive(packet, now));
+            while shared.step(|replica| replica.advance(64, now)) {
+                if shared.is_awaited() {
+                    std::thread::park_timeout(Duration::from_millis(1));
+                }
+            }
+        }
+    }
+}
+
+/// Stops the threads that poll the flag, even if the test fails.
+struct Over<'a>(&'a AtomicBool);
+
+impl Drop for Over<'_> {
+    fn drop(&mut self) {
+        self.0.store(true, Ordering::Release);
+    }
+}
+
+#[test]
+fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
+    const MANY: usize = 4_000;
+    testing::run(1, async |node| {
+        let config = ReplicatedConfig::default();
+        let backend = Replicated::new(host().1, node.runtime(), config).expect("it makes sense");
+        assert_eq!(done(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
+        let mut owner = owner(MANY);
+        let (over, registered) = (AtomicBool::new(false), AtomicUsize::new(0));
+        let last = format!("k{}", MANY - 1);
+        std::thread::scope(|scope| {
+            let _ends = Over(&over);
+            scope.spawn(|| {
+                let theirs = Query::all().prefix("k");
+                while !over.load(Ordering::Acquire) {
+                    let first = backend.whereis("s", "k0").expect("it is open");
+                    let others = [backend.whereis("s", &last), backend.whereis("s", "k77")];
+                    let entry = backend.lookup("s", &last).expect("it is open");
+                    let count = backend.count("s", &theirs).expect("it is open");
+                    assert!(count == 0 || count == MANY, "{count} of {MANY}");
+                    if first.is_some() {
+                        assert!(others.iter().all(|it| matches!(it, Ok(Some(_)))));
+                        assert!(entry.is_some() && count == MANY);
+                    }
+                }
+            });
+            scope.spawn(|| {
+                while !over.load(Ordering::Acquire) {
+                    let number = registered.load(Ordering::Relaxed);
+                    let wanted = Registration::new("s", format!("own{number}"), process(1));
+                    let answer = done(backend.register(wanted)).expect("free");
+                    assert!(answer.fresh);
+                    let seen = backend.whereis("s", &format!("own{number}"));
+                    assert_eq!(seen, Ok(Some(process(1))));
+                    registered.store(number + 1, Ordering::Relaxed);
+                }
+            });
+            let (shared, all) = (&backend.shared, MemberUpdate::All(vec![member(2)]));
+            shared.step(|replica| replica.member(all, Timestamp(1)));
+            let before = registered.load(Ordering::Relaxed);
+            bring(&backend, &mut owner);
+            let during = registered.load(Ordering::Relaxed) - before;
+            assert_eq!(backend.count("s", &Query::all().prefix("k")), Ok(MANY));
+            assert!(during > 10, "{during} registrations in between");
+        });
+        assert_eq!(backend.audit(), Vec::<crate::label::Label>::new());
+    });
+}

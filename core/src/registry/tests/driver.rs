@@ -1,0 +1,173 @@
+//! Tests of backends that need a driver process and see other nodes.
+
+use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::faulty_backend::FaultyBackend;
+use super::fixture::{Fixture, Kind, LIMIT, drain, on_faulty_backend};
+use crate::process::ProcessId;
+use crate::registry::data::{Cause, Change, Key, Keys, Query, Registration};
+use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError, SwitchOptions};
+use crate::runtime::{Clock, Incarnation, NodeId};
+use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use crate::testing::TestRuntime;
+
+const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
+
+/// The observed state of a backend's driver.
+#[derive(Default)]
+struct Driver {
+    backend: Mutex<Option<Arc<FaultyBackend>>>,
+    process: Mutex<Option<ProcessId>>,
+    starts: AtomicUsize,
+}
+
+impl Driver {
+    fn process(&self) -> ProcessId {
+        self.process.lock().unwrap().unwrap()
+    }
+
+    fn starts(&self) -> usize {
+        self.starts.load(Ordering::SeqCst)
+    }
+}
+
+/// A backend with a driver that does nothing.
+fn driven(driver: &Arc<Driver>) -> BackendSpec<TestRuntime> {
+    let driver = driver.clone();
+    BackendSpec::driven(move |_node, host| {
+        let backend = Arc::new(FaultyBackend::new(host, Arc::default()).named("driven"));
+        *driver.backend.lock().unwrap() = Some(backend.clone());
+        let child = ChildSpec::worker("faulty", move |context| {
+            driver.starts.fetch_add(1, Ordering::SeqCst);
+            *driver.process.lock().unwrap() = Some(context.id());
+            std::future::pending::<()>()
+        });
+        (backend, child)
+    })
+}
+
+fn config() -> RegistryConfig {
+    RegistryConfig::new().scope("names", Keys::Unique)
+}
+
+/// A registry on a driven backend, below a supervisor.
+async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry<TestRuntime>) {
+    let driver = Arc::new(Driver::default());
+    let spec = driven(&driver);
+    let registry = Registry::new_on(&fixture.node, "driven", spec, config());
+    let registry = registry.await.unwrap();
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
+    Supervisor::start(&fixture.node, "top", spec).await.unwrap();
+    settle(fixture).await;
+    (driver, registry)
+}
+
+async fn settle(fixture: &Fixture) {
+    let runtime = fixture.node.runtime();
+    runtime.sleep(Duration::from_millis(1)).await;
+}
+
+#[test]
+fn crashed_driver_restarts_without_losing_entries() {
+    on_faulty_backend(|fixture| async move {
+        let (driver, registry) = supervised(&fixture).await;
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        registry.register(registration).await.unwrap();
+        assert_eq!(driver.starts(), 1);
+        fixture.kill(driver.process()).await;
+        settle(&fixture).await;
+        assert_eq!(driver.starts(), 2);
+        assert!(fixture.node.is_alive(driver.process()));
+        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+    });
+}
+
+#[test]
+fn switch_stops_the_old_driver_and_starts_the_new_one() {
+    on_faulty_backend(|fixture| async move {
+        let (old, registry) = supervised(&fixture).await;
+        let faults = fixture.faults.clone();
+        registry
+            .switch_to(Kind::Memory.spec(faults), WITHIN)
+            .await
+            .unwrap();
+        assert!(!fixture.node.is_alive(old.process()));
+        let new = Arc::new(Driver::default());
+        registry.switch_to(driven(&new), WITHIN).await.unwrap();
+        settle(&fixture).await;
+        assert_eq!((old.starts(), new.starts()), (1, 1));
+        assert!(fixture.node.is_alive(new.process()));
+        // The parent supervisor now runs the new driver.
+        fixture.kill(new.process()).await;
+        settle(&fixture).await;
+        assert_eq!((old.starts(), new.starts()), (1, 2));
+    });
+}
+
+#[test]
+fn switch_cancelled_after_commit_still_replaces_the_driver() {
+    on_faulty_backend(|fixture| async move {
+        let (old, registry) = supervised(&fixture).await;
+        let new = Arc::new(Driver::default());
+        let (own, spec) = (registry.clone(), driven(&new));
+        let switch = fixture.spawn(async move {
+            let switch = own.switch_to(spec, WITHIN);
+            let mut switch = std::pin::pin!(switch);
+            let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+            assert!(switch.as_mut().poll(&mut context).is_pending());
+        });
+        assert_eq!(switch.result().await, Some(()));
+        settle(&fixture).await;
+        assert!(!fixture.node.is_alive(old.process()));
+        assert_eq!(new.starts(), 1);
+        assert!(fixture.node.is_alive(new.process()));
+    });
+}
+
+#[test]
+fn switch_to_a_driven_backend_requires_a_supervisor() {
+    on_faulty_backend(|fixture| async move {
+        let driver = Arc::new(Driver::default());
+        let rejected = fixture.registry.switch_to(driven(&driver), WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::NoSupervisor));
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
+        assert_eq!(driver.starts(), 0);
+    });
+}
+
+#[test]
+fn switch_drops_remote_entries_only_if_allowed() {
+    on_faulty_backend(|fixture| async move {
+        let (driver, registry) = supervised(&fixture).await;
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "own", process);
+        registry.register(registration).await.unwrap();
+        let foreign = ProcessId {
+            node: NodeId(2),
+            incarnation: Incarnation(1),
+            local: 7,
+        };
+        let backend = driver.backend.lock().unwrap().clone().unwrap();
+        backend.insert_remote(Key::new("names", "foreign"), foreign);
+        let mut subscription = registry.watch("names", Query::all()).unwrap();
+        let memory = || Kind::Memory.spec(fixture.faults.clone());
+        let rejected = registry.switch_to(memory(), WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::RemoteEntries { entries: 1 }));
+        assert_eq!(registry.whereis("names", "foreign"), Ok(Some(foreign)));
+        let options = WITHIN.giving_up_remote_entries();
+        let switched = registry.switch_to(memory(), options).await.unwrap();
+        assert_eq!((switched.entries, switched.given_up), (1, 1));
+        assert_eq!(registry.names("names").unwrap(), ["own"]);
+        let notices = drain(&mut subscription);
+        let Some(Notice::Changes(changes)) = notices.last() else {
+            panic!("{notices:?}");
+        };
+        let [Change::Unregistered { entry, cause }] = &changes[..] else {
+            panic!("{changes:?}");
+        };
+        assert_eq!((entry.process, cause), (foreign, &Cause::NodeGone));
+    });
+}

@@ -1,0 +1,154 @@
+//! Tests of the lifetime of a registry, and of the names of supervised processes.
+
+use std::time::Duration;
+
+use super::fixture::{Fixture, LIMIT, for_all_backends};
+use crate::event::{Event, RegistryEvent, SupervisionEvent};
+use crate::process::{ExitReason, ProcessId};
+use crate::registry::data::{Cause, Keys, Registration, RegistryError};
+use crate::registry::{Registry, RegistryConfig};
+use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+
+/// Returns the removed names with their causes, in order.
+fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
+    let events = fixture.events().into_iter();
+    let gone = events.filter_map(|event| match event {
+        RegistryEvent::NameUnregistered { key, cause, .. } => Some((key.to_string(), cause)),
+        RegistryEvent::RegistryStarted { .. }
+        | RegistryEvent::ScopeOpened { .. }
+        | RegistryEvent::ScopeClosed { .. }
+        | RegistryEvent::NameRegistered { .. }
+        | RegistryEvent::NameUpdated { .. }
+        | RegistryEvent::NameRefused { .. }
+        | RegistryEvent::ConflictLost { .. }
+        | RegistryEvent::ResolverFailed { .. }
+        | RegistryEvent::PeerSynced { .. }
+        | RegistryEvent::PeerDropped { .. }
+        | RegistryEvent::WatcherResynced { .. }
+        | RegistryEvent::BackendSwitched { .. }
+        | RegistryEvent::SwitchRefused { .. }
+        | RegistryEvent::BackendHealthChanged { .. } => None,
+    });
+    gone.collect()
+}
+
+#[test]
+fn dropped_registry_unregisters_every_name() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        fixture.register("groups", "b", process).await;
+        let (node, faults) = (fixture.node.clone(), fixture.faults.clone());
+        drop(fixture.registry.clone());
+        assert_eq!(gone(&fixture), []);
+        drop(fixture.registry);
+        let config = RegistryConfig::new();
+        let registry = Registry::start(&node, "other", config).await.unwrap();
+        let fixture = Fixture {
+            node,
+            registry,
+            faults,
+        };
+        let closed = |key: &str| (key.to_owned(), Cause::ScopeClosed);
+        assert_eq!(gone(&fixture), [closed("groups:b"), closed("names:a")]);
+    });
+}
+
+#[test]
+fn supervised_registry_outlives_its_handles() {
+    for_all_backends(|fixture| async move {
+        let config = RegistryConfig::new().scope("names", Keys::Unique);
+        let kept = Registry::start(&fixture.node, "kept", config)
+            .await
+            .unwrap();
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        kept.register(registration).await.unwrap();
+        drop(kept);
+        fixture.kill(process).await;
+        assert_eq!(gone(&fixture), [("names:a".to_owned(), Cause::Exited)]);
+        assert!(fixture.node.stop(LIMIT).await);
+    });
+}
+
+#[test]
+fn name_resolves_to_the_new_process_after_a_restart() {
+    for_all_backends(|fixture| async move {
+        let registry = fixture.registry.clone();
+        let child = ChildSpec::worker("server", move |context| {
+            let registry = registry.clone();
+            async move {
+                let registration = Registration::new("names", "server", context.id());
+                registry
+                    .register(registration)
+                    .await
+                    .map_err(|error| ExitReason::error(&error))?;
+                context.ready();
+                std::future::pending::<Result<(), ExitReason>>().await
+            }
+        });
+        let spec = SupervisorSpec::new(Strategy::OneForOne)
+            .intensity(100, LIMIT)
+            .child(child.acknowledged(LIMIT));
+        let supervisor = Supervisor::start(&fixture.node, "top", spec).await.unwrap();
+        let runtime = fixture.node.runtime().clone();
+        let mut held_by = fixture
+            .registry
+            .whereis("names", "server")
+            .unwrap()
+            .unwrap();
+        for _ in 0..10 {
+            fixture.node.kill(held_by);
+            // At each step the name is free, held by the new process after the restart, or
+            // held by the old process, which has not exited yet.
+            loop {
+                let events = runtime.events();
+                let mut starts = events.iter().rev().filter_map(started);
+                let restarted = starts.next();
+                let holder = fixture.registry.whereis("names", "server").unwrap();
+                let alive = fixture.node.is_alive(held_by);
+                assert!(
+                    alive || holder != Some(held_by),
+                    "a dead process holds the name"
+                );
+                if restarted != Some(held_by) {
+                    assert_eq!(holder, restarted);
+                    held_by = restarted.unwrap();
+                    break;
+                }
+                one_step().await;
+            }
+        }
+        let found = fixture
+            .registry
+            .await_registered("names", "server", LIMIT)
+            .await;
+        assert_eq!(found.unwrap().process, held_by);
+        supervisor.stop(Duration::from_secs(60)).await.unwrap();
+        assert_eq!(fixture.registry.whereis("names", "server"), Ok(None));
+        let late = Registration::new("names", "server", held_by);
+        let rejected = fixture.registry.register(late).await;
+        assert_eq!(rejected, Err(RegistryError::NoProcess { process: held_by }));
+    });
+}
+
+fn started(event: &Event) -> Option<ProcessId> {
+    if let Event::Supervision(SupervisionEvent::ChildStarted { process, .. }) = event {
+        Some(*process)
+    } else {
+        None
+    }
+}
+
+/// Yields once.
+async fn one_step() {
+    let mut polled = false;
+    std::future::poll_fn(|context| {
+        if std::mem::replace(&mut polled, true) {
+            return std::task::Poll::Ready(());
+        }
+        context.waker().wake_by_ref();
+        std::task::Poll::Pending
+    })
+    .await;
+}

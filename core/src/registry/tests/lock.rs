@@ -1,0 +1,114 @@
+//! Tests of name locks.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use super::fixture::{LIMIT, for_all_backends};
+use crate::registry::data::RegistryError;
+use crate::registry::facade::{Claim, KeyLocks};
+use crate::runtime::Clock;
+
+const MILLISECOND: Duration = Duration::from_millis(1);
+
+#[test]
+fn name_locks_are_fifo_and_independent() {
+    for_all_backends(|fixture| async move {
+        let order = Arc::new(Mutex::new(Vec::new()));
+        let runtime = fixture.node.runtime().clone();
+        let started_at = runtime.now();
+        let mut tasks = Vec::new();
+        for number in 0..6_u32 {
+            let (registry, order) = (fixture.registry.clone(), order.clone());
+            tasks.push(fixture.spawn(async move {
+                let runtime = registry.node().runtime();
+                runtime.sleep(MILLISECOND * number).await;
+                let name = if number % 2 == 0 { "even" } else { "odd" };
+                let guard = registry.lock("names", name, LIMIT).await.unwrap();
+                order.lock().unwrap().push(number);
+                runtime.sleep(MILLISECOND * 100).await;
+                drop(guard);
+            }));
+        }
+        for task in tasks {
+            task.result().await;
+        }
+        let order = order.lock().unwrap().clone();
+        assert_eq!(order, [0, 1, 2, 3, 4, 5]);
+        assert_eq!(runtime.now().since(started_at), MILLISECOND * 301);
+        assert_eq!(fixture.registry.shared().locks().len(), 0);
+    });
+}
+
+#[test]
+fn dead_waiter_or_holder_does_not_block_the_next_waiter() {
+    for_all_backends(|fixture| async move {
+        let hold = |time: Duration| {
+            let registry = fixture.registry.clone();
+            fixture.spawn(async move {
+                let guard = registry.lock("names", "a", LIMIT).await.unwrap();
+                registry.node().runtime().sleep(time).await;
+                drop(guard);
+                registry.node().runtime().now()
+            })
+        };
+        let runtime = fixture.node.runtime().clone();
+        let holder = hold(LIMIT * 2);
+        runtime.sleep(MILLISECOND).await;
+        let dead = hold(MILLISECOND);
+        runtime.sleep(MILLISECOND).await;
+        let next = hold(MILLISECOND);
+        runtime.sleep(MILLISECOND).await;
+        // At the same instant: the waiter may be granted the lock and killed before it
+        // runs.
+        fixture.node.kill(holder.process);
+        fixture.node.kill(dead.process);
+        let killed_at = runtime.now();
+        assert_eq!(next.result().await, Some(killed_at + MILLISECOND));
+        assert_eq!(dead.result().await, None);
+        assert_eq!(fixture.registry.shared().locks().len(), 0);
+    });
+}
+
+#[test]
+fn granted_claim_dropped_unpolled_passes_the_lock_on() {
+    let locks = Arc::new(KeyLocks::default());
+    let key = crate::registry::RegistryKey::new("s", "a");
+    let claims: Vec<_> = (0..3).map(|_| locks.claim(key.clone()).ok()).collect();
+    let [first, second, third] = &claims[..] else {
+        panic!("three were made");
+    };
+    let granted = |claim: &Option<Claim>| {
+        let claim = claim.as_ref().unwrap();
+        let mut context = std::task::Context::from_waker(std::task::Waker::noop());
+        std::pin::pin!(claim.granted())
+            .poll(&mut context)
+            .is_ready()
+    };
+    assert!(granted(first) && !granted(second) && !granted(third));
+    let mut claims = claims.into_iter();
+    drop(claims.next());
+    drop(claims.next());
+    assert!(granted(&claims.next().unwrap()));
+    assert_eq!(locks.len(), 0);
+}
+
+#[test]
+fn lock_wait_is_bounded_in_time_and_waiters() {
+    for_all_backends(|fixture| async move {
+        let registry = &fixture.registry;
+        let guard = registry.lock("names", "a", LIMIT).await.unwrap();
+        let limit = MILLISECOND;
+        let rejected = registry.lock("names", "a", limit).await.map(drop);
+        assert_eq!(rejected, Err(RegistryError::DeadlineExceeded { limit }));
+        let unknown = registry.lock("none", "a", limit).await.map(drop);
+        assert!(matches!(unknown, Err(RegistryError::UnknownScope { .. })));
+        let locks = registry.shared().locks();
+        let claims: Vec<_> = (0..KeyLocks::WAITERS_MAX)
+            .map(|_| locks.claim(guard.key().clone()).ok().unwrap())
+            .collect();
+        let full = registry.lock("names", "a", limit).await.map(drop);
+        assert!(matches!(full, Err(RegistryError::LimitReached { .. })));
+        drop((claims, guard));
+        assert_eq!(locks.len(), 0);
+    });
+}

@@ -1,0 +1,143 @@
+//! A mock host with scripted responses that records its notifications.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use crate::event::RegistryEvent;
+use crate::label::Label;
+use crate::process::{ExitReason, ProcessId};
+use crate::registry::data::{Change, Keys, Registration};
+use crate::registry::local::LocalOptions;
+use crate::registry::{Answer, Backend, Host, Local, SharedHost};
+use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
+
+/// Random streams of one seed.
+pub(crate) struct Seeded(pub(crate) u8);
+
+impl Entropy for Seeded {
+    fn stream(&self, _label: &str) -> EntropyStream {
+        EntropyStream::from_seed([self.0; 32])
+    }
+}
+
+#[derive(Default)]
+pub(crate) struct Told {
+    pub(crate) dying: BTreeSet<ProcessId>,
+    pub(crate) dead: BTreeSet<ProcessId>,
+    pub(crate) batches: Vec<Vec<Change>>,
+    pub(crate) facts: Vec<RegistryEvent>,
+    /// Called once, after it was decided whether a process is admitted.
+    pub(crate) once_decided: Option<Box<dyn FnOnce() + Send>>,
+}
+
+/// The mock host. Every process of node 1 is alive until the test marks it dead.
+pub(crate) struct Fixture {
+    name: Label,
+    told: Mutex<Told>,
+}
+
+impl Fixture {
+    pub(crate) fn told(&self) -> MutexGuard<'_, Told> {
+        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Returns all changes since the last call, flattened.
+    pub(crate) fn changes(&self) -> Vec<Change> {
+        std::mem::take(&mut self.told().batches).concat()
+    }
+}
+
+impl Host for Fixture {
+    fn registry(&self) -> &Label {
+        &self.name
+    }
+
+    fn node(&self) -> NodeId {
+        NodeId(1)
+    }
+
+    fn incarnation(&self) -> Incarnation {
+        Incarnation(1)
+    }
+
+    fn admits(&self, process: ProcessId) -> bool {
+        let admitted = self.lives(process) && !self.told().dying.contains(&process);
+        let then = self.told().once_decided.take();
+        if let Some(then) = then {
+            then();
+        }
+        admitted
+    }
+
+    fn lives(&self, process: ProcessId) -> bool {
+        !self.told().dead.contains(&process)
+    }
+
+    fn changed(&self, changes: &[Change]) {
+        assert!(!changes.is_empty(), "a batch without a change");
+        self.told().batches.push(changes.to_vec());
+    }
+
+    fn announce(&self, event: RegistryEvent) {
+        self.told().facts.push(event);
+    }
+
+    fn exit(&self, process: ProcessId, reason: &ExitReason) {
+        panic!("a local backend asks {process} to exit: {reason:?}");
+    }
+}
+
+/// A process of node 1.
+pub(crate) const fn process(local: u64) -> ProcessId {
+    ProcessId {
+        node: NodeId(1),
+        incarnation: Incarnation(1),
+        local,
+    }
+}
+
+/// A host.
+pub(crate) fn host() -> (Arc<Fixture>, SharedHost) {
+    let fixture = Arc::new(Fixture {
+        name: "names".into(),
+        told: Mutex::default(),
+    });
+    (fixture.clone(), fixture)
+}
+
+/// Both backends on fresh hosts, with a unique scope `s` and a group scope `g`.
+pub(crate) fn both(options: &LocalOptions) -> Vec<(Arc<Fixture>, Local)> {
+    let (one, other) = (host(), host());
+    let memory = Local::memory(one.1, &Seeded(1), options.clone());
+    let partitioned = Local::partitioned(other.1, &Seeded(2), options.clone(), 8);
+    let backends = vec![(one.0, memory), (other.0, partitioned)];
+    for (_, backend) in &backends {
+        assert_eq!(done(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
+        assert_eq!(
+            done(backend.open_scope(&"g".into(), Keys::Duplicate)),
+            Ok(())
+        );
+    }
+    backends
+}
+
+/// Unwraps a result, which a local backend returns immediately.
+pub(crate) fn done<T>(answer: Answer<T>) -> T {
+    answer.now().expect("a local backend answers at once")
+}
+
+/// Returns a registration for a name in scope `s`.
+pub(crate) fn wanted(name: &str, holder: u64) -> Registration {
+    Registration::new("s", name, process(holder))
+}
+
+/// Returns a registration for a group in scope `g`.
+pub(crate) fn joined(name: &str, member: u64) -> Registration {
+    Registration::new("g", name, process(member))
+}
+
+/// Asserts that all redundantly stored data is consistent.
+#[track_caller]
+pub(crate) fn assert_sound(backend: &Local) {
+    assert_eq!(backend.audit(), Vec::<Label>::new());
+}

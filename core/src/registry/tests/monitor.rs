@@ -1,0 +1,141 @@
+//! Tests of the monitor and its failover.
+
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, on_faulty_backend};
+use crate::event::{Event, FailureEvent, HealthStatus, RegistryEvent};
+use crate::registry::data::{Keys, Registration};
+use crate::registry::{
+    BackendConfig, BackendSpec, FailOver, MonitorConfig, Registry, RegistryConfig,
+};
+use crate::runtime::Clock;
+use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
+use crate::testing::TestRuntime;
+
+const SECOND: Duration = Duration::from_secs(1);
+
+async fn monitored(
+    fixture: &Fixture,
+    monitor: MonitorConfig,
+) -> (Arc<Faults>, Registry<TestRuntime>) {
+    let faults = Arc::new(Faults::default());
+    let own = faults.clone();
+    let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own));
+    let config = RegistryConfig::new()
+        .scope("names", Keys::Unique)
+        .monitor(monitor);
+    let registry = Registry::new_on(&fixture.node, "monitored", spec, config);
+    let registry = registry.await.unwrap();
+    let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
+    Supervisor::start(&fixture.node, "top", spec).await.unwrap();
+    (faults, registry)
+}
+
+fn transitions(fixture: &Fixture) -> Vec<(HealthStatus, HealthStatus)> {
+    let events = fixture.events().into_iter();
+    let transitions = events.filter_map(|event| {
+        if let RegistryEvent::BackendHealthChanged { from, to, .. } = event {
+            Some((from, to))
+        } else {
+            None
+        }
+    });
+    transitions.collect()
+}
+
+fn incidents(fixture: &Fixture) -> Vec<String> {
+    let events = fixture.node.runtime().events().into_iter();
+    let incidents = events.filter_map(|event| {
+        if let Event::Failure(FailureEvent::Incident { what, .. }) = event {
+            Some(what.to_string())
+        } else {
+            None
+        }
+    });
+    incidents
+        .filter(|what| what.contains("fail-over"))
+        .collect()
+}
+
+#[test]
+fn health_change_is_emitted_once_after_the_threshold() {
+    on_faulty_backend(|fixture| async move {
+        let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
+        let runtime = fixture.node.runtime().clone();
+        use HealthStatus::{Healthy, Unhealthy};
+        faults.report(Unhealthy);
+        runtime.sleep(SECOND * 5 / 2).await;
+        assert_eq!(transitions(&fixture), []);
+        runtime.sleep(SECOND * 3).await;
+        assert_eq!(transitions(&fixture), [(Healthy, Unhealthy)]);
+        faults.report(Healthy);
+        runtime.sleep(SECOND * 5).await;
+        assert_eq!(
+            transitions(&fixture),
+            [(Healthy, Unhealthy), (Unhealthy, Healthy)]
+        );
+        assert_eq!(registry.backend_kind(), "faulty");
+    });
+}
+
+#[test]
+fn failing_writes_mark_a_backend_unhealthy() {
+    on_faulty_backend(|fixture| async move {
+        let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
+        faults.no_change.store(true, Ordering::SeqCst);
+        let process = fixture.idle_process();
+        for _ in 0..10 {
+            let registration = Registration::new("names", "a", process);
+            registry.register(registration).await.unwrap_err();
+            fixture.node.runtime().sleep(SECOND / 2).await;
+        }
+        use HealthStatus::{Healthy, Unhealthy};
+        assert_eq!(transitions(&fixture).first(), Some(&(Healthy, Unhealthy)));
+    });
+}
+
+#[test]
+fn failover_keeps_all_entries() {
+    on_faulty_backend(|fixture| async move {
+        let fail_over = FailOver::to(BackendConfig::partitioned(2));
+        let monitor = MonitorConfig::new().fail_over(fail_over);
+        let (faults, registry) = monitored(&fixture, monitor).await;
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        registry.register(registration).await.unwrap();
+        faults.report(HealthStatus::Unhealthy);
+        fixture.node.runtime().sleep(SECOND * 4).await;
+        assert_eq!(registry.backend_kind(), "partitioned");
+        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+        fixture.kill(process).await;
+        assert_eq!(registry.whereis("names", "a"), Ok(None));
+        assert_eq!(incidents(&fixture), Vec::<String>::new());
+    });
+}
+
+#[test]
+fn lossy_failover_is_rejected_with_an_incident() {
+    on_faulty_backend(|fixture| async move {
+        let fail_over = FailOver::to(BackendConfig::memory());
+        let monitor = MonitorConfig::new().fail_over(fail_over);
+        let (faults, registry) = monitored(&fixture, monitor).await;
+        let process = fixture.idle_process();
+        let registration = Registration::new("names", "a", process);
+        registry.register(registration).await.unwrap();
+        faults.no_export.store(true, Ordering::SeqCst);
+        faults.report(HealthStatus::Unhealthy);
+        fixture.node.runtime().sleep(SECOND * 7 / 2).await;
+        assert_eq!(registry.backend_kind(), "faulty");
+        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+        let incidents = incidents(&fixture);
+        assert_eq!(incidents.len(), 1, "{incidents:?}");
+        assert!(incidents[0].contains("export refused"), "{incidents:?}");
+        faults.no_export.store(false, Ordering::SeqCst);
+        fixture.node.runtime().sleep(SECOND).await;
+        assert_eq!(registry.backend_kind(), "memory");
+        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+    });
+}

@@ -1,0 +1,345 @@
+//! Tests of switching the backend.
+
+use std::cell::Cell;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
+
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
+use super::mock_host::{both, done, process, wanted};
+use crate::Label;
+use crate::event::RegistryEvent;
+use crate::process::{FullPolicy, mailbox};
+use crate::registry::data::{Keys, Metadata, Query, Registration, RegistryError, Removal, Value};
+use crate::registry::facade::ActiveBackend;
+use crate::registry::local::LocalOptions;
+use crate::registry::replicated::{Replicated, ReplicatedConfig};
+use crate::registry::{Backend, BackendSpec, Registry, SwitchError, SwitchOptions};
+use crate::runtime::{Clock, timeout};
+use crate::testing::TestRuntime;
+
+const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
+
+fn failing() -> (Arc<Faults>, BackendSpec<TestRuntime>) {
+    let faults = Arc::new(Faults::default());
+    let own = faults.clone();
+    let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("failing"));
+    (faults, spec)
+}
+
+#[test]
+fn switch_moves_names_groups_metadata_handles_and_values() {
+    for_all_backends(|fixture| async move {
+        let registry = &fixture.registry;
+        let process = fixture.idle_process();
+        let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
+        let metadata = Metadata::new().with("role", "leader");
+        let registration = Registration::new("names", "a", process);
+        let registration = registration.metadata(metadata).address(&address);
+        registry.register(registration).await.unwrap();
+        for _ in 0..2 {
+            fixture.register("groups", "g", process).await;
+        }
+        registry.put_meta("epoch", 7).await.unwrap();
+        let before = (
+            registry.list("names"),
+            registry.list("groups"),
+            registry.scopes(),
+        );
+        for kind in [Kind::Partitioned, Kind::Faulty, Kind::Memory] {
+            let from = registry.backend_kind();
+            let spec = kind.spec(fixture.faults.clone());
+            let switched = registry.switch_to(spec, WITHIN).await.unwrap();
+            assert_eq!((&*switched.from, switched.entries), (from, 3));
+            assert_eq!(&*switched.to, registry.backend_kind());
+            let after = (
+                registry.list("names"),
+                registry.list("groups"),
+                registry.scopes(),
+            );
+            assert_eq!(before, after);
+            assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
+            assert!(registry.address::<u32>("names", "a").is_ok());
+            assert_eq!(registry.held_by(process).len(), 2);
+            assert_eq!(registry.audit(), Vec::<Label>::new());
+        }
+        fixture.kill(process).await;
+        assert_eq!(registry.list("names"), Ok(Vec::new()));
+        assert_eq!(registry.list("groups"), Ok(Vec::new()));
+    });
+}
+
+#[test]
+fn replaced_backend_keeps_no_handle_alive() {
+    on_faulty_backend(|fixture| async move {
+        let node = &fixture.node;
+        let registry = Registry::with_backend(node, "names", |host| {
+            Replicated::new(host, node.runtime(), ReplicatedConfig::default()).unwrap()
+        });
+        registry.open_scope("s", Keys::Unique).await.unwrap();
+        let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
+        let registration = Registration::new("s", "a", fixture.idle_process()).address(&address);
+        registry.register(registration).await.unwrap();
+        drop(address);
+        let memory = Kind::Memory.spec(fixture.faults.clone());
+        registry.switch_to(memory, WITHIN).await.unwrap();
+        assert!(registry.address::<u32>("s", "a").is_ok());
+        let removal = Removal::new("s", "a");
+        registry.unregister(removal).await.unwrap();
+        let end = timeout(node.runtime(), LIMIT, mailbox.receive()).await;
+        assert_eq!(end, Ok(None));
+    });
+}
+
+/// Registers and unregisters names, then kills the holder if `number` is even. Returns the
+/// names still held.
+async fn live(fixture: Fixture, number: u64) -> Vec<Label> {
+    let mut held: Vec<Label> = Vec::new();
+    let process = fixture.idle_process();
+    for step in 0..12_u64 {
+        let name: Label = format!("{number}/{step}").into();
+        let registration = Registration::new("names", &name, process);
+        fixture.registry.register(registration).await.unwrap();
+        held.push(name);
+        if step % 3 == number % 3 {
+            let removal = Removal::new("names", held.remove(0)).of(process);
+            fixture.registry.unregister(removal).await.unwrap();
+        }
+        // Registered names resolve, whichever backend is active.
+        for name in &held {
+            let holder = fixture.registry.whereis("names", name);
+            assert_eq!(holder, Ok(Some(process)), "{name} was lost");
+        }
+        let pause = Duration::from_micros(step * number % 7);
+        fixture.node.runtime().sleep(pause).await;
+    }
+    if number.is_multiple_of(2) {
+        fixture.kill(process).await;
+        held.clear();
+    }
+    held
+}
+
+#[test]
+fn switches_under_load_lose_and_duplicate_nothing() {
+    for_all_backends(|fixture| async move {
+        let registry = fixture.registry.clone();
+        let mut subscription = registry.watch("names", Query::all()).unwrap();
+        let lives: Vec<_> = (1..5)
+            .map(|number| fixture.spawn(live(fixture.clone(), number)))
+            .collect();
+        let (switching, faults) = (registry.clone(), fixture.faults.clone());
+        let switches = fixture.spawn(async move {
+            for kind in [Kind::Memory, Kind::Partitioned, Kind::Faulty].repeat(4) {
+                let spec = kind.spec(faults.clone());
+                switching.switch_to(spec, WITHIN).await.unwrap();
+                let pause = Duration::from_micros(3);
+                switching.node().runtime().sleep(pause).await;
+            }
+        });
+        let mut expected = Vec::new();
+        let mut table = Vec::new();
+        for life in lives {
+            expected.extend(life.result().await.unwrap());
+            follow(&mut table, drain(&mut subscription));
+        }
+        switches.result().await.unwrap();
+        expected.sort();
+        assert_eq!(registry.names("names").unwrap(), expected);
+        follow(&mut table, drain(&mut subscription));
+        table.sort_by(|one, other| one.key.cmp(&other.key));
+        assert_eq!(registry.list("names").unwrap(), table);
+        assert_eq!(registry.audit(), Vec::<Label>::new());
+    });
+}
+
+#[test]
+fn failed_import_keeps_the_old_backend() {
+    for_all_backends(|fixture| async move {
+        let registry = &fixture.registry;
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        let before = registry.backend_kind();
+        let mut refusals = 0;
+        let fault = |faults: &Faults, number| match number {
+            0 => faults.no_import.store(true, Ordering::SeqCst),
+            1 => faults.import_loses.store(true, Ordering::SeqCst),
+            _ => faults.import_panics.store(true, Ordering::SeqCst),
+        };
+        for number in 0..3 {
+            let (faults, spec) = failing();
+            fault(&faults, number);
+            let rejected = registry.switch_to(spec, WITHIN).await;
+            let as_expected = match number {
+                0 => matches!(rejected, Err(SwitchError::Import(_))),
+                1 => matches!(rejected, Err(SwitchError::Incomplete { .. })),
+                _ => matches!(rejected, Err(SwitchError::Panicked { .. })),
+            };
+            assert!(as_expected, "{rejected:?}");
+            assert_eq!(registry.backend_kind(), before);
+            assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+            refusals += 1;
+            let name = refusals.to_string();
+            fixture.register("names", &name, process).await;
+        }
+        let events = fixture.events().into_iter();
+        let rejected = events.filter_map(|event| {
+            if let RegistryEvent::SwitchRefused { from, to, .. } = event {
+                Some((from, to))
+            } else {
+                None
+            }
+        });
+        let rejected: Vec<_> = rejected.collect();
+        assert_eq!(rejected, vec![(before.into(), "failing".into()); 3]);
+        let (_, spec) = failing();
+        registry.switch_to(spec, WITHIN).await.unwrap();
+        assert_eq!(registry.names("names").unwrap().len(), 4);
+    });
+}
+
+#[test]
+fn failed_export_keeps_the_old_backend() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        fixture.faults.no_export.store(true, Ordering::SeqCst);
+        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let rejected = fixture.registry.switch_to(spec, WITHIN).await;
+        assert!(matches!(rejected, Err(SwitchError::Export(_))));
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
+        assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
+    });
+}
+
+#[test]
+fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
+        let runtime = fixture.node.runtime().clone();
+        let register = |name: &'static str| {
+            let registry = fixture.registry.clone().with_limit(LIMIT * 10);
+            fixture.spawn(async move {
+                let registration = Registration::new("names", name, process);
+                registry
+                    .register(registration)
+                    .await
+                    .map(|registered| registered.fresh)
+            })
+        };
+        fixture.faults.late(true);
+        let early = register("early");
+        runtime.sleep(Duration::from_millis(1)).await;
+        let limit = Duration::from_millis(100);
+        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let rejected = fixture
+            .registry
+            .switch_to(spec, SwitchOptions::within(limit))
+            .await;
+        let underway = SwitchError::Underway { changes: 1, limit };
+        assert_eq!(rejected, Err(underway));
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
+
+        let registry = fixture.registry.clone();
+        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
+        runtime.sleep(Duration::from_millis(1)).await;
+        let gated = register("gated");
+        let short = fixture.registry.clone().with_limit(limit);
+        let removal = Removal::new("names", "early");
+        let timed_out = short.unregister(removal).await;
+        assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
+        // Reads and process exits do not block.
+        assert_eq!(
+            fixture.registry.whereis("names", "early"),
+            Ok(Some(process))
+        );
+        fixture.kill(fixture.idle_process()).await;
+        assert_eq!(fixture.registry.whereis("names", "gated"), Ok(None));
+        fixture.faults.late(false);
+        assert_eq!(early.result().await, Some(Ok(true)));
+        assert_eq!(switch.result().await, Some(true));
+        assert_eq!(gated.result().await, Some(Ok(true)));
+        assert_eq!(fixture.registry.backend_kind(), "memory");
+        assert_eq!(fixture.registry.names("names").unwrap(), ["early", "gated"]);
+    });
+}
+
+#[test]
+fn cancelled_switch_unblocks_writes() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
+        let runtime = fixture.node.runtime().clone();
+        fixture.faults.late(true);
+        let registry = fixture.registry.clone();
+        let early = fixture.spawn(async move {
+            let registration = Registration::new("names", "early", process);
+            registry.register(registration).await.is_ok()
+        });
+        runtime.sleep(Duration::from_millis(1)).await;
+        let registry = fixture.registry.clone();
+        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
+        runtime.sleep(Duration::from_millis(1)).await;
+        fixture.kill(switch.process).await;
+        fixture.faults.late(false);
+        fixture.register("names", "late", process).await;
+        assert_eq!(early.result().await, Some(true));
+        assert_eq!(fixture.registry.backend_kind(), "faulty");
+    });
+}
+
+#[test]
+fn concurrent_switches_are_serialized() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        let first = fixture.registry.backend_kind();
+        let switches = [Kind::Memory, Kind::Faulty, Kind::Partitioned, Kind::Memory];
+        let switches = switches.map(|kind| {
+            let (registry, spec) = (fixture.registry.clone(), kind.spec(fixture.faults.clone()));
+            fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
+        });
+        for switch in switches {
+            assert_eq!(switch.result().await, Some(true));
+        }
+        let mut active = Label::from(first);
+        let mut count = 0;
+        for event in fixture.events() {
+            if let RegistryEvent::BackendSwitched { from, to, .. } = event {
+                assert_eq!(from, active);
+                active = to;
+                count += 1;
+            }
+        }
+        assert_eq!((count, &*active), (4, fixture.registry.backend_kind()));
+        assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
+    });
+}
+
+#[test]
+fn who_reads_the_first_backend_while_it_is_replaced_reads_the_next() {
+    let backends = both(&LocalOptions::new()).into_iter();
+    let backends = backends.map(|(_, backend)| Arc::new(backend) as Arc<dyn Backend>);
+    let backends: Vec<_> = backends.collect();
+    for backend in &backends {
+        done(backend.register(wanted("a", 1))).unwrap();
+    }
+    let [first, next] = &*backends else {
+        panic!("there are two");
+    };
+    let active = ActiveBackend::new(first.clone());
+    let asked = Cell::new(0);
+    let found = active.read(|backend| {
+        asked.set(asked.get() + 1);
+        if asked.get() == 1 {
+            active.replace(next.clone());
+        }
+        backend.whereis("s", "a")
+    });
+    assert_eq!((found, asked.get()), (Ok(Some(process(1))), 2));
+    // The previous backend's data is dropped, although its handle is kept.
+    assert_eq!((first.stats().entries(), first.scopes()), (0, Vec::new()));
+    assert_eq!(active.with(|backend| backend.kind()), next.kind());
+}

@@ -1,0 +1,171 @@
+//! Tests that need parallel threads.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::sync_channel;
+use std::task::{Context, Poll, Wake, Waker};
+use std::thread::{self, Thread};
+use std::time::Duration;
+
+use super::faulty_backend::{Faults, FaultyBackend};
+use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_seeds};
+use crate::Label;
+use crate::process::{ExitHook as _, ProcessId};
+use crate::registry::data::{Entry, Query, Registration, Removal};
+use crate::registry::facade::Subscription;
+use crate::registry::{BackendSpec, Registry, SwitchOptions};
+use crate::testing::TestRuntime;
+
+struct Unpark(Thread);
+
+impl Wake for Unpark {
+    fn wake(self: Arc<Self>) {
+        self.0.unpark();
+    }
+}
+
+fn block_on<F: Future>(future: F) -> F::Output {
+    let mut future = pin!(future);
+    let waker = Waker::from(Arc::new(Unpark(thread::current())));
+    let mut context = Context::from_waker(&waker);
+    loop {
+        if let Poll::Ready(output) = future.as_mut().poll(&mut context) {
+            return output;
+        }
+        thread::park();
+    }
+}
+
+/// Registers and unregisters its own names, and asserts that held names always resolve.
+fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) -> Vec<Label> {
+    let mut held: Vec<Label> = Vec::new();
+    for step in 0..600 {
+        let name: Label = format!("{writer}/{}", step % 40).into();
+        if let Some(at) = held.iter().position(|known| *known == name) {
+            let removal = Removal::new("names", held.remove(at)).of(process);
+            block_on(registry.unregister(removal)).unwrap();
+        } else {
+            let registration = Registration::new("names", &name, process);
+            assert!(block_on(registry.register(registration)).unwrap().fresh);
+            let found = registry.whereis("names", &name);
+            assert_eq!(found, Ok(Some(process)), "{name} was lost");
+            held.push(name);
+        }
+    }
+    held
+}
+
+/// A table maintained from a subscription. Any inconsistency is a missed or duplicate
+/// notice.
+struct Follower {
+    subscription: Subscription,
+    table: Vec<Entry>,
+}
+
+impl Follower {
+    fn new(registry: &Registry<TestRuntime>) -> Self {
+        Self {
+            subscription: registry.watch("names", Query::all()).unwrap(),
+            table: Vec::new(),
+        }
+    }
+
+    fn catch_up(&mut self) {
+        follow(&mut self.table, drain(&mut self.subscription));
+    }
+
+    fn names(mut self) -> Vec<Label> {
+        self.catch_up();
+        let mut names: Vec<_> = self
+            .table
+            .iter()
+            .map(|entry| entry.key.name.clone())
+            .collect();
+        names.sort();
+        names
+    }
+}
+
+/// Runs writers, short-lived watchers and switches concurrently.
+fn at_the_same_time(fixture: &Fixture, switching: bool) {
+    let processes: Vec<_> = (0..3).map(|_| fixture.idle_process()).collect();
+    let (registry, done) = (&fixture.registry, &AtomicBool::new(false));
+    let constant = Follower::new(registry);
+    let held = thread::scope(|scope| {
+        let writers: Vec<_> = (0..3)
+            .map(|writer| {
+                let process = processes[writer];
+                scope.spawn(move || write(registry, writer, process))
+            })
+            .collect();
+        scope.spawn(move || {
+            while !done.load(Ordering::SeqCst) {
+                Follower::new(registry).catch_up();
+            }
+        });
+        scope.spawn(move || {
+            let kinds = [Kind::Memory, Kind::Partitioned, Kind::Faulty];
+            for kind in kinds.into_iter().cycle() {
+                if !switching || done.load(Ordering::SeqCst) {
+                    break;
+                }
+                let spec = kind.spec(fixture.faults.clone());
+                block_on(registry.switch_to(spec, SwitchOptions::within(LIMIT))).unwrap();
+            }
+        });
+        let held = writers.into_iter().map(thread::ScopedJoinHandle::join);
+        let held: Vec<_> = held.collect();
+        done.store(true, Ordering::SeqCst);
+        held
+    });
+    let mut held: Vec<Label> = held.into_iter().flat_map(Result::unwrap).collect();
+    held.sort();
+    assert_eq!(registry.names("names").unwrap(), held);
+    assert_eq!(constant.names(), held);
+    assert_eq!(registry.audit(), Vec::<Label>::new());
+}
+
+#[test]
+fn watchers_see_no_gap_while_threads_write() {
+    for_seeds(12, |fixture| async move {
+        at_the_same_time(&fixture, false);
+    });
+}
+
+#[test]
+fn switches_lose_nothing_while_threads_write() {
+    for_seeds(12, |fixture| async move {
+        at_the_same_time(&fixture, true);
+    });
+}
+
+#[test]
+fn exit_during_import_reaches_the_new_backend() {
+    for_seeds(3, |fixture| async move {
+        let registry = &fixture.registry;
+        let (ending, living) = (fixture.idle_process(), fixture.idle_process());
+        fixture.register("names", "a", ending).await;
+        fixture.register("names", "b", living).await;
+        let faults = Arc::new(Faults::default());
+        let own = faults.clone();
+        let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("next"));
+        let (go, begin) = sync_channel(1);
+        let (exited, told) = sync_channel(1);
+        *faults.during_import.lock().unwrap() = Some(Box::new(move || {
+            go.send(()).unwrap();
+            // Long enough for the other thread to finish unless it is blocked.
+            told.recv_timeout(Duration::from_millis(50)).ok();
+        }));
+        thread::scope(|scope| {
+            scope.spawn(move || {
+                begin.recv().unwrap();
+                registry.shared().process_exited(ending);
+                exited.send(()).ok();
+            });
+            block_on(registry.switch_to(spec, SwitchOptions::within(LIMIT))).unwrap();
+        });
+        assert_eq!(registry.backend_kind(), "next");
+        assert_eq!(registry.names("names").unwrap(), ["b"]);
+    });
+}

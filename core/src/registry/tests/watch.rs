@@ -1,0 +1,317 @@
+//! Tests of subscriptions, and of waiting for a name.
+
+use std::time::Duration;
+
+use super::fixture::{Fixture, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
+use crate::event::RegistryEvent;
+use crate::registry::Notice;
+use crate::registry::data::{
+    Change, Entry, Key, Keys, Metadata, MetadataUpdate, Query, Registration, RegistryError,
+    Removal, Update,
+};
+use crate::registry::facade::Subscription;
+use crate::runtime::{Clock, timeout};
+
+/// Summarizes notices: `=name` in a snapshot, `!name` in a new snapshot after an overflow,
+/// `+name`, `~name` and `-name` for changes; a bar follows each notice.
+fn summarize(notices: Vec<Notice>) -> String {
+    let names = |sign: char, entries: Vec<Entry>| -> String {
+        let names = entries
+            .iter()
+            .map(|entry| format!("{sign}{}", entry.key.name));
+        names.collect::<String>()
+    };
+    let spelled = notices.into_iter().map(|notice| match notice {
+        Notice::Snapshot(snapshot) => names('=', snapshot.entries),
+        Notice::Resync { snapshot, .. } => names('!', snapshot.entries),
+        Notice::Changes(changes) => {
+            assert!(!changes.is_empty(), "an empty batch");
+            let changes = changes.iter().map(|change| {
+                let sign = match change {
+                    Change::Registered(_) => '+',
+                    Change::Updated { .. } => '~',
+                    Change::Unregistered { .. } => '-',
+                };
+                format!("{sign}{}", change.entry().key.name)
+            });
+            changes.collect()
+        }
+    });
+    spelled.map(|text| text + "|").collect()
+}
+
+fn drain_summary(subscription: &mut Subscription) -> String {
+    summarize(drain(subscription))
+}
+
+#[test]
+fn removed_filter_drops_its_queued_notices() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        subscription.add("names", Query::all()).unwrap();
+        subscription.add("names", Query::all().name("b")).unwrap();
+        assert_eq!(drain_summary(&mut subscription), "||");
+        fixture.register("names", "a", process).await;
+        fixture.register("names", "b", process).await;
+        // Queued notices that match only the removed filter are dropped too.
+        assert!(subscription.remove("names", &Query::all()));
+        assert!(!subscription.remove("names", &Query::all()));
+        assert_eq!(drain_summary(&mut subscription), "+b|");
+        fixture.register("names", "c", process).await;
+        assert_eq!(drain_summary(&mut subscription), "");
+        assert_eq!(fixture.registry.filter_count(), 1);
+        drop(subscription);
+        assert_eq!(fixture.registry.filter_count(), 0);
+    });
+}
+
+#[test]
+fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        let query = Query::all().is("tier", 1);
+        let mut subscription = fixture.registry.watch("names", query).unwrap();
+        for tier in [2, 1, 2, 3] {
+            let metadata = Metadata::new().with("tier", tier);
+            let update = Update::new("names", "a", MetadataUpdate::Replace(metadata));
+            fixture.registry.update(update).await.unwrap();
+        }
+        assert_eq!(drain_summary(&mut subscription), "|~a|~a|");
+        fixture.kill(process).await;
+        assert_eq!(drain_summary(&mut subscription), "");
+    });
+}
+
+#[test]
+fn lagging_subscriber_resyncs_without_blocking_writers() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
+        slow.add("names", Query::all().name("0")).unwrap();
+        for round in 0..3 {
+            for name in 0..1_025 {
+                let name = name.to_string();
+                if round % 2 == 0 {
+                    fixture.register("names", &name, process).await;
+                } else {
+                    let removal = Removal::new("names", name);
+                    fixture.registry.unregister(removal).await.unwrap();
+                }
+            }
+        }
+        let notices = drain(&mut slow);
+        let missed: Vec<_> = notices
+            .iter()
+            .map(|notice| match notice {
+                Notice::Resync { snapshot, missed } => (snapshot.entries.len(), *missed),
+                Notice::Snapshot(_) | Notice::Changes(_) => panic!("{notice:?}"),
+            })
+            .collect();
+        assert_eq!(missed, [(1_025, 3 * 1_025), (1, 0)]);
+        fixture.register("names", "later", process).await;
+        assert_eq!(drain_summary(&mut slow), "+later|");
+        let resyncs: Vec<_> = fixture
+            .events()
+            .into_iter()
+            .filter(|event| matches!(event, RegistryEvent::WatcherResynced { .. }))
+            .collect();
+        assert_eq!(
+            resyncs,
+            [RegistryEvent::WatcherResynced {
+                registry: "registry".into(),
+                missed: 3 * 1_025,
+            }]
+        );
+    });
+}
+
+#[test]
+fn watch_started_at_any_time_converges_to_the_registry() {
+    for_all_backends(|fixture| async move {
+        let mut writers = Vec::new();
+        for writer in 0..3 {
+            let fixture = fixture.clone();
+            let registry = fixture.registry.clone();
+            let process = fixture.idle_process();
+            writers.push(fixture.spawn(async move {
+                for step in 0..20 {
+                    let name = ((step * 7 + writer * 3) % 10).to_string();
+                    let registration = Registration::new("names", &*name, process);
+                    if registry.register(registration).await.is_err() {
+                        let removal = Removal::new("names", &*name);
+                        registry.unregister(removal).await.map(drop).unwrap_or(());
+                    }
+                    crate::runtime::Clock::sleep(
+                        registry.node().runtime(),
+                        std::time::Duration::from_millis(step % 3),
+                    )
+                    .await;
+                }
+            }));
+        }
+        let registry = fixture.registry.clone();
+        let follower = fixture.spawn(async move {
+            let mut subscription = registry.watch("names", Query::all()).unwrap();
+            let mut table = Vec::new();
+            let quiet = std::time::Duration::from_secs(1);
+            let runtime = registry.node().runtime();
+            while let Ok(Some(notice)) = timeout(runtime, quiet, subscription.next()).await {
+                follow(&mut table, vec![notice]);
+            }
+            table.sort_by(|one, other| one.key.cmp(&other.key));
+            table
+        });
+        for writer in writers {
+            writer.result().await;
+        }
+        let seen = follower.result().await;
+        assert_eq!(seen, Some(fixture.registry.list("names").unwrap()));
+    });
+}
+
+#[test]
+fn lagging_filter_resyncs_while_another_stays_busy() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        let mut slow = fixture.registry.watch("names", Query::all()).unwrap();
+        slow.add("groups", Query::all()).unwrap();
+        for name in 0..1_025 {
+            fixture.register("names", &name.to_string(), process).await;
+        }
+        fixture.register("groups", "missed", process).await;
+        let mut heard = Vec::new();
+        for name in 0..3 {
+            heard.extend(slow.try_next());
+            fixture
+                .register("names", &format!("later {name}"), process)
+                .await;
+        }
+        assert!(summarize(heard).contains("|!missed|"));
+    });
+}
+
+#[test]
+fn tied_subscription_ends_with_its_process() {
+    for_all_backends(|fixture| async move {
+        let (process, other) = (fixture.idle_process(), fixture.idle_process());
+        let subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        let mut subscription = subscription.tied_to(process).unwrap();
+        fixture.register("names", "a", other).await;
+        fixture.kill(process).await;
+        assert_eq!(fixture.registry.filter_count(), 0);
+        fixture.register("names", "b", other).await;
+        assert_eq!(drain_summary(&mut subscription), "|+a|");
+        assert_eq!(subscription.next().await, None);
+        let late = fixture.registry.watch("names", Query::all()).unwrap();
+        assert!(late.tied_to(process).is_err());
+        assert_eq!(fixture.registry.filter_count(), 0);
+    });
+}
+
+#[test]
+fn subscription_outlives_its_scope() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        fixture.registry.close_scope("names").await.unwrap();
+        assert!(fixture.registry.watch("names", Query::all()).is_err());
+        fixture
+            .registry
+            .open_scope("names", Keys::Unique)
+            .await
+            .unwrap();
+        fixture.register("names", "b", process).await;
+        assert_eq!(drain_summary(&mut subscription), "=a|-a|+b|");
+        // The subscriber lags, and the scope is gone by its next read.
+        for _ in 0..600 {
+            fixture.register("names", "c", process).await;
+            let removal = Removal::new("names", "c");
+            fixture.registry.unregister(removal).await.unwrap();
+        }
+        fixture.registry.close_scope("names").await.unwrap();
+        assert_eq!(drain_summary(&mut subscription), "|");
+        fixture
+            .registry
+            .open_scope("names", Keys::Unique)
+            .await
+            .unwrap();
+        fixture.register("names", "d", process).await;
+        assert_eq!(drain_summary(&mut subscription), "+d|");
+    });
+}
+
+#[test]
+fn dropped_next_consumes_no_notice() {
+    for_all_backends(|fixture: Fixture| async move {
+        let process = fixture.idle_process();
+        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        assert_eq!(drain_summary(&mut subscription), "|");
+        let runtime = fixture.node.runtime().clone();
+        let waited = timeout(&runtime, LIMIT, subscription.next()).await;
+        assert!(waited.is_err());
+        fixture.register("names", "a", process).await;
+        assert_eq!(drain_summary(&mut subscription), "+a|");
+    });
+}
+
+#[test]
+fn change_right_after_the_snapshot_is_delivered() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        let next = (Key::new("names", "b"), process);
+        *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
+        let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
+        assert_eq!(drain_summary(&mut subscription), "=a|+b|");
+    });
+}
+
+#[test]
+fn await_registered_returns_without_delay_and_removes_its_filter() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        fixture.register("names", "a", process).await;
+        let runtime = fixture.node.runtime().clone();
+        let started_at = runtime.now();
+        let found = fixture.registry.await_registered("names", "a", LIMIT).await;
+        assert_eq!(found.unwrap().process, process);
+        assert_eq!(runtime.now(), started_at);
+
+        let registry = fixture.registry.clone();
+        let waiting = fixture.spawn(async move {
+            let found = registry.await_registered("names", "b", LIMIT).await;
+            (found.unwrap().process, registry.node().runtime().now())
+        });
+        runtime.sleep(Duration::from_millis(1_234)).await;
+        fixture.register("names", "b", process).await;
+        let registered_at = runtime.now();
+        assert_eq!(waiting.result().await, Some((process, registered_at)));
+        assert_eq!(fixture.registry.filter_count(), 0);
+    });
+}
+
+#[test]
+fn timed_out_or_dropped_wait_removes_its_filter() {
+    for_all_backends(|fixture| async move {
+        let runtime = fixture.node.runtime().clone();
+        let started_at = runtime.now();
+        let missing = fixture.registry.await_registered("names", "a", LIMIT).await;
+        assert_eq!(
+            missing,
+            Err(RegistryError::DeadlineExceeded { limit: LIMIT })
+        );
+        assert_eq!(runtime.now().since(started_at), LIMIT);
+
+        let registry = fixture.registry.clone();
+        let waiting = fixture
+            .spawn(async move { registry.await_registered("names", "a", LIMIT).await.is_ok() });
+        runtime.sleep(Duration::from_millis(1)).await;
+        assert_eq!(fixture.registry.filter_count(), 1);
+        fixture.node.kill(waiting.process);
+        assert_eq!(waiting.result().await, None);
+        assert_eq!(fixture.registry.filter_count(), 0);
+    });
+}
