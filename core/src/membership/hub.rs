@@ -3,7 +3,7 @@
 //! It outlives the driver, so a driver crash loses neither members nor subscriptions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, NodeId, timeout};
+use crate::sync::Mutex;
 use crate::types::Member;
 
 /// The state of the driver.
@@ -97,37 +98,37 @@ impl Hub {
     }
 
     pub(super) fn peers(&self) -> Vec<Peer> {
-        self.state().roster.peers()
+        self.state.lock().roster.peers()
     }
 
     pub(super) fn peer(&self, node: NodeId) -> Option<Peer> {
-        self.state().roster.peer(node)
+        self.state.lock().roster.peer(node)
     }
 
     /// Returns the later incarnation that supersedes `identity`, if any. See
     /// [`Roster::later_than`].
     pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
-        self.state().roster.later_than(identity)
+        self.state.lock().roster.later_than(identity)
     }
 
     pub(super) fn identities(&self) -> Vec<Identity> {
-        self.state().roster.identities()
+        self.state.lock().roster.identities()
     }
 
     pub(super) fn has_departed(&self) -> bool {
-        self.state().stage == Stage::Departed
+        self.state.lock().stage == Stage::Departed
     }
 
     pub(super) fn counts(&self) -> MembershipCounts {
-        self.state().counts
+        self.state.lock().counts
     }
 
     pub(super) fn count(&self, count: impl FnOnce(&mut MembershipCounts)) {
-        count(&mut self.state().counts);
+        count(&mut self.state.lock().counts);
     }
 
     pub(super) fn with_reports<T>(&self, change: impl FnOnce(&mut ReportOnce) -> T) -> T {
-        change(&mut self.state().reports)
+        change(&mut self.state.lock().reports)
     }
 
     /// Registers a starting driver. Returns its identity and the previous member table, or
@@ -136,7 +137,7 @@ impl Hub {
         &self,
         context: &Context,
     ) -> Result<(Identity, Vec<foca::Member<Identity>>), Identity> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.stage == Stage::Departed {
             return Err(self.identity(state.generation.unwrap_or(0)));
         }
@@ -147,7 +148,7 @@ impl Hub {
 
     /// Records the driver's renewed identity.
     pub(super) fn renew(&self, context: &Context, identity: Identity) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.generation = Some(identity.generation);
         announce_renewal(context, identity.member(), identity.generation);
     }
@@ -158,7 +159,7 @@ impl Hub {
         let mut readers = Vec::new();
         let stepped_back;
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let State { roster, queues, .. } = &mut *state;
             let changes = roster.update(table);
             if changes.is_empty() {
@@ -184,7 +185,7 @@ impl Hub {
     pub(super) fn depart(&self, context: &Context, answered: bool) {
         let mut wakers = Vec::new();
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.stage = Stage::Departed;
             state.left = answered.then_some(()).ok_or(LeaveError::Unanswered);
             state.wishes.leave = false;
@@ -202,7 +203,7 @@ impl Hub {
 
     /// Records that the node rejoins after leaving. Returns its new identity.
     pub(super) fn rejoin(&self, context: &Context) -> Identity {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.stage = Stage::Running;
         self.next_identity(&mut state, context)
     }
@@ -211,7 +212,7 @@ impl Hub {
     /// unless the driver was stopped by an exit signal.
     pub(super) fn end(&self, stopped: bool) {
         let leavers = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if stopped || state.stage == Stage::Running {
                 state.stage = Stage::Absent;
             }
@@ -227,7 +228,7 @@ impl Hub {
     /// Requests that the driver join through a node.
     pub(super) fn wish_to_join(&self, node: NodeId) -> Result<(), JoinError> {
         let driver = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let join = &mut state.wishes.join;
             if join.len() >= MembershipConfig::SEEDS_MAX && !join.contains(&node) {
                 return Err(JoinError::TooManyPending);
@@ -242,7 +243,7 @@ impl Hub {
     /// Requests that the driver leave.
     fn wish_to_leave(&self) {
         let driver = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if state.stage != Stage::Absent {
                 state.wishes.join.clear();
             }
@@ -270,7 +271,7 @@ impl Hub {
 
     /// Polls for completion of the leave.
     fn poll_departed(&self, waker: &Waker) -> Poll<Result<(), LeaveError>> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match state.stage {
             Stage::Absent => Poll::Ready(Err(LeaveError::NotRunning)),
             Stage::Departed => Poll::Ready(state.left),
@@ -286,7 +287,7 @@ impl Hub {
 
     /// Polls for pending user requests.
     pub(super) fn poll_wishes(&self, waker: &Waker) -> Poll<Wishes> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if std::mem::take(&mut state.wishes.leave) {
             return Poll::Ready(Wishes {
                 leave: true,
@@ -306,7 +307,7 @@ impl Hub {
 
     /// Creates a subscription and returns its ID.
     pub(super) fn subscribe(&self, capacity: usize) -> u64 {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let snapshot = MemberChange::Snapshot {
             peers: state.roster.peers(),
             resync: false,
@@ -319,7 +320,7 @@ impl Hub {
 
     pub(super) fn unsubscribe(&self, number: u64) {
         // Dropped after the lock is released: it may hold a waker.
-        let queue = self.state().queues.remove(&number);
+        let queue = self.state.lock().queues.remove(&number);
         drop(queue);
     }
 
@@ -328,7 +329,7 @@ impl Hub {
         number: u64,
         ask: impl FnOnce(&mut Queue) -> T,
     ) -> Option<T> {
-        self.state().queues.get_mut(&number).map(ask)
+        self.state.lock().queues.get_mut(&number).map(ask)
     }
 
     /// Allocates the first identity, or the next generation.
@@ -344,11 +345,6 @@ impl Hub {
     fn identity(&self, generation: u32) -> Identity {
         let own = self.own();
         Identity::new(own.node, own.incarnation, generation)
-    }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 

@@ -3,8 +3,7 @@
 
 use std::collections::BTreeMap;
 use std::convert::Infallible;
-use std::future::{Future, poll_fn};
-use std::pin::pin;
+use std::future::poll_fn;
 use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
@@ -22,6 +21,7 @@ use crate::store::{
     self, Compare, KeepAlive, KeyRange, LeaseEnd, Operation, Read, Revision, Store, Transaction,
     Watch,
 };
+use crate::sync::{Either, either};
 
 /// Startup timeout of the driver.
 pub(super) const START_LIMIT: Duration = Duration::from_secs(5);
@@ -60,9 +60,9 @@ pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> 
         let retired = poll_fn(|task| shared.poll_retired(task.waker()));
         let asked = context.exit_requested();
         match either(either(asked, retired), driver.serve()).await {
-            Either::One(Either::One(reason)) => Some(reason),
-            Either::One(Either::Other(())) => None,
-            Either::Other(never) => match never {},
+            Either::Left(Either::Left(reason)) => Some(reason),
+            Either::Left(Either::Right(())) => None,
+            Either::Right(never) => match never {},
         }
     };
     driver.close().await;
@@ -83,8 +83,8 @@ impl Driver<'_> {
             let keep = self.session().await;
             let work = either(self.follow(), self.perform());
             let end = match either(keep.run(), work).await {
-                Either::One(end) => end,
-                Either::Other(Either::One(never) | Either::Other(never)) => match never {},
+                Either::Left(end) => end,
+                Either::Right(Either::Left(never) | Either::Right(never)) => match never {},
             };
             let lost = self.shared.step(|view| {
                 let entries = view.own();
@@ -336,23 +336,6 @@ impl Drop for Driver<'_> {
         let mut view = self.shared.lock();
         view.driven = false;
     }
-}
-
-enum Either<A, B> {
-    One(A),
-    Other(B),
-}
-
-/// Returns the output of the first future to complete and drops the other.
-async fn either<A: Future, B: Future>(one: A, other: B) -> Either<A::Output, B::Output> {
-    let (mut one, mut other) = (pin!(one), pin!(other));
-    poll_fn(|task| {
-        if let Poll::Ready(answer) = one.as_mut().poll(task) {
-            return Poll::Ready(Either::One(answer));
-        }
-        other.as_mut().poll(task).map(Either::Other)
-    })
-    .await
 }
 
 /// A store problem reported to the operator. The registry keeps running.

@@ -1,7 +1,7 @@
 //! The consistent backend and its locked view, shared by callers and the driver.
 
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -15,6 +15,7 @@ use crate::registry::tables::Readers;
 use crate::runtime::{AnyRuntime, Clock, Runtime};
 use crate::store::{LocalOptions, LocalStore, Revision, Store};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
+use crate::sync::Mutex;
 
 pub(super) struct Shared {
     pub(super) host: SharedHost,
@@ -162,8 +163,7 @@ impl fmt::Debug for Consistent {
 
 impl Shared {
     pub(super) fn lock(&self) -> MutexGuard<'_, View> {
-        // A panic under this lock is a bug. Ignore poisoning so that reads keep working.
-        self.view.lock().unwrap_or_else(PoisonError::into_inner)
+        self.view.lock()
     }
 
     /// Runs `act` on the view and applies the resulting side effects.

@@ -2,10 +2,11 @@
 
 use std::collections::{BTreeMap, VecDeque};
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use crate::registry::data::{Key, RegistryError};
+use crate::sync::Mutex;
 
 /// The ID of a claim. Never reused.
 type Ticket = u64;
@@ -37,7 +38,7 @@ impl KeyLocks {
 
     /// Acquires the lock if it is free, or joins the end of its queue.
     pub(crate) fn claim(self: &Arc<Self>, key: Key) -> Result<Claim, RegistryError> {
-        let mut table = self.lock();
+        let mut table = self.0.lock();
         table.tickets += 1;
         let ticket = table.tickets;
         match table.lines.get_mut(&key) {
@@ -67,12 +68,7 @@ impl KeyLocks {
     /// Returns the number of locked keys.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.lock().lines.len()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Table> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().lines.len()
     }
 }
 
@@ -88,7 +84,7 @@ impl Claim {
     /// Waits until this claim holds the lock.
     pub(crate) async fn granted(&self) {
         std::future::poll_fn(|context| {
-            let mut table = self.locks.lock();
+            let mut table = self.locks.0.lock();
             let Some(line) = table.lines.get_mut(&self.key) else {
                 return Poll::Ready(());
             };
@@ -106,7 +102,7 @@ impl Claim {
 impl Drop for Claim {
     fn drop(&mut self) {
         let next = {
-            let mut table = self.locks.lock();
+            let mut table = self.locks.0.lock();
             let Some(line) = table.lines.get_mut(&self.key) else {
                 return;
             };

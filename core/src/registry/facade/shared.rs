@@ -1,8 +1,8 @@
 //! State shared by the handles of a registry: the backend, and the gate that blocks changes
 //! during a backend switch.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use super::active_backend::ActiveBackend;
 use super::key_lock::KeyLocks;
@@ -15,6 +15,7 @@ use crate::registry::backend::{Answer, Backend, SharedHost};
 use crate::registry::data::{Entry, Key, Query, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
+use crate::sync::RwLock;
 
 /// The state of the gate that admits changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -156,7 +157,7 @@ impl Shared {
     where
         C: FnOnce(&dyn Backend) -> Answer<T>,
     {
-        let gate = self.pass();
+        let gate = self.gate.read();
         if *gate == Gate::Closed {
             return Err(change);
         }
@@ -172,19 +173,19 @@ impl Shared {
 
     /// Waits until the gate is open.
     pub(super) async fn opened(&self) {
-        self.notify.until(|| *self.pass() == Gate::Open).await;
+        self.notify.until(|| *self.gate.read() == Gate::Open).await;
     }
 
     /// Runs `act` while no change can be submitted.
     pub(super) fn exclusive<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
-        let _alone = self.gate.write().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.gate.write();
         self.backend.with(act)
     }
 
     /// Closes the gate until the returned guard is dropped. Switches are serialized, so
     /// there is at most one guard.
     pub(super) fn close(&self) -> ClosedGate<'_> {
-        self.set_gate(Gate::Closed);
+        *self.gate.write() = Gate::Closed;
         ClosedGate(self)
     }
 
@@ -205,14 +206,10 @@ impl Shared {
         act: impl FnOnce(&dyn Backend) -> Result<(Arc<dyn Backend>, T), E>,
         then: impl FnOnce(T) -> U,
     ) -> Result<U, E> {
-        let _alone = self.gate.write().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.gate.write();
         let (backend, rest) = self.backend.with(act)?;
         self.backend.replace(backend);
         Ok(then(rest))
-    }
-
-    fn set_gate(&self, gate: Gate) {
-        *self.gate.write().unwrap_or_else(PoisonError::into_inner) = gate;
     }
 
     /// Calls [`Backend::frozen`] while preventing a switch, so that no subscription starts
@@ -223,14 +220,9 @@ impl Shared {
         query: &Query,
         act: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError> {
-        let _passed = self.pass();
+        let _passed = self.gate.read();
         self.backend
             .with(|backend| backend.frozen(scope, query, act))
-    }
-
-    fn pass(&self) -> RwLockReadGuard<'_, Gate> {
-        // A backend that panics under this lock cannot have modified the gate.
-        self.gate.read().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -251,7 +243,7 @@ impl ExitHook for Shared {
     fn process_exited(&self, process: ProcessId) {
         {
             // A closed gate does not block this, because a process exit must not wait.
-            let _passed = self.pass();
+            let _passed = self.gate.read();
             self.backend.with(|backend| backend.process_exited(process));
         }
         self.hub.process_exited(process);
@@ -263,7 +255,7 @@ pub(super) struct ClosedGate<'a>(&'a Shared);
 
 impl Drop for ClosedGate<'_> {
     fn drop(&mut self) {
-        self.0.set_gate(Gate::Open);
+        *self.0.gate.write() = Gate::Open;
         self.0.notify.notify_all();
     }
 }

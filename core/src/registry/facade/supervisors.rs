@@ -1,6 +1,6 @@
 //! The supervision tree of a registry: the backend's driver and the health monitor.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::monitor;
@@ -11,6 +11,7 @@ use crate::supervision::{
     ChildSpec, Listener, RestartGroupError, StartChildError, Strategy, SupervisorRef,
     SupervisorSpec,
 };
+use crate::sync::Mutex;
 
 /// The IDs of the driver supervisors. One supervises the active backend's driver. The other
 /// is created when a new backend needs its driver before activation; from then on the two
@@ -31,22 +32,25 @@ struct Parts {
 }
 
 /// The child specs and supervisors of a registry.
-pub(super) struct Tree(Mutex<Parts>);
+pub(super) struct Tree {
+    state: Mutex<Parts>,
+}
 
 impl Tree {
     pub(super) fn new(driver: Option<ChildSpec>) -> Arc<Self> {
-        Arc::new(Self(Mutex::new(Parts {
+        let state = Mutex::new(Parts {
             driver,
             group: 0,
             next: None,
             top: None,
             above: [None, None],
-        })))
+        });
+        Arc::new(Self { state })
     }
 
     /// Returns `true` if the top supervisor is running.
     pub(super) fn is_running(&self, node: &Node) -> bool {
-        let parts = self.lock();
+        let parts = self.state.lock();
         let top = parts.top.as_ref();
         top.is_some_and(|top| node.is_alive(top.id()))
     }
@@ -54,7 +58,7 @@ impl Tree {
     /// Sets the driver for the next start. Returns `true` if a restart is needed to apply
     /// it.
     pub(super) fn set_driver(&self, driver: Option<ChildSpec>) -> bool {
-        let mut parts = self.lock();
+        let mut parts = self.state.lock();
         let needed = driver.is_some() || parts.driver.is_some();
         parts.driver = driver;
         needed
@@ -63,7 +67,7 @@ impl Tree {
     /// Stops the previous driver, if any, and starts the configured one.
     pub(super) async fn restart_driver(&self, limit: Duration) -> Result<(), RestartGroupError> {
         let (top, group) = {
-            let parts = self.lock();
+            let parts = self.state.lock();
             (parts.top.clone(), GROUPS[parts.group])
         };
         match top {
@@ -76,7 +80,7 @@ impl Tree {
     /// signal to the driver's supervisor, which is then restarted.
     pub(super) fn ask_to_restart_driver(&self, node: &Node) {
         let above = {
-            let parts = self.lock();
+            let parts = self.state.lock();
             parts.above[parts.group].clone()
         };
         if let Some(above) = above {
@@ -87,7 +91,7 @@ impl Tree {
     /// Records that the backend whose driver was started alongside the previous one is
     /// active.
     pub(super) fn next_is_active(&self) {
-        let mut parts = self.lock();
+        let mut parts = self.state.lock();
         parts.driver = parts.next.take();
         parts.group = 1 - parts.group;
     }
@@ -100,7 +104,7 @@ impl Tree {
     /// Cancellation has the same effect as a timeout.
     pub(super) async fn stop_other_driver(&self, limit: Duration) {
         let (top, other) = {
-            let mut parts = self.lock();
+            let mut parts = self.state.lock();
             parts.next = None;
             (parts.top.clone(), GROUPS[1 - parts.group])
         };
@@ -110,11 +114,6 @@ impl Tree {
             // The child is not restarted even if the deletion fails.
             drop(top.delete_child(other).await);
         }
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Parts> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -158,7 +157,7 @@ fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
     ChildSpec::supervisor_with(GROUPS[group], move || {
         // Capture the whole registry, not just the field in use.
         let registry = &registry;
-        let driver = registry.tree.lock().driver_of(group);
+        let driver = registry.tree.state.lock().driver_of(group);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(5, Duration::from_secs(10))
             .listener(Arc::new(AboveDriver(registry.tree.clone(), group)));
@@ -181,7 +180,7 @@ pub(super) async fn start_next_driver(
     let tree = &registry.tree;
     tree.stop_other_driver(limit).await;
     let (top, other) = {
-        let mut parts = tree.lock();
+        let mut parts = tree.state.lock();
         parts.next = Some(driver);
         (parts.top.clone(), 1 - parts.group)
     };
@@ -199,7 +198,7 @@ struct Top(Arc<Tree>);
 
 impl Listener for Top {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
-        let mut parts = self.0.lock();
+        let mut parts = self.0.state.lock();
         parts.top = Some(supervisor.clone());
         // It starts with one group, which runs the active backend's driver.
         parts.group = 0;
@@ -214,7 +213,7 @@ struct AboveDriver(Arc<Tree>, usize);
 
 impl Listener for AboveDriver {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
-        self.0.lock().above[self.1] = Some(supervisor.clone());
+        self.0.state.lock().above[self.1] = Some(supervisor.clone());
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}

@@ -1,9 +1,10 @@
 //! Tracks the partitions in which each process has registrations.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::MutexGuard;
 
 use crate::process::ProcessId;
+use crate::sync::Mutex;
 
 /// A bitmask of partitions per process.
 type Noted = BTreeMap<ProcessId, u64>;
@@ -67,21 +68,17 @@ impl Holders {
 
     /// Removes all records.
     pub(super) fn clear(&self) {
-        self.noted.iter().for_each(|part| lock(part).clear());
+        self.noted.iter().for_each(|part| part.lock().clear());
     }
 
     /// Returns the number of recorded processes.
     #[cfg(test)]
     pub(super) fn len(&self) -> usize {
-        self.noted.iter().map(|part| lock(part).len()).sum()
+        self.noted.iter().map(|part| part.lock().len()).sum()
     }
 
     fn part(&self, process: ProcessId) -> Option<MutexGuard<'_, Noted>> {
         let part = self.noted.get(process.local as usize % Self::PARTS);
-        part.map(lock)
+        part.map(Mutex::lock)
     }
-}
-
-fn lock(part: &Mutex<Noted>) -> MutexGuard<'_, Noted> {
-    part.lock().unwrap_or_else(PoisonError::into_inner)
 }

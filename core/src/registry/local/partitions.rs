@@ -637,7 +637,7 @@ impl State {
 #[derive(Default)]
 pub(super) struct Fields {
     now: ArcSwap<BTreeMap<Label, Value>>,
-    writer: Mutex<()>,
+    writer: crate::sync::Mutex<()>,
 }
 
 impl Fields {
@@ -653,7 +653,7 @@ impl Fields {
 
     /// Modifies the values with `act`. Writers are serialized.
     pub(super) fn change<T>(&self, act: impl FnOnce(&mut BTreeMap<Label, Value>) -> T) -> T {
-        let _alone = self.writer.lock().unwrap_or_else(PoisonError::into_inner);
+        let _alone = self.writer.lock();
         let mut all = self.all();
         let answer = act(&mut all);
         self.now.store(Arc::new(all));

@@ -2,11 +2,12 @@
 
 use std::collections::VecDeque;
 use std::fmt;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use crate::membership::{Member, MemberChange, MembershipSubscription};
 use crate::runtime::Runtime;
+use crate::sync::Mutex;
 
 /// A membership update for a replica. Updates about the local node are ignored.
 ///
@@ -73,7 +74,7 @@ impl ManualFeed {
     /// Sends an update to the latest reader and records it for future readers.
     pub fn tell(&self, news: MemberUpdate) {
         let waker = {
-            let mut script = self.lock();
+            let mut script = self.0.lock();
             match &news {
                 MemberUpdate::All(members) => script.members.clone_from(members),
                 MemberUpdate::Up(member) => {
@@ -100,7 +101,7 @@ impl ManualFeed {
     /// receives no further updates.
     #[must_use]
     pub fn reader(&self) -> ManualReader {
-        let mut script = self.lock();
+        let mut script = self.0.lock();
         script.reader += 1;
         script.news = VecDeque::from([MemberUpdate::All(script.members.clone())]);
         let number = script.reader;
@@ -108,17 +109,12 @@ impl ManualFeed {
         let feed = self.clone();
         ManualReader { feed, number }
     }
-
-    fn lock(&self) -> MutexGuard<'_, Script> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 impl fmt::Debug for ManualFeed {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("ManualFeed")
-            .field("members", &self.lock().members)
+            .field("members", &self.0.lock().members)
             .finish_non_exhaustive()
     }
 }
@@ -132,7 +128,7 @@ pub struct ManualReader {
 
 impl MemberFeed for ManualReader {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate> {
-        let mut script = self.feed.lock();
+        let mut script = self.feed.0.lock();
         if script.reader != self.number {
             return Poll::Pending;
         }

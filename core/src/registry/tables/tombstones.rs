@@ -1,7 +1,8 @@
 //! Tombstones that reserve map slots for removed keys.
 
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, PoisonError};
+
+use crate::sync::Mutex;
 
 /// The hashes of recently removed keys.
 ///
@@ -45,7 +46,7 @@ impl Tombstones {
     /// lock.
     pub(crate) fn leave<T>(&self, hash: u64, act: impl FnOnce(Leaving) -> T) -> T {
         let turn = &self.last[(hash % Self::TURNS) as usize];
-        let mut last = turn.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut last = turn.lock();
         if last.hash == Some(hash) {
             last.kept = true;
             return act(Leaving::Keep);

@@ -1,10 +1,11 @@
 //! Hides a node's registrations from readers until all of them are inserted.
 
+use std::sync::RwLockWriteGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
 
 use crate::registry::data::Entry;
 use crate::runtime::NodeId;
+use crate::sync::RwLock;
 
 /// The registrations in a table that are not yet visible: those of one node after a
 /// revision.
@@ -56,11 +57,7 @@ impl Visibility {
 
     /// Blocks readers until the returned guard is dropped, then reveals all entries.
     pub(crate) fn reveal(&self) -> Revealing<'_> {
-        // Nothing that can panic runs under this lock.
-        let waits = self
-            .revealing
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+        let waits = self.revealing.write();
         self.node.store(REVEALING, Ordering::Release);
         Revealing {
             visibility: self,
@@ -85,11 +82,7 @@ impl Visibility {
 
     #[cold]
     fn wait(&self) {
-        drop(
-            self.revealing
-                .read()
-                .unwrap_or_else(PoisonError::into_inner),
-        );
+        drop(self.revealing.read());
     }
 
     #[cold]

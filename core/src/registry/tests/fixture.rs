@@ -1,6 +1,6 @@
 //! Fixture for registry tests.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
@@ -177,8 +177,7 @@ impl<T> JoinHandle<T> {
     /// Waits for the result; returns `None` if the process was killed.
     pub(super) async fn result(self) -> Option<T> {
         self.node.exited(self.process).await;
-        let mut result = self.result.lock().unwrap_or_else(PoisonError::into_inner);
-        result.take()
+        self.result.lock().unwrap().take()
     }
 }
 

@@ -1,7 +1,7 @@
 //! A mock host with scripted responses that records its notifications.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -10,6 +10,7 @@ use crate::registry::data::{Change, Keys, Registration};
 use crate::registry::local::LocalOptions;
 use crate::registry::{Answer, Backend, Host, Local, SharedHost};
 use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
+use crate::sync::Mutex;
 
 /// Random streams of one seed.
 pub(crate) struct Seeded(pub(crate) u8);
@@ -38,7 +39,7 @@ pub(crate) struct Fixture {
 
 impl Fixture {
     pub(crate) fn told(&self) -> MutexGuard<'_, Told> {
-        self.told.lock().unwrap_or_else(PoisonError::into_inner)
+        self.told.lock()
     }
 
     /// Returns all changes since the last call, flattened.

@@ -1,7 +1,7 @@
 //! All subscribers of one registry.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::task::Waker;
 
 use super::filter::Filter;
@@ -9,6 +9,7 @@ use super::queue::Queue;
 use super::routes::Routes;
 use crate::process::ProcessId;
 use crate::registry::data::Change;
+use crate::sync::RwLock;
 
 /// The subscribers of one registry, independent of its backend.
 ///
@@ -33,7 +34,7 @@ impl Hub {
             return;
         }
         let wakers: Vec<Waker> = {
-            let routes = self.read();
+            let routes = self.routes.read();
             let queues = routes.candidates(changes);
             let pushed = queues.into_iter().map(|queue| queue.push(changes));
             pushed.flatten().collect()
@@ -43,34 +44,34 @@ impl Hub {
 
     /// Routes changes that match a filter to a queue.
     pub(crate) fn connect(&self, filter: &Filter, queue: &Arc<Queue>) {
-        self.write().connect(filter, queue);
+        self.routes.write().connect(filter, queue);
         self.filters.fetch_add(1, Ordering::Release);
     }
 
     /// Undoes one [`connect`](Self::connect).
     pub(crate) fn disconnect(&self, filter: &Filter, queue: &Queue) {
-        if self.write().disconnect(filter, queue) {
+        if self.routes.write().disconnect(filter, queue) {
             self.filters.fetch_sub(1, Ordering::Release);
         }
     }
 
     /// Ties a subscription to the lifetime of a process.
     pub(crate) fn tie(&self, process: ProcessId, queue: &Arc<Queue>) {
-        self.write().tie(process, queue);
+        self.routes.write().tie(process, queue);
     }
 
     /// Undoes [`tie`](Self::tie).
     pub(crate) fn untie(&self, process: ProcessId, queue: &Queue) {
-        self.write().untie(process, queue);
+        self.routes.write().untie(process, queue);
     }
 
     /// Closes the subscriptions tied to an exited process.
     pub(crate) fn process_exited(&self, process: ProcessId) {
         // Most processes have no subscriptions, so avoid contending for the write lock.
-        if !self.read().has_tied(process) {
+        if !self.routes.read().has_tied(process) {
             return;
         }
-        let tied = self.write().take_tied(process);
+        let tied = self.routes.write().take_tied(process);
         for queue in tied {
             for filter in queue.filters() {
                 self.disconnect(&filter, &queue);
@@ -84,14 +85,5 @@ impl Hub {
     /// Returns the number of filters.
     pub(crate) fn filters(&self) -> usize {
         self.filters.load(Ordering::Acquire)
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, Routes> {
-        // Nothing that can panic runs under this lock.
-        self.routes.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Routes> {
-        self.routes.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

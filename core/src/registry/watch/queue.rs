@@ -1,12 +1,12 @@
 //! The messages to a subscriber, and their bounded queue with its overflow handling.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Waker;
 
 use super::filter::Filter;
 use crate::label::Label;
 use crate::registry::data::{Change, Entry, Query};
+use crate::sync::Mutex;
 
 /// The registrations that match one filter of a subscription.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -114,7 +114,7 @@ impl Queue {
 
     /// Returns a free slot for a filter, unless the filter is already present.
     pub(crate) fn slot_for(&self, filter: &Filter) -> SlotFor {
-        let state = self.lock();
+        let state = self.state.lock();
         let mut known = state.filters.iter();
         if known.any(|(_, slotted)| slotted.filter == *filter) {
             return SlotFor::Known;
@@ -127,7 +127,7 @@ impl Queue {
     /// all later changes. Must be called while matching entries cannot change. For a stale
     /// filter, returns the number of missed batches.
     pub(crate) fn begin(&self, slot: Slot, filter: &Filter) -> Option<u64> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let snapshot = Snapshot {
             scope: filter.scope.clone(),
             query: filter.query.clone(),
@@ -153,7 +153,7 @@ impl Queue {
     /// consumed, because the subscriber is the caller. If an overflow has dropped it, the
     /// filter is resynchronized later.
     pub(crate) fn found(&self, slot: Slot, entries: Vec<Entry>) {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let began = state.items.iter_mut().rev().find_map(|item| match item {
             Item::Found {
                 slot: of, snapshot, ..
@@ -167,7 +167,7 @@ impl Queue {
 
     /// Removes a filter and the queued items that match only it.
     pub(crate) fn remove(&self, filter: &Filter) -> bool {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         let mut filters = state.filters.iter();
         let Some((&gone, _)) = filters.find(|(_, slotted)| slotted.filter == *filter) else {
@@ -192,14 +192,14 @@ impl Queue {
     }
 
     pub(crate) fn filters(&self) -> Vec<Filter> {
-        let state = self.lock();
+        let state = self.state.lock();
         let slotted = state.filters.values();
         slotted.map(|slotted| slotted.filter.clone()).collect()
     }
 
     /// Queues the changes that match this subscriber's filters. Never waits.
     pub(crate) fn push(&self, changes: &[Change]) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let mut missed = false;
         let mut batch = Vec::new();
         for change in changes {
@@ -232,7 +232,7 @@ impl Queue {
 
     /// Takes the next item, or registers the waker if there is none.
     pub(crate) fn take(&self, waker: &Waker) -> Taken {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         // Resync before delivering queued items, so that a busy filter cannot starve a
         // stale one.
         let mut filters = state.filters.iter();
@@ -269,14 +269,9 @@ impl Queue {
 
     /// Closes the queue. Queued items can still be taken.
     pub(crate) fn close(&self) -> Option<Waker> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.closed = true;
         state.waker.take()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
