@@ -17,7 +17,6 @@ mod dispatch;
 mod key_lock;
 mod metrics;
 mod monitor;
-mod notify;
 mod registry;
 mod shared;
 mod start;

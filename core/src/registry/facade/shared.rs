@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::active_backend::ActiveBackend;
 use super::key_lock::KeyLocks;
 use super::metrics::Meters;
-use super::notify::Notify;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
@@ -15,7 +14,7 @@ use crate::registry::backend::{Answer, Backend, SharedHost};
 use crate::registry::data::{Entry, Key, Query, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
-use crate::sync::RwLock;
+use crate::sync::{Notify, RwLock};
 
 /// The state of the gate that admits changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
