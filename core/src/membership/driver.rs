@@ -245,7 +245,7 @@ impl Driver {
 
     fn receive(&mut self, message: &Message) -> Result<(), ExitReason> {
         let from = message.from;
-        let packet = match self.hub.cluster.open(&message.payload) {
+        let packet = match self.hub.envelope.open(&message.payload) {
             Ok(packet) => packet,
             Err(refusal) => {
                 self.refuse(from, refusal);
@@ -402,14 +402,14 @@ impl Driver {
                 let error = MembershipError::OtherVersion { peer, version };
                 (Problem::OtherVersion(peer), error)
             }
-            Refusal::ForeignCluster => {
+            Refusal::OtherGroup => {
                 self.hub.count(|counts| counts.foreign += 1);
                 let error = MembershipError::ForeignCluster { peer };
                 (Problem::Foreign(peer), error)
             }
         };
         if self.hub.with_reports(|reports| reports.is_new(problem)) {
-            if refusal == Refusal::ForeignCluster {
+            if refusal == Refusal::OtherGroup {
                 let fact = MembershipEvent::ForeignCluster { peer };
                 self.context.announce(&Event::Membership(fact));
             }

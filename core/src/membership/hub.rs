@@ -14,7 +14,7 @@ use super::error::{JoinError, LeaveError, MembershipError};
 use super::report_once::ReportOnce;
 use super::roster::{Peer, Roster};
 use super::subscription::{MemberChange, Queue};
-use super::wire::{ClusterId, Identity};
+use super::wire::{Envelope, Identity, VERSION};
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
@@ -62,7 +62,7 @@ struct State {
 pub(super) struct Hub {
     pub(super) runtime: AnyRuntime,
     pub(super) config: MembershipConfig,
-    pub(super) cluster: ClusterId,
+    pub(super) envelope: Envelope,
     state: Mutex<State>,
 }
 
@@ -83,7 +83,7 @@ impl Hub {
             counts: MembershipCounts::default(),
         };
         Arc::new(Self {
-            cluster: ClusterId::of(&config.cluster),
+            envelope: Envelope::new(VERSION, &config.cluster),
             runtime,
             config,
             state: Mutex::new(state),

@@ -60,7 +60,7 @@ impl Outbox {
         if self.limiter.is_full() {
             hub.with_reports(|reports| reports.is_over(Problem::RateLimited));
         }
-        let sealed = hub.cluster.seal(packet);
+        let sealed = hub.envelope.seal(packet);
         match context.send(to, hub.config.port, sealed) {
             Ok(()) => Ok(Sent::Accepted),
             Err(failure) => settle(hub, to, now, failure),

@@ -2,7 +2,7 @@
 //!
 //! | file | contents |
 //! |---|---|
-//! | `envelope.rs` | the version, cluster and checksum that precede every packet |
+//! | `envelope.rs` | the version, group and checksum that precede every packet |
 //! | `packet.rs`, `codec.rs` | packets, and the encoding of their fields |
 //! | `identity.rs` | a node's identity in the protocol |
 
@@ -12,6 +12,9 @@ mod identity;
 mod packet;
 
 pub(super) use codec::FixedCodec;
-pub(super) use envelope::{ClusterId, ENVELOPE_LEN, Refusal};
+pub(crate) use envelope::{ENVELOPE_LEN, Envelope, Refusal};
 pub(super) use identity::{Identity, Rank};
 pub(super) use packet::{Packet, Urgency};
+
+/// The version of this wire format.
+pub(super) const VERSION: u8 = 1;

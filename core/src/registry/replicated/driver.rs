@@ -11,8 +11,9 @@ use super::error::ReplicationError;
 use super::feed::{MemberFeed, MemberUpdate};
 use super::replica::Replica;
 use super::shared_replica::Shared;
-use super::wire::{PACKET_LEN, Refusal};
+use super::wire::PACKET_LEN;
 use crate::failure::{Failure, Severity};
+use crate::membership::Refusal;
 use crate::process::{Context, ExitReason, Signal};
 use crate::registry::data::{Key, Metadata};
 use crate::runtime::{

@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use super::wire::Refusal;
 use crate::label::Label;
+use crate::membership::Refusal;
 use crate::process::ends_a_process;
 use crate::runtime::NodeId;
 
@@ -93,7 +93,7 @@ impl Dropped {
                 let is_new = self.other_version.insert(peer);
                 is_new.then_some(ReplicationError::VersionMismatch { peer, version })
             }
-            Refusal::OtherRegistry => {
+            Refusal::OtherGroup => {
                 counts.other_registry += 1;
                 let is_new = self.other_registry.insert(peer);
                 is_new.then_some(ReplicationError::OtherRegistry { peer })

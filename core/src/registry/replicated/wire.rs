@@ -1,27 +1,14 @@
-//! The replication messages and their wire format.
-//!
-//! | bytes | meaning |
-//! |---|---|
-//! | 1 | version of this layout and of what is inside |
-//! | 8 | registry: xxh3-64 of its name |
-//! | 4 | checksum: the low half of xxh3-64 of the packet, with the registry as seed |
-//! | … | the packet, in postcard's format |
-//!
-//! Numbers are big-endian. The version comes first, so that a future layout can be
-//! distinguished from garbage.
+//! The replication messages and their wire format: an [`Envelope`] for the registry,
+//! followed by the packet in postcard's format.
 
 use serde::{Deserialize, Serialize};
-use xxhash_rust::xxh3::{xxh3_64, xxh3_64_with_seed};
 
 use super::meta::Written;
 use super::row::{Origin, Record, Step};
 use crate::label::Label;
-use crate::membership::Member;
+use crate::membership::{ENVELOPE_LEN, Envelope, Member, Refusal};
 
 const VERSION: u8 = 1;
-
-/// Length of the header before the packet, in bytes.
-const ENVELOPE_LEN: usize = 13;
 
 /// Upper bound on a packet's size without its steps, records or fields, in bytes.
 pub(super) const PACKET_LEN: usize = ENVELOPE_LEN + 96;
@@ -86,70 +73,26 @@ pub(super) enum Body {
     Ended,
 }
 
-/// The reason a message cannot be decoded.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Refusal {
-    /// The message is corrupt or belongs to another protocol.
-    Garbage,
-    /// The message has another protocol version.
-    OtherVersion(u8),
-    /// The message belongs to another registry.
-    OtherRegistry,
-}
-
-/// The hash that identifies a packet's registry.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) struct Seal(u64);
+/// Encodes and decodes the packets of one registry.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Seal(Envelope);
 
 impl Seal {
     pub(super) fn of(registry: &str) -> Self {
-        Self(xxh3_64(registry.as_bytes()))
+        Self(Envelope::new(VERSION, registry))
     }
 
-    /// Encodes a packet.
     pub(super) fn encode(self, packet: &Packet) -> Vec<u8> {
-        let mut message = Vec::with_capacity(ENVELOPE_LEN);
-        message.push(VERSION);
-        message.extend(self.0.to_be_bytes());
-        message.extend([0; 4]);
-        let mut message =
-            postcard::to_extend(packet, message).expect("encoding to memory cannot fail");
-        let checksum = self.checksum(&message[ENVELOPE_LEN..]);
-        message[ENVELOPE_LEN - 4..ENVELOPE_LEN].copy_from_slice(&checksum.to_be_bytes());
+        let message = postcard::to_extend(packet, vec![0; ENVELOPE_LEN]);
+        let mut message = message.expect("encoding to memory cannot fail");
+        self.0.seal_in_place(&mut message);
         message
     }
 
-    /// Decodes a packet.
-    ///
-    /// # Errors
-    ///
-    /// Returns [`Refusal`] if the message is corrupt, or has another version or registry.
+    /// Decodes a packet. Fails if the message is corrupt, or has another version or
+    /// registry.
     pub(super) fn decode(self, message: &[u8]) -> Result<Packet, Refusal> {
-        let (header, packet) = message
-            .split_first_chunk::<ENVELOPE_LEN>()
-            .ok_or(Refusal::Garbage)?;
-        let [version, r0, r1, r2, r3, r4, r5, r6, r7, checksum @ ..] = *header;
-        if version != VERSION {
-            return Err(Refusal::OtherVersion(version));
-        }
-        let registry = Self(u64::from_be_bytes([r0, r1, r2, r3, r4, r5, r6, r7]));
-        // Verify the checksum first, so that a corrupt hash is not reported as another
-        // registry.
-        if registry.checksum(packet) != u32::from_be_bytes(checksum) {
-            return Err(Refusal::Garbage);
-        }
-        if registry != self {
-            return Err(Refusal::OtherRegistry);
-        }
-        postcard::from_bytes(packet).map_err(|_| Refusal::Garbage)
-    }
-
-    #[expect(
-        clippy::cast_possible_truncation,
-        reason = "the checksum is the low half of the hash"
-    )]
-    fn checksum(self, packet: &[u8]) -> u32 {
-        xxh3_64_with_seed(packet, self.0) as u32
+        postcard::from_bytes(self.0.open(message)?).map_err(|_| Refusal::Garbage)
     }
 }
 
@@ -197,6 +140,8 @@ mod tests {
         let seal = Seal::of("names");
         let decoded = seal.decode(&seal.encode(&delta())).expect("it is ours");
         assert_eq!(format!("{decoded:?}"), format!("{:?}", delta()));
+        let foreign = Seal::of("other").decode(&seal.encode(&delta()));
+        assert_eq!(foreign.err(), Some(Refusal::OtherGroup));
     }
 
     #[test]
@@ -211,35 +156,12 @@ mod tests {
         assert!(Seal::of("names").encode(&longest).len() <= PACKET_LEN);
     }
 
-    #[test]
-    fn each_refusal_says_why() {
-        let (ours, theirs) = (Seal::of("ours"), Seal::of("theirs"));
-        let mut message = theirs.encode(&delta());
-        assert_eq!(ours.decode(&message).err(), Some(Refusal::OtherRegistry));
-        message[ENVELOPE_LEN] ^= 1;
-        assert_eq!(ours.decode(&message).err(), Some(Refusal::Garbage));
-        message[0] = 9;
-        assert_eq!(ours.decode(&message).err(), Some(Refusal::OtherVersion(9)));
-    }
-
     proptest! {
-        #[test]
-        fn one_changed_bit_is_noticed(bit: prop::sample::Index) {
-            let seal = Seal::of("names");
-            let mut message = seal.encode(&delta());
-            let bit = bit.index(message.len() * 8);
-            message[bit / 8] ^= 1 << (bit % 8);
-            prop_assert!(seal.decode(&message).is_err());
-        }
-
         #[test]
         fn garbage_is_refused_even_with_a_good_checksum(garbage: Vec<u8>) {
             let seal = Seal::of("names");
             prop_assert!(seal.decode(&garbage).is_err());
-            let mut message = vec![VERSION];
-            message.extend(seal.0.to_be_bytes());
-            message.extend(seal.checksum(&garbage).to_be_bytes());
-            message.extend(&garbage);
+            let message = seal.0.seal(&garbage);
             // The bytes may happen to be a valid packet, but decoding must not panic.
             if let Ok(packet) = seal.decode(&message) {
                 prop_assert!(seal.decode(&seal.encode(&packet)).is_ok());
