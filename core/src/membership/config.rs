@@ -269,33 +269,18 @@ impl MembershipConfig {
     }
 
     fn validate_counts(&self) -> Result<(), ConfigError> {
-        let fanout_max = usize::from(Self::FANOUT_MAX);
+        let fanout_max = u32::from(Self::FANOUT_MAX);
         let counts = [
-            (
-                "indirect_probes",
-                usize::from(self.indirect_probes),
-                fanout_max,
-            ),
-            ("gossip_fanout", usize::from(self.gossip_fanout), fanout_max),
-            ("seek_fanout", usize::from(self.seek_fanout), fanout_max),
-            (
-                "transmissions_max",
-                usize::from(self.transmissions_max),
-                255,
-            ),
-            (
-                "members_max",
-                self.members_max as usize,
-                Self::MEMBERS_MAX as usize,
-            ),
-            (
-                "sends_per_second_max",
-                self.sends_per_second_max as usize,
-                1_000_000,
-            ),
-            ("inbox_capacity", self.inbox_capacity, 1_000_000),
+            ("indirect_probes", self.indirect_probes.into(), fanout_max),
+            ("gossip_fanout", self.gossip_fanout.into(), fanout_max),
+            ("seek_fanout", self.seek_fanout.into(), fanout_max),
+            ("transmissions_max", self.transmissions_max.into(), 255),
+            ("members_max", self.members_max, Self::MEMBERS_MAX),
+            ("sends_per_second_max", self.sends_per_second_max, 1_000_000),
         ];
-        for (field, count, max) in counts {
+        let counts = counts.map(|(field, count, max)| (field, count as usize, max as usize));
+        let capacity = ("inbox_capacity", self.inbox_capacity, 1_000_000);
+        for (field, count, max) in counts.into_iter().chain([capacity]) {
             if count == 0 || count > max {
                 return Err(ConfigError::CountOutOfRange { field, count, max });
             }

@@ -299,16 +299,12 @@ impl Driver {
     fn contest(&mut self, other: Identity, runs: bool, from: NodeId) -> Result<(), ExitReason> {
         let (own, newer) = (self.hub.own(), other.member());
         if runs && newer > own {
-            if self
-                .hub
-                .with_reports(|reports| reports.is_new(Problem::Superseded))
-            {
+            if self.hub.raise(Problem::Superseded) {
                 self.report(MembershipError::Superseded { own, newer }, Severity::Error);
             }
             return self.step(Protocol::stand_aside);
         }
-        self.hub
-            .with_reports(|reports| reports.is_over(Problem::Superseded));
+        self.hub.resolve(Problem::Superseded);
         if newer > own {
             let (member, before) = (own, newer);
             let error = MembershipError::SteppedBack { member, before };
@@ -361,9 +357,7 @@ impl Driver {
             Some(from)
         };
         match refused {
-            None if protocol.has_room() => self
-                .hub
-                .with_reports(|reports| reports.is_over(Problem::TooManyMembers)),
+            None if protocol.has_room() => self.hub.resolve(Problem::TooManyMembers),
             None => {}
             Some(peer) => self.refuse_member(peer),
         }
@@ -381,10 +375,7 @@ impl Driver {
 
     fn refuse_member(&self, peer: NodeId) {
         self.hub.count(|counts| counts.unadmitted += 1);
-        if self
-            .hub
-            .with_reports(|reports| reports.is_new(Problem::TooManyMembers))
-        {
+        if self.hub.raise(Problem::TooManyMembers) {
             let members_max = self.hub.config.members_max;
             let error = MembershipError::TooManyMembers { peer, members_max };
             self.report(error, Severity::Error);
@@ -408,7 +399,7 @@ impl Driver {
                 (Problem::Foreign(peer), error)
             }
         };
-        if self.hub.with_reports(|reports| reports.is_new(problem)) {
+        if self.hub.raise(problem) {
             if refusal == Refusal::OtherGroup {
                 let fact = MembershipEvent::ForeignCluster { peer };
                 self.context.announce(&Event::Membership(fact));

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 
 use super::config::MembershipConfig;
 use super::error::{JoinError, LeaveError, MembershipError};
-use super::report_once::ReportOnce;
+use super::report_once::{Problem, ReportOnce};
 use super::roster::{Peer, Roster};
 use super::subscription::{MemberChange, Queue};
 use super::wire::{Envelope, Identity, VERSION};
@@ -125,6 +125,16 @@ impl Hub {
 
     pub(super) fn count(&self, count: impl FnOnce(&mut MembershipCounts)) {
         count(&mut self.state.lock().counts);
+    }
+
+    /// Records a problem. Returns `true` if it is new and should be reported.
+    pub(super) fn raise(&self, problem: Problem) -> bool {
+        self.state.lock().reports.is_new(problem)
+    }
+
+    /// Clears a problem, so that its next occurrence is reported.
+    pub(super) fn resolve(&self, problem: Problem) {
+        self.state.lock().reports.is_over(problem);
     }
 
     pub(super) fn with_reports<T>(&self, change: impl FnOnce(&mut ReportOnce) -> T) -> T {
@@ -277,8 +287,9 @@ impl Hub {
             Stage::Departed => Poll::Ready(state.left),
             Stage::Running if !state.leaving => Poll::Ready(state.left),
             Stage::Running => {
-                if !state.leavers.iter().any(|known| known.will_wake(waker)) {
-                    state.leavers.push(waker.clone());
+                let waiters = &mut state.leavers;
+                if !waiters.iter().any(|known| known.will_wake(waker)) {
+                    waiters.push(waker.clone());
                 }
                 Poll::Pending
             }
@@ -357,16 +368,14 @@ fn announce_renewal(context: &Context, member: Member, generation: u32) {
 
 /// Returns the event for a change, if it has one.
 const fn fact(change: &MemberChange) -> Option<MembershipEvent> {
-    match change {
-        MemberChange::Snapshot { .. } => None,
-        MemberChange::Up(member) => Some(MembershipEvent::MemberUp { member: *member }),
-        MemberChange::Suspected(member) => {
-            Some(MembershipEvent::MemberSuspected { member: *member })
-        }
-        MemberChange::Refuted(member) => Some(MembershipEvent::MemberRefuted { member: *member }),
-        MemberChange::Down(member) => Some(MembershipEvent::MemberDown { member: *member }),
-        MemberChange::Left(member) => Some(MembershipEvent::MemberLeft { member: *member }),
-    }
+    Some(match *change {
+        MemberChange::Snapshot { .. } => return None,
+        MemberChange::Up(member) => MembershipEvent::MemberUp { member },
+        MemberChange::Suspected(member) => MembershipEvent::MemberSuspected { member },
+        MemberChange::Refuted(member) => MembershipEvent::MemberRefuted { member },
+        MemberChange::Down(member) => MembershipEvent::MemberDown { member },
+        MemberChange::Left(member) => MembershipEvent::MemberLeft { member },
+    })
 }
 
 /// Counts of messages dropped by a membership, cumulative across driver restarts.

@@ -50,7 +50,7 @@ impl Outbox {
         }
         if !self.limiter.take(now, Packet::urgency(packet)) {
             hub.count(|counts| counts.over_ration += 1);
-            if hub.with_reports(|reports| reports.is_new(Problem::RateLimited)) {
+            if hub.raise(Problem::RateLimited) {
                 let per_second = hub.config.sends_per_second_max;
                 let error = MembershipError::RationExceeded { per_second };
                 context.node().failure(error).report(Severity::Warning);
@@ -58,7 +58,7 @@ impl Outbox {
             return Ok(Sent::Withheld);
         }
         if self.limiter.is_full() {
-            hub.with_reports(|reports| reports.is_over(Problem::RateLimited));
+            hub.resolve(Problem::RateLimited);
         }
         let sealed = hub.envelope.seal(packet);
         match context.send(to, hub.config.port, sealed) {

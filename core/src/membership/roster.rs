@@ -65,6 +65,15 @@ impl Entry {
         foca::Member::new(self.identity, self.refutations, self.state)
     }
 
+    fn is_up(&self) -> bool {
+        self.state != State::Down
+    }
+
+    fn peer(&self) -> Option<Peer> {
+        let member = self.identity.member();
+        self.seen().map(|state| Peer { member, state })
+    }
+
     /// Returns the user-visible state, or `None` if the member is down.
     const fn seen(&self) -> Option<PeerState> {
         match self.state {
@@ -119,7 +128,7 @@ impl Roster {
         for (node, after) in &table {
             compare(self.entries.get(node), Some(after), &mut changes);
         }
-        for (node, entry) in table.iter().filter(|(_, entry)| entry.seen().is_some()) {
+        for (node, entry) in table.iter().filter(|(_, entry)| entry.is_up()) {
             let rank = entry.identity.rank();
             let latest = self.latest.entry(*node).or_insert(rank);
             if rank <= *latest {
@@ -160,22 +169,16 @@ impl Roster {
 
     /// Returns the other members, sorted by node.
     pub(super) fn peers(&self) -> Vec<Peer> {
-        let peers = self.entries.values().filter_map(|entry| {
-            let member = entry.identity.member();
-            entry.seen().map(|state| Peer { member, state })
-        });
-        peers.collect()
+        self.entries.values().filter_map(Entry::peer).collect()
     }
 
     pub(super) fn peer(&self, node: NodeId) -> Option<Peer> {
-        let entry = self.entries.get(&node)?;
-        let member = entry.identity.member();
-        entry.seen().map(|state| Peer { member, state })
+        self.entries.get(&node)?.peer()
     }
 
     /// Returns the identities of the other members, sorted by node.
     pub(super) fn identities(&self) -> Vec<Identity> {
-        let members = self.entries.values().filter(|entry| entry.seen().is_some());
+        let members = self.entries.values().filter(|entry| entry.is_up());
         members.map(|entry| entry.identity).collect()
     }
 
@@ -187,9 +190,8 @@ impl Roster {
 
 /// Appends the changes between two versions of a node's entry.
 fn compare(before: Option<&Entry>, after: Option<&Entry>, changes: &mut Vec<MemberChange>) {
-    let was = before.and_then(|entry| Some((entry.identity.member(), entry.seen()?)));
-    let is = after.and_then(|entry| Some((entry.identity.member(), entry.seen()?)));
-    match (was, is) {
+    let visible = |entry: &Entry| Some((entry.identity.member(), entry.seen()?));
+    match (before.and_then(visible), after.and_then(visible)) {
         (None, None) => {}
         (None, Some((member, state))) => up(member, state, changes),
         (Some((member, _)), None) => {

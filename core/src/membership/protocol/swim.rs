@@ -78,24 +78,12 @@ impl foca::Runtime<Identity> for Effects {
     }
 }
 
-/// The protocol's timing parameters and limits.
-#[derive(Debug, Clone)]
-struct Pace {
-    settings: Config,
-    forget_after: Duration,
-    probe_period: Duration,
-    probe_timeout: Duration,
-    seek_period: Duration,
-    seek_fanout: u8,
-    packet_len_max: usize,
-    members_max: usize,
-}
-
 /// One node's protocol state across its successive identities.
 pub(crate) struct Protocol {
     foca: Foca<Identity, FixedCodec, Rng, NoCustomBroadcast>,
     alarms: Alarms,
-    pace: Pace,
+    config: MembershipConfig,
+    packet_len_max: usize,
     /// Nodes to contact in addition to known dead members, each with an expiry time.
     wanted: BTreeMap<NodeId, Timestamp>,
     /// Remaining extra member list requests after joining.
@@ -119,18 +107,10 @@ impl Protocol {
         let settings = settings(config, packet_len_max);
         let seeds = config.seeds.iter().map(|seed| (*seed, Timestamp::MAX));
         Self {
-            foca: Foca::new(identity, settings.clone(), rng(&mut chance), FixedCodec),
+            foca: Foca::new(identity, settings, rng(&mut chance), FixedCodec),
             alarms: Alarms::default(),
-            pace: Pace {
-                settings,
-                forget_after: config.forget_after,
-                probe_period: config.probe_period,
-                probe_timeout: config.probe_timeout,
-                seek_period: config.seek_period,
-                seek_fanout: config.seek_fanout,
-                packet_len_max,
-                members_max: config.members_max as usize,
-            },
+            config: config.clone(),
+            packet_len_max,
             wanted: seeds.filter(|(node, _)| *node != identity.node).collect(),
             questions: QUESTIONS,
             chance,
@@ -180,7 +160,8 @@ impl Protocol {
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
         let rng = rng(&mut self.chance);
-        self.foca = Foca::new(identity, self.pace.settings.clone(), rng, FixedCodec);
+        let settings = settings(&self.config, self.packet_len_max);
+        self.foca = Foca::new(identity, settings, rng, FixedCodec);
         self.alarms.clear_protocol();
         effects.timers.clear();
         self.introduce(table, effects)
@@ -206,7 +187,7 @@ impl Protocol {
         let missing = dead.filter(|dead| !dead.departing && dead.node != own);
         let missing: Vec<NodeId> = missing.map(|identity| identity.node).collect();
         for node in missing {
-            let until = now + self.pace.forget_after;
+            let until = now + self.config.forget_after;
             self.wanted.entry(node).or_insert(until);
         }
         let table = self.table().filter(|member| !is_dead(member)).cloned();
@@ -243,7 +224,7 @@ impl Protocol {
         let mut known: BTreeSet<NodeId> = self.table().map(|member| member.id().node).collect();
         known.insert(self.identity().node);
         let mut refused = None;
-        let members_max = self.pace.members_max;
+        let members_max = self.config.members_max as usize;
         packet.members.retain(|member| {
             let node = member.id().node;
             // The local node does not count towards the limit.
@@ -264,7 +245,7 @@ impl Protocol {
     }
 
     pub(crate) fn has_room(&self) -> bool {
-        self.table().len() < self.pace.members_max
+        self.table().len() < self.config.members_max as usize
     }
 
     /// Processes a received packet.
@@ -330,11 +311,11 @@ impl Protocol {
             return Ok(());
         }
         for node in members {
-            let until = now + self.pace.forget_after;
+            let until = now + self.config.forget_after;
             self.wanted.entry(node).or_insert(until);
         }
         let result = self.restart(self.identity(), Vec::new(), effects);
-        self.alarms.set(now + self.pace.probe_period, Alarm::Seek);
+        self.alarms.set(now + self.config.probe_period, Alarm::Seek);
         self.settle(now, effects);
         result
     }
@@ -362,7 +343,7 @@ impl Protocol {
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        effects.stood_still = self.alarms.forgive(now, self.pace.probe_timeout);
+        effects.stood_still = self.alarms.forgive(now, self.config.probe_timeout);
         let mut result = Ok(());
         while let Some(alarm) = self.alarms.take(now) {
             let done = match alarm {
@@ -405,7 +386,7 @@ impl Protocol {
             effects.sends.push(self.question(*identity, *refutations));
         }
         if !accused.is_empty() {
-            let next = now + self.pace.probe_timeout;
+            let next = now + self.config.probe_timeout;
             self.alarms.set(next, Alarm::Challenge);
         }
     }
@@ -433,7 +414,7 @@ impl Protocol {
     fn question(&self, accused: Identity, refutations: u16) -> (NodeId, Vec<u8>) {
         let suspicion = foca::Member::new(accused, refutations, State::Suspect);
         let question = Packet::new(self.identity(), accused, Message::Ping(0)).with(suspicion);
-        let question = question.encode(self.pace.packet_len_max);
+        let question = question.encode(self.packet_len_max);
         let question = question.expect("the shortest packet has room for one member");
         (accused.node, question)
     }
@@ -462,15 +443,15 @@ impl Protocol {
             .collect::<BTreeSet<_>>()
             .into_iter()
             .collect();
-        let fanout = f64::from(self.pace.seek_fanout);
+        let fanout = f64::from(self.config.seek_fanout);
         let chance = fanout / (active.len() as f64 + 1.0);
         self.chance.shuffle(&mut missing);
         missing.retain(|_| self.chance.chance(chance));
-        missing.truncate(usize::from(self.pace.seek_fanout));
+        missing.truncate(usize::from(self.config.seek_fanout));
         let period = if active.is_empty() {
-            self.pace.probe_period
+            self.config.probe_period
         } else {
-            self.pace.seek_period
+            self.config.seek_period
         };
         self.alarms.set(now + period, Alarm::Seek);
         if let Some(left) = self.questions.checked_sub(1)

@@ -114,16 +114,11 @@ impl Alarms {
     /// Returns the suspicions that this node is timing, as the suspect and its refutation
     /// count.
     pub(crate) fn verdicts(&self) -> impl Iterator<Item = (Identity, u16)> + '_ {
-        self.slots.keys().filter_map(|slot| match slot {
-            Slot::Verdict(identity, refutations) => Some((*identity, *refutations)),
-            Slot::Probe
-            | Slot::IndirectProbe
-            | Slot::Announce
-            | Slot::AnnounceDown
-            | Slot::Gossip
-            | Slot::Forget(_)
-            | Slot::Challenge
-            | Slot::Seek => None,
+        self.slots.keys().filter_map(|slot| {
+            let Slot::Verdict(identity, refutations) = *slot else {
+                return None;
+            };
+            Some((identity, refutations))
         })
     }
 

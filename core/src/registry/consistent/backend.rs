@@ -33,26 +33,32 @@ impl Consistent {
         }))
     }
 
+    fn write_field(&self, field: Label, value: Option<Value>) -> Asked<Option<Value>> {
+        self.ask(|reply| Job::Field {
+            field,
+            value,
+            reply,
+        })
+    }
+
     fn enqueue(&self, job: Job) -> Result<(), RegistryError> {
-        self.shared.step(|view| {
+        self.shared.update(|view| {
+            view.serves()?;
             let most = view.config.queue_max;
-            let queued = view.serves().and_then(|()| {
-                if view.queue.len() >= most {
-                    let why = format!("nothing has changed: the queue is full with {most} changes");
-                    return Err(RegistryError::Unavailable { why: why.into() });
-                }
-                view.queue.push_back(job);
-                Ok(())
-            });
-            (queued, Outcome::default())
+            if view.queue.len() >= most {
+                let why = format!("nothing has changed: the queue is full with {most} changes");
+                return Err(RegistryError::unavailable(why));
+            }
+            view.queue.push_back(job);
+            Ok(())
         })
     }
 }
 
 /// Returns the error for a change whose reply was dropped.
 fn forsaken() -> RegistryError {
-    let why = "it may have happened: the session ended before the store responded".into();
-    RegistryError::Unavailable { why }
+    let why = "it may have happened: the session ended before the store responded";
+    RegistryError::unavailable(why)
 }
 
 impl Backend for Consistent {
@@ -113,11 +119,8 @@ impl Backend for Consistent {
         rows: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
         let admits = |process| self.shared.host.admits(process);
-        {
-            let view = self.shared.lock();
-            if let Some(refused) = view.first_refused(&rows, &admits) {
-                return Answer::Now(Err(refused));
-            }
+        if let Some(refused) = self.shared.lock().first_refused(&rows, &admits) {
+            return Answer::Now(Err(refused));
         }
         let (sender, receiver) = reply();
         let job = Job::Register {
@@ -176,16 +179,11 @@ impl Backend for Consistent {
         {
             let view = self.shared.lock();
             if !view.fields.contains_key(&field) && view.fields.len() >= limit {
-                let what = "the number of registry-wide values".into();
-                return Answer::Now(Err(RegistryError::LimitReached { what, limit }));
+                let what = "the number of registry-wide values";
+                return Answer::Now(Err(RegistryError::limit_reached(what, limit)));
             }
         }
-        let value = Some(value);
-        self.ask(|reply| Job::Field {
-            field,
-            value,
-            reply,
-        })
+        self.write_field(field, Some(value))
     }
 
     fn meta(&self, field: &str) -> Option<Value> {
@@ -193,12 +191,7 @@ impl Backend for Consistent {
     }
 
     fn delete_meta(&self, field: &str) -> Asked<Option<Value>> {
-        let (field, value) = (Label::from(field), None);
-        self.ask(|reply| Job::Field {
-            field,
-            value,
-            reply,
-        })
+        self.write_field(field.into(), None)
     }
 
     fn hand_over(&self) -> Asked<usize> {
@@ -244,9 +237,7 @@ impl Backend for Consistent {
         let partition = PartitionStats {
             entries: view.shown(),
             processes: view.table.counts().1,
-            registered: view.counts.registered,
-            refused: view.counts.refused,
-            removed: view.counts.removed,
+            ..view.counts
         };
         let bytes = view.table.bytes();
         BackendStats::new(self.kind(), scopes.collect(), vec![partition], bytes)
@@ -304,11 +295,11 @@ impl Backend for Consistent {
     }
 
     fn retire(&self) {
-        let untold = self.shared.step(|view| {
+        let untold = self.shared.update(|view| {
             view.role = Role::Retired;
             // Dropping the jobs fails their callers' requests.
             view.queue.clear();
-            (std::mem::take(&mut view.untold), Outcome::default())
+            std::mem::take(&mut view.untold)
         });
         drop(untold);
     }

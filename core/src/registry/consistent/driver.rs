@@ -12,7 +12,7 @@ use super::encoding::encoded;
 use super::job::Pending;
 use super::plan::awaited;
 use super::shared_view::Shared;
-use super::view::{Outcome, Role};
+use super::view::Role;
 use crate::failure::Severity;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, ends_a_process};
@@ -57,7 +57,7 @@ pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> 
         store: store.clone(),
     };
     let reason = {
-        let retired = poll_fn(|task| shared.poll_retired(task.waker()));
+        let retired = shared.until(|view| view.role == Role::Retired);
         let asked = context.exit_requested();
         match either(either(asked, retired), driver.serve()).await {
             Either::Left(Either::Left(reason)) => Some(reason),
@@ -121,10 +121,9 @@ impl Driver<'_> {
             },
         };
         let handle = keep.handle();
-        self.shared.step(|view| {
+        self.shared.update(|view| {
             view.session = Some(handle.lease());
             view.renewed = Some(handle);
-            ((), Outcome::default())
         });
         keep
     }
@@ -218,9 +217,8 @@ impl Driver<'_> {
                         continue;
                     }
                     self.reached(awaited(&answer)).await;
-                    self.shared.step(|view| {
+                    self.shared.update(|view| {
                         view.inherited.remove(&field);
-                        ((), Outcome::default())
                     });
                 }
                 Work::Change(transaction, pending) => {
@@ -291,20 +289,20 @@ impl Driver<'_> {
                 }
             }
             if answer.is_ok() {
-                self.shared.step(|view| {
+                self.shared.update(|view| {
                     for (place, create) in &some {
                         if view.deletions.get(place) == Some(create) {
                             view.deletions.remove(place);
                         }
                     }
-                    ((), Outcome::default())
                 });
             }
         }
     }
 
+    /// Waits until the view has applied the store's changes up to `revision`.
     async fn reached(&self, revision: Revision) {
-        poll_fn(|task| self.shared.poll_reached(revision, task.waker())).await;
+        self.shared.until(|view| view.applied >= revision).await;
     }
 
     async fn pause(&self) {
@@ -315,11 +313,9 @@ impl Driver<'_> {
     /// Reports that the store is unavailable, once per outage.
     fn report_silence(&self, why: String) {
         let why = Label::from(why);
-        let first = self.shared.step(|view| {
-            let first = view.silent.is_none();
-            view.silent = Some(why.clone());
-            (first, Outcome::default())
-        });
+        let first = self
+            .shared
+            .update(|view| view.silent.replace(why.clone()).is_none());
         if first {
             let registry = self.shared.host.registry().clone();
             self.report(ConsistencyError::StoreSilent { registry, why });
@@ -333,8 +329,7 @@ impl Driver<'_> {
 
 impl Drop for Driver<'_> {
     fn drop(&mut self) {
-        let mut view = self.shared.lock();
-        view.driven = false;
+        self.shared.lock().driven = false;
     }
 }
 

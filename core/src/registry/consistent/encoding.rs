@@ -128,12 +128,6 @@ pub(super) struct Row {
     pub(super) priority: i32,
 }
 
-impl Row {
-    pub(super) fn encoded(&self) -> store::Value {
-        encoded(self)
-    }
-}
-
 /// Encodes a value.
 pub(super) fn encoded<T: Serialize>(value: &T) -> store::Value {
     let bytes = postcard::to_allocvec(value);
@@ -184,7 +178,7 @@ mod tests {
             metadata: Metadata::from_iter([("zone", "a"), ("weight", "7")]),
             priority: -1,
         };
-        read_damaged(&[row.encoded().to_vec()], |bytes| {
+        read_damaged(&[encoded(&row).to_vec()], |bytes| {
             drop(decoded::<Row>(&store::Value::from(bytes)));
         });
     }

@@ -5,14 +5,14 @@ use std::collections::BTreeMap;
 
 use super::encoding::{Row, decoded, encoded};
 use super::job::{Given, Job, Pending, Reply};
-use super::view::{Admits, Known, Outcome, Role, View};
+use super::view::{Known, Outcome, Role, View};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{
     Entry, Key, Keys, Registered, Registration, RegistryError, Removal, Update, Updated, revised,
 };
-use crate::registry::tables::{Batch, NameClaim, already_registered, keys};
+use crate::registry::tables::{Admits, Batch, NameClaim, already_registered, keys};
 use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted, Transaction};
 
 /// The transaction of a change, and the state needed to reply to its caller.
@@ -89,7 +89,7 @@ impl View {
             }
             (false, None, true) => return Ok(()),
         };
-        Err(RegistryError::Unavailable { why: why.into() })
+        Err(RegistryError::unavailable(why))
     }
 
     /// Returns the first row of a batch that must fail, if that can be determined locally.
@@ -123,8 +123,8 @@ impl View {
             }
             let limit = self.config.entries_max;
             if self.own() + added >= limit {
-                let what = "the number of registrations on this node".into();
-                let error = RegistryError::LimitReached { what, limit };
+                let what = "the number of registrations on this node";
+                let error = RegistryError::limit_reached(what, limit);
                 return held.or(Some((index, error)));
             }
             added += 1;
@@ -141,8 +141,8 @@ impl View {
             return Err(refused);
         }
         let session = self.session.ok_or_else(|| {
-            let why = "nothing has changed: there is no session with the store".into();
-            (0, RegistryError::Unavailable { why })
+            let why = "nothing has changed: there is no session with the store";
+            (0, RegistryError::unavailable(why))
         })?;
         let mut compares = Vec::new();
         let mut puts: BTreeMap<store::Key, Row> = BTreeMap::new();
@@ -181,7 +181,7 @@ impl View {
             .map(|compare| Operation::Read(store::Read::new(compare.range().clone())))
             .collect();
         let puts = puts.into_iter();
-        let puts = puts.map(|(place, row)| Operation::put_leased(place, row.encoded(), session));
+        let puts = puts.map(|(place, row)| Operation::put_leased(place, encoded(&row), session));
         let transaction = Transaction::when(compares).then(puts).otherwise(reads);
         Ok((transaction, places))
     }
@@ -219,7 +219,7 @@ impl View {
             ..known.row.clone()
         };
         let compare = Compare::create_revision(place.clone(), known.create);
-        let put = Operation::put_leased(place.clone(), row.encoded(), session);
+        let put = Operation::put_leased(place.clone(), encoded(&row), session);
         let pending = Pending::Update {
             place,
             before,
@@ -314,8 +314,8 @@ impl View {
                 let done = settled(answer, "update").and_then(|_| {
                     let known = self.rows.get(&place);
                     let entry = known.and_then(Known::entry);
-                    entry.ok_or_else(|| RegistryError::Unavailable {
-                        why: "the registration was removed concurrently".into(),
+                    entry.ok_or_else(|| {
+                        RegistryError::unavailable("the registration was removed concurrently")
                     })
                 });
                 drop(reply.send(done.map(|entry| Updated { entry, before })));
@@ -354,8 +354,8 @@ impl View {
                 // The registration is being deleted.
                 let entry = entry.ok_or_else(|| match self.drained {
                     true => {
-                        let why = "this node has been drained".into();
-                        (index, RegistryError::Unavailable { why })
+                        let why = "this node has been drained";
+                        (index, RegistryError::unavailable(why))
                     }
                     // The process has exited in the meantime.
                     false => (index, RegistryError::NoProcess { process }),
@@ -391,8 +391,7 @@ impl View {
                 (0, why.to_owned())
             }
         };
-        let why = why.into();
-        Err((index, RegistryError::Unavailable { why }))
+        Err((index, RegistryError::unavailable(why)))
     }
 
     fn refused(
@@ -435,10 +434,9 @@ fn answered<T, P>(planned: Result<P, RegistryError>, reply: Reply<T>) -> Option<
 
 /// Returns whether the transaction's comparisons succeeded.
 fn settled(answer: Answered, operation: &str) -> Result<bool, RegistryError> {
-    match answer {
-        Ok(done) => Ok(done.succeeded),
-        Err(error) => Err(refusal(error, operation)),
-    }
+    answer
+        .map(|done| done.succeeded)
+        .map_err(|error| refusal(error, operation))
 }
 
 /// Converts a transaction error into the error for the caller.
@@ -448,13 +446,13 @@ fn refusal(error: TransactError, operation: &str) -> RegistryError {
             operation: operation.into(),
             why: why.to_string().into(),
         },
-        TransactError::Unknown(why) => RegistryError::Unavailable {
-            why: format!("it may have happened: {why}").into(),
-        },
+        TransactError::Unknown(why) => {
+            RegistryError::unavailable(format!("it may have happened: {why}"))
+        }
         error @ (TransactError::Unavailable(_)
         | TransactError::LeaseNotFound { .. }
-        | TransactError::Full { .. }) => RegistryError::Unavailable {
-            why: format!("nothing has changed: {error}").into(),
-        },
+        | TransactError::Full { .. }) => {
+            RegistryError::unavailable(format!("nothing has changed: {error}"))
+        }
     }
 }

@@ -1,8 +1,9 @@
 //! The consistent backend and its locked view, shared by callers and the driver.
 
 use std::fmt;
+use std::future::poll_fn;
 use std::sync::{Arc, MutexGuard};
-use std::task::{Poll, Waker};
+use std::task::Poll;
 use std::time::Duration;
 
 use super::config::{ConsistentConfig, ConsistentConfigError};
@@ -13,7 +14,7 @@ use crate::process::{ExitReason, Node, ProcessId};
 use crate::registry::backend::{BackendSpec, SharedHost};
 use crate::registry::tables::Readers;
 use crate::runtime::{AnyRuntime, Clock, Runtime};
-use crate::store::{LocalOptions, LocalStore, Revision, Store};
+use crate::store::{LocalOptions, LocalStore, Store};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
 use crate::sync::Mutex;
 
@@ -73,7 +74,8 @@ impl Consistent {
         config: ConsistentConfig,
     ) -> Result<Self, ConsistentConfigError> {
         config.validate()?;
-        Ok(Self::valid(host, &AnyRuntime::new(runtime.clone()), config))
+        let runtime = AnyRuntime::new(runtime.clone());
+        Ok(Self::valid(host, &runtime, config))
     }
 
     fn valid(host: SharedHost, runtime: &AnyRuntime, config: ConsistentConfig) -> Self {
@@ -175,6 +177,11 @@ impl Shared {
         answer
     }
 
+    /// Like [`step`](Self::step), for a change without side effects on the host.
+    pub(super) fn update<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
+        self.step(|view| (act(view), Outcome::default()))
+    }
+
     /// Like [`step`](Self::step), but returns the exit signals instead of sending them.
     pub(super) fn step_without_exits<T>(
         &self,
@@ -201,6 +208,18 @@ impl Shared {
         (answer, outcome.exits)
     }
 
+    /// Waits until `condition` holds for the view. Only the driver may wait.
+    pub(super) fn until(&self, condition: impl Fn(&View) -> bool) -> impl Future<Output = ()> {
+        poll_fn(move |task| {
+            let mut view = self.lock();
+            if condition(&view) {
+                return Poll::Ready(());
+            }
+            view.waker = Some(task.waker().clone());
+            Poll::Pending
+        })
+    }
+
     fn tell(&self, outcome: &Outcome) {
         if let Some(fact) = &outcome.before {
             self.host.announce(fact.clone());
@@ -211,25 +230,5 @@ impl Shared {
         if let Some(fact) = &outcome.after {
             self.host.announce(fact.clone());
         }
-    }
-
-    /// Polls until another backend has taken over.
-    pub(super) fn poll_retired(&self, waker: &Waker) -> Poll<()> {
-        let mut view = self.lock();
-        if view.role == Role::Retired {
-            return Poll::Ready(());
-        }
-        view.waker = Some(waker.clone());
-        Poll::Pending
-    }
-
-    /// Polls until the view has applied the store's changes up to `revision`.
-    pub(super) fn poll_reached(&self, revision: Revision, waker: &Waker) -> Poll<()> {
-        let mut view = self.lock();
-        if view.applied >= revision {
-            return Poll::Ready(());
-        }
-        view.waker = Some(waker.clone());
-        Poll::Pending
     }
 }

@@ -4,22 +4,19 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::task::Waker;
 
-use super::config::ConsistentConfig;
+use super::config::{ConsistentConfig, OnLoss};
 use super::encoding::{Naming, Place, Row, decoded};
 use super::job::Job;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::backend::{BackendSnapshot, TransferEntry};
+use crate::registry::backend::{BackendSnapshot, PartitionStats, TransferEntry};
 use crate::registry::data::{
     Cause, Change, Entry, EntryParts, Handle, Key, Keys, RegistryError, Value,
 };
-use crate::registry::tables::{Rules, Table};
+use crate::registry::tables::{Admits, Rules, Table};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 use crate::store::{self, LeaseHandle, LeaseId, Revision};
-
-/// A predicate that returns whether a local process may be registered.
-pub(super) type Admits<'a> = &'a dyn Fn(ProcessId) -> bool;
 
 /// One registration in the store, as last delivered by the watch.
 #[derive(Debug, Clone)]
@@ -34,6 +31,10 @@ pub(super) struct Known {
 }
 
 impl Known {
+    const fn is_visible(&self) -> bool {
+        self.shown.is_some()
+    }
+
     /// Returns the entry if it is visible to readers.
     pub(super) fn entry(&self) -> Option<Entry> {
         Some(self.entry_at(self.shown?))
@@ -50,14 +51,6 @@ impl Known {
             handle: self.handle.clone(),
         })
     }
-}
-
-/// Counters since the backend was created.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Counts {
-    pub(super) registered: u64,
-    pub(super) refused: u64,
-    pub(super) removed: u64,
 }
 
 /// The lifecycle state of the backend within its registry.
@@ -122,7 +115,8 @@ pub(super) struct View {
     /// The reason the store is unavailable, if it is.
     pub(super) silent: Option<Label>,
     pub(super) waker: Option<Waker>,
-    pub(super) counts: Counts,
+    /// The counters since the backend was created. The sizes are filled in on request.
+    pub(super) counts: PartitionStats,
 }
 
 impl View {
@@ -159,7 +153,7 @@ impl View {
             untold: Outcome::default(),
             silent: None,
             waker: None,
-            counts: Counts::default(),
+            counts: PartitionStats::default(),
         }
     }
 
@@ -177,6 +171,10 @@ impl View {
         self.table.counts().0
     }
 
+    fn is_visible(&self, place: &store::Key) -> bool {
+        self.rows.get(place).is_some_and(Known::is_visible)
+    }
+
     /// Makes a registration visible if its scope is open on this node.
     pub(super) fn show(&mut self, place: &store::Key, out: &mut Outcome) {
         let is_candidate = matches!(self.role, Role::Candidate { .. });
@@ -190,7 +188,7 @@ impl View {
             return;
         }
         let scope = self.table.scope(&known.key.scope);
-        if scope.is_none_or(|scope| scope.keys != known.keys) || known.shown.is_some() {
+        if scope.is_none_or(|scope| scope.keys != known.keys) || known.is_visible() {
             return;
         }
         self.revision += 1;
@@ -290,7 +288,7 @@ impl View {
         };
         let (key, process) = (known.key.clone(), known.row.process);
         self.hide(place, Cause::NodeGone, out);
-        if self.config.on_loss == super::config::OnLoss::Exit {
+        if self.config.on_loss == OnLoss::Exit {
             let detail = format!("{key} was lost with the session of this node");
             let reason = ExitReason::Shutdown(Some(detail.into()));
             out.exits.push((process, reason));
@@ -303,7 +301,7 @@ impl View {
         let inside = self.rows.iter();
         let inside = inside.filter(|(_, known)| known.key.scope == *scope);
         let inside: Vec<_> = inside
-            .filter(|(_, known)| known.shown.is_some())
+            .filter(|(_, known)| known.is_visible())
             .map(|(place, known)| (place.clone(), known.row.process))
             .collect();
         for (place, process) in &inside {
@@ -334,7 +332,7 @@ impl View {
     pub(super) fn audit(&self, lives: &dyn Fn(ProcessId) -> bool) -> Vec<Label> {
         let lives = |process| !self.is_own(process) || lives(process);
         let mut problems = self.table.audit(&lives);
-        let shown = self.rows.values().filter(|known| known.shown.is_some());
+        let shown = self.rows.values().filter(|known| known.is_visible());
         let (shown, seen) = (shown.count(), self.shown());
         if shown != seen {
             problems.push(format!("{shown} registrations, and readers see {seen}").into());
@@ -382,7 +380,9 @@ impl View {
             .filter(|place| !entries.contains_key(*place))
             .cloned()
             .collect();
-        gone.iter().for_each(|place| self.deleted(place, &mut out));
+        for place in &gone {
+            self.deleted(place, &mut out);
+        }
         let fields: BTreeSet<_> = entries
             .keys()
             .filter_map(|place| match self.naming.read(place) {
@@ -465,11 +465,7 @@ impl View {
         }
         self.show(place, out);
         // Registered while its scope was closed, so it would never become visible.
-        let hidden = self
-            .rows
-            .get(place)
-            .is_some_and(|known| known.shown.is_none());
-        if hidden && self.is_own(process) {
+        if !self.is_visible(place) && self.is_own(process) {
             self.delete_later(place);
         }
     }
@@ -514,11 +510,7 @@ impl View {
         };
         if asked || !self.is_own(process) {
             self.hide(place, Cause::Unregistered, out);
-        } else if self
-            .rows
-            .get(place)
-            .is_some_and(|known| known.shown.is_some())
-        {
+        } else if self.is_visible(place) {
             self.lose(place, out);
         }
         self.release(process, place);
@@ -532,11 +524,12 @@ impl View {
     /// Returns `true` if this node's rows in the store may belong to the active backend and
     /// must not be deleted.
     pub(super) fn is_beside_another_store(&self) -> bool {
-        let beside_another_store = true;
-        self.role
-            == Role::Candidate {
-                beside_another_store,
+        matches!(
+            self.role,
+            Role::Candidate {
+                beside_another_store: true
             }
+        )
     }
 
     /// Reconciles the claimed names with the previous backend's export and continues its
@@ -545,7 +538,7 @@ impl View {
         let mut claimed: BTreeMap<(Key, ProcessId), Vec<store::Key>> = BTreeMap::new();
         for (process, places) in &self.held {
             for place in places {
-                if let Some(known) = self.rows.get(place).filter(|known| known.shown.is_some()) {
+                if let Some(known) = self.rows.get(place).filter(|known| known.is_visible()) {
                     let registration = (known.key.clone(), *process);
                     claimed.entry(registration).or_default().push(place.clone());
                 }
@@ -556,8 +549,8 @@ impl View {
             let claims = claimed.get_mut(&(entry.key.clone(), entry.process));
             let place = claims.and_then(|claims| {
                 let same = |place| self.rows[place].row.metadata == entry.metadata;
-                let place = claims.iter().position(same)?;
-                Some(claims.remove(place))
+                let index = claims.iter().position(same)?;
+                Some(claims.remove(index))
             });
             let lost = || RegistryError::Unavailable {
                 why: format!("the claim on {} was lost", entry.key).into(),
@@ -578,7 +571,7 @@ impl View {
             .rows
             .iter()
             .filter(|(_, known)| self.is_own(known.row.process));
-        let unseen = own.filter(|(_, known)| known.shown.is_none());
+        let unseen = own.filter(|(_, known)| !known.is_visible());
         let unseen: Vec<_> = unseen.map(|(place, _)| place.clone()).collect();
         for place in unseen {
             self.delete_later(&place);
@@ -589,7 +582,7 @@ impl View {
                 self.inherited.insert(field, value);
             }
         }
-        self.counts = Counts::default();
+        self.counts = PartitionStats::default();
         Ok(())
     }
 

@@ -151,6 +151,17 @@ pub enum RegistryError {
 
 ends_a_process!(RegistryError);
 
+impl RegistryError {
+    pub(crate) fn unavailable(why: impl Into<Label>) -> Self {
+        Self::Unavailable { why: why.into() }
+    }
+
+    pub(crate) fn limit_reached(what: impl Into<Label>, limit: usize) -> Self {
+        let what = what.into();
+        Self::LimitReached { what, limit }
+    }
+}
+
 /// The process that requested an operation, if known.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Caller(pub Option<ProcessId>);

@@ -149,7 +149,7 @@ impl Query {
     }
 
     /// Returns `true` if a registration with these parts would match.
-    pub(crate) fn means(&self, key: &Key, holder: ProcessId, metadata: &Metadata) -> bool {
+    fn means(&self, key: &Key, holder: ProcessId, metadata: &Metadata) -> bool {
         self.covers_key(key)
             && self.process.is_none_or(|process| process == holder)
             && self

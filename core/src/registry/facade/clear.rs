@@ -48,12 +48,12 @@ pub(super) fn clear_scope(
         loop {
             let close = ended.is_err() || clock.now() >= deadline;
             let found = find_and_close(shared, &scope, close)?;
-            let these = end_all(shared.node(), &found.holders, deadline, &mut cleared).await;
+            let these = end_all(&shared.node, &found.holders, deadline, &mut cleared).await;
             ended = ended.and(these);
             cleared.entries += found.entries;
-            if let Some(answer) = found.closed {
+            if let Some(closing) = found.closed {
                 let limit = answer_limit;
-                let answer = timeout(clock, limit, answer).await;
+                let answer = timeout(clock, limit, closing).await;
                 answer.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }))?;
                 return ended.map(|()| cleared);
             }
@@ -67,7 +67,7 @@ fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, 
     shared.exclusive(|backend| {
         let entries = backend.select(scope, &Query::all())?;
         let local = entries.iter().map(|entry| entry.process);
-        let local: Vec<_> = local.filter(|it| shared.is_local(*it)).collect();
+        let local: Vec<_> = local.filter(|it| shared.host.is_local(*it)).collect();
         let close = close || local.is_empty();
         let entries = if close { entries.len() } else { local.len() };
         let holders = local.into_iter().collect();

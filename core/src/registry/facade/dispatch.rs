@@ -52,7 +52,7 @@ pub(super) fn send<M: Clone + Send + 'static>(
 ) -> Vec<Dispatched> {
     let sent = members.into_iter().map(|entry| Dispatched {
         process: entry.process,
-        outcome: if shared.is_local(entry.process) {
+        outcome: if shared.host.is_local(entry.process) {
             send_one(&entry, message)
         } else {
             Outcome::Elsewhere
@@ -68,7 +68,7 @@ pub(super) fn call<T>(
     mut act: impl FnMut(&Entry) -> T,
 ) -> Vec<CallResult<T>> {
     let members = members.into_iter();
-    let local = members.filter(|entry| shared.is_local(entry.process));
+    let local = members.filter(|entry| shared.host.is_local(entry.process));
     let called = local.map(|entry| {
         // A panic can only corrupt the state of `act`, and is reported to the caller.
         let done = catch_unwind(AssertUnwindSafe(|| act(&entry)));

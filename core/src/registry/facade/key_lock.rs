@@ -48,10 +48,10 @@ impl KeyLocks {
                 table.lines.insert(key.clone(), Line { holder, waiting });
             }
             Some(line) if line.waiting.len() >= Self::WAITERS_MAX => {
-                return Err(RegistryError::LimitReached {
-                    what: format!("the wait queue for the lock on {key}").into(),
-                    limit: Self::WAITERS_MAX,
-                });
+                return Err(RegistryError::limit_reached(
+                    format!("the wait queue for the lock on {key}"),
+                    Self::WAITERS_MAX,
+                ));
             }
             Some(line) => line.waiting.push_back(Waiter {
                 ticket,

@@ -48,10 +48,6 @@ impl Operation {
         Self::DeleteMeta,
         Self::HandOver,
     ];
-
-    const fn index(self) -> usize {
-        self as usize
-    }
 }
 
 impl fmt::Display for Operation {
@@ -186,7 +182,7 @@ impl Meters {
     }
 
     fn meter(&self, operation: Operation) -> &Meter {
-        &self.0[operation.index()]
+        &self.0[operation as usize]
     }
 }
 
@@ -198,7 +194,7 @@ mod tests {
     fn every_operation_has_a_meter_of_its_own() {
         let meters = Meters::default();
         for (index, operation) in Operation::ALL.into_iter().enumerate() {
-            assert_eq!(operation.index(), index);
+            assert_eq!(operation as usize, index);
             meters.ended(operation, None);
             let stats = meters.read();
             assert_eq!(stats[index].operation, operation);
@@ -215,7 +211,7 @@ mod tests {
         let limit = Duration::from_secs(1);
         let failure = RegistryError::DeadlineExceeded { limit };
         meters.ended(Operation::Register, Some(&failure));
-        let stats = meters.read()[Operation::Register.index()];
+        let stats = meters.read()[Operation::Register as usize];
         assert_eq!((stats.count, stats.refused, stats.failed), (2, 1, 1));
     }
 

@@ -211,21 +211,17 @@ impl Verdict {
             return None;
         }
         let worse = status > self.status;
-        let run = match self.run.take().filter(|run| run.worse == worse) {
-            Some(run) => Run {
-                worse,
-                looks: run.looks + 1,
-                nearest: if worse {
-                    run.nearest.min(status)
-                } else {
-                    run.nearest.max(status)
-                },
-            },
-            None => Run {
-                worse,
-                looks: 1,
-                nearest: status,
-            },
+        let run = self.run.take().filter(|run| run.worse == worse);
+        let mut run = run.unwrap_or(Run {
+            worse,
+            looks: 0,
+            nearest: status,
+        });
+        run.looks += 1;
+        run.nearest = if worse {
+            run.nearest.min(status)
+        } else {
+            run.nearest.max(status)
         };
         if run.looks < self.threshold {
             self.run = Some(run);

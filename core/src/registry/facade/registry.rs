@@ -170,8 +170,8 @@ impl<R: Runtime> Registry<R> {
         self.shared.name()
     }
 
-    pub(in crate::registry) fn announce(&self, event: RegistryEvent) {
-        self.shared.announce(event);
+    pub(super) fn announce(&self, event: RegistryEvent) {
+        self.shared.host.announce(event);
     }
 
     /// Returns the initial configuration. A switch may have replaced the backend since.
@@ -428,7 +428,9 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
-        self.shared.find(|backend| backend.whereis(scope, name))
+        self.shared
+            .backend
+            .find(|backend| backend.whereis(scope, name))
     }
 
     /// Returns the registration of a unique name in this node's view.
@@ -437,7 +439,9 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
-        self.shared.find(|backend| backend.lookup(scope, name))
+        self.shared
+            .backend
+            .find(|backend| backend.lookup(scope, name))
     }
 
     /// Returns all registrations of a name, sorted by process and revision: at most one for
@@ -447,7 +451,9 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope` if the scope is not open.
     pub fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
-        self.shared.read(|backend| backend.members(scope, name))
+        self.shared
+            .backend
+            .read(|backend| backend.members(scope, name))
     }
 
     /// Returns the registrations that match a query, from one consistent snapshot. They are
@@ -458,7 +464,9 @@ impl<R: Runtime> Registry<R> {
     /// Returns `UnknownScope` or `InvalidQuery`.
     pub fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
         query.check()?;
-        self.shared.read(|backend| backend.select(scope, query))
+        self.shared
+            .backend
+            .read(|backend| backend.select(scope, query))
     }
 
     /// Returns the number of entries that [`select`](Self::select) would return.
@@ -468,7 +476,9 @@ impl<R: Runtime> Registry<R> {
     /// Returns `UnknownScope` or `InvalidQuery`.
     pub fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
         query.check()?;
-        self.shared.read(|backend| backend.count(scope, query))
+        self.shared
+            .backend
+            .read(|backend| backend.count(scope, query))
     }
 
     /// Returns all registrations of a scope, sorted by name, process and revision.
@@ -478,6 +488,7 @@ impl<R: Runtime> Registry<R> {
     /// Returns `UnknownScope` if the scope is not open.
     pub fn list(&self, scope: &str) -> Result<Vec<Entry>, RegistryError> {
         self.shared
+            .backend
             .read(|backend| backend.select(scope, &Query::all()))
     }
 
@@ -496,20 +507,20 @@ impl<R: Runtime> Registry<R> {
     /// Returns all scopes, sorted by name.
     #[must_use]
     pub fn scopes(&self) -> Vec<(Label, Keys)> {
-        self.shared.read(|backend| backend.scopes())
+        self.shared.backend.read(|backend| backend.scopes())
     }
 
     /// Returns the names that a process is registered under, sorted and deduplicated.
     #[must_use]
     pub fn held_by(&self, process: ProcessId) -> Vec<Key> {
-        self.shared.read(|backend| backend.held_by(process))
+        self.shared.backend.read(|backend| backend.held_by(process))
     }
 
     /// Returns a registry-wide value, or `None` if it is absent. Null is a value, not
     /// absence.
     #[must_use]
     pub fn meta(&self, field: &str) -> Option<Value> {
-        self.shared.read(|backend| backend.meta(field))
+        self.shared.backend.read(|backend| backend.meta(field))
     }
 
     /// Subscribes to the changes in a scope that match a query. The first notice is a
@@ -531,39 +542,39 @@ impl<R: Runtime> Registry<R> {
     /// Returns the total number of filters across all subscriptions.
     #[must_use]
     pub fn filter_count(&self) -> usize {
-        self.shared.hub().filters()
+        self.shared.hub.filters()
     }
 
     /// Returns the kind of the active backend.
     #[must_use]
     pub fn backend_kind(&self) -> &'static str {
-        self.shared.read(|backend| backend.kind())
+        self.shared.backend.read(|backend| backend.kind())
     }
 
     /// Measures and returns the current health of the backend.
     #[must_use]
     pub fn health(&self) -> BackendHealth {
-        self.shared.read(|backend| backend.health())
+        self.shared.backend.read(|backend| backend.health())
     }
 
     /// Returns the current size statistics of the backend.
     #[must_use]
     pub fn stats(&self) -> BackendStats {
-        self.shared.read(|backend| backend.stats())
+        self.shared.backend.read(|backend| backend.stats())
     }
 
     /// Returns counts and durations of each mutating operation since the registry started,
     /// across backend switches.
     #[must_use]
     pub fn operation_stats(&self) -> Vec<OperationStats> {
-        self.shared.meters().read()
+        self.shared.meters.read()
     }
 
     /// Returns the backend's internal inconsistencies. The result is empty unless there is
     /// a bug.
     #[must_use]
     pub fn audit(&self) -> Vec<Label> {
-        self.shared.read(|backend| backend.audit())
+        self.shared.backend.read(|backend| backend.audit())
     }
 }
 

@@ -7,7 +7,6 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use super::active_backend::ActiveBackend;
 use super::key_lock::KeyLocks;
 use super::metrics::Meters;
-use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
 use crate::registry::backend::{Answer, Backend, SharedHost};
@@ -26,7 +25,7 @@ pub(super) enum Gate {
 
 /// State shared by the handles and subscriptions of one registry.
 pub(in crate::registry) struct Shared {
-    backend: ActiveBackend,
+    pub(super) backend: ActiveBackend,
     /// Read-locked while a change is submitted to the backend, and write-locked to exclude
     /// all changes.
     gate: RwLock<Gate>,
@@ -34,14 +33,14 @@ pub(in crate::registry) struct Shared {
     underway: AtomicUsize,
     /// Notified when the gate opens and when the last in-flight change completes.
     notify: Notify,
-    node: Node,
-    host: SharedHost,
-    hub: Arc<Hub>,
-    locks: Arc<KeyLocks>,
+    pub(super) node: Node,
+    pub(super) host: SharedHost,
+    pub(super) hub: Arc<Hub>,
+    pub(in crate::registry) locks: Arc<KeyLocks>,
     /// Serializes backend switches.
-    switches: Arc<KeyLocks>,
-    meters: Meters,
-    watch_capacity: usize,
+    pub(super) switches: Arc<KeyLocks>,
+    pub(super) meters: Meters,
+    pub(super) watch_capacity: usize,
 }
 
 impl Shared {
@@ -66,67 +65,12 @@ impl Shared {
         }
     }
 
-    pub(in crate::registry) fn name(&self) -> &Label {
+    pub(super) fn name(&self) -> &Label {
         self.host.registry()
-    }
-
-    pub(in crate::registry) fn hub(&self) -> &Arc<Hub> {
-        &self.hub
-    }
-
-    pub(in crate::registry) const fn watch_capacity(&self) -> usize {
-        self.watch_capacity
-    }
-
-    pub(in crate::registry) const fn locks(&self) -> &Arc<KeyLocks> {
-        &self.locks
-    }
-
-    pub(super) const fn switches(&self) -> &Arc<KeyLocks> {
-        &self.switches
-    }
-
-    pub(super) const fn node(&self) -> &Node {
-        &self.node
     }
 
     pub(super) fn clock(&self) -> &AnyRuntime {
         self.node.runtime()
-    }
-
-    pub(super) const fn host(&self) -> &SharedHost {
-        &self.host
-    }
-
-    pub(super) const fn meters(&self) -> &Meters {
-        &self.meters
-    }
-
-    pub(in crate::registry) fn admits(&self, process: ProcessId) -> bool {
-        self.host.admits(process)
-    }
-
-    pub(super) fn is_local(&self, process: ProcessId) -> bool {
-        self.host.is_local(process)
-    }
-
-    pub(in crate::registry) fn announce(&self, event: RegistryEvent) {
-        self.host.announce(event);
-    }
-
-    /// Runs a read on the active backend. `read` may be called twice.
-    #[inline]
-    pub(super) fn read<T>(&self, read: impl Fn(&dyn Backend) -> T) -> T {
-        self.backend.read(read)
-    }
-
-    /// Runs a lookup on the active backend. `find` may be called twice.
-    #[inline(always)]
-    pub(super) fn find<T, E>(
-        &self,
-        find: impl Fn(&dyn Backend) -> Result<Option<T>, E>,
-    ) -> Result<Option<T>, E> {
-        self.backend.find(find)
     }
 
     /// Returns the mailbox address registered under a unique name.
@@ -136,9 +80,9 @@ impl Shared {
         name: &str,
     ) -> Result<Address<M>, RegistryError> {
         let key = || Key::new(scope, name);
-        let entry = self.find(|backend| backend.lookup(scope, name))?;
+        let entry = self.backend.find(|backend| backend.lookup(scope, name))?;
         let entry = entry.ok_or_else(|| RegistryError::NotRegistered { key: key() })?;
-        if !self.is_local(entry.process) {
+        if !self.host.is_local(entry.process) {
             let process = entry.process;
             return Err(RegistryError::NotLocal { process });
         }
@@ -213,7 +157,7 @@ impl Shared {
 
     /// Calls [`Backend::frozen`] while preventing a switch, so that no subscription starts
     /// on a backend that has just been replaced.
-    pub(in crate::registry) fn frozen(
+    pub(super) fn frozen(
         &self,
         scope: &str,
         query: &Query,

@@ -104,7 +104,11 @@ pub(super) fn assembled(
     make: Make<'_>,
 ) -> Registry {
     let hub = Arc::new(Hub::default());
-    let host: SharedHost = Arc::new(NodeHost::new(name, node.clone(), hub.clone()));
+    let host: SharedHost = Arc::new(NodeHost {
+        registry: name,
+        node: node.clone(),
+        hub: hub.clone(),
+    });
     let Fitted { backend, driver } = make(&node, host.clone());
     host.announce(RegistryEvent::RegistryStarted {
         registry: host.registry().clone(),
@@ -129,16 +133,6 @@ struct NodeHost {
     node: Node,
     /// Outlives backend switches, and so preserves the subscriptions.
     hub: Arc<Hub>,
-}
-
-impl NodeHost {
-    const fn new(registry: Label, node: Node, hub: Arc<Hub>) -> Self {
-        Self {
-            registry,
-            node,
-            hub,
-        }
-    }
 }
 
 impl Host for NodeHost {

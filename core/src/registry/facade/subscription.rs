@@ -31,7 +31,7 @@ impl Subscription {
     pub const FILTERS_MAX: usize = FILTERS_MAX;
 
     pub(super) fn new(registry: Arc<Shared>) -> Self {
-        let queue = registry.hub().subscribe(registry.watch_capacity());
+        let queue = registry.hub.subscribe(registry.watch_capacity);
         Self {
             registry,
             queue,
@@ -51,12 +51,12 @@ impl Subscription {
         let filter = Filter::new(scope.into(), query)?;
         match self.queue.slot_for(&filter) {
             SlotFor::Known => Ok(()),
-            SlotFor::None => Err(RegistryError::LimitReached {
-                what: "a subscription's number of filters".into(),
-                limit: FILTERS_MAX,
-            }),
+            SlotFor::None => Err(RegistryError::limit_reached(
+                "a subscription's number of filters",
+                FILTERS_MAX,
+            )),
             SlotFor::Free(slot) => {
-                let (hub, queue) = (self.registry.hub(), &self.queue);
+                let (hub, queue) = (&self.registry.hub, &self.queue);
                 let mut connect = || {
                     hub.connect(&filter, queue);
                     queue.begin(slot, &filter);
@@ -78,7 +78,7 @@ impl Subscription {
         };
         // Remove the route first, so that nothing is queued for the filter afterwards.
         if self.queue.filters().contains(&filter) {
-            self.registry.hub().disconnect(&filter, &self.queue);
+            self.registry.hub.disconnect(&filter, &self.queue);
         }
         self.queue.remove(&filter)
     }
@@ -92,11 +92,11 @@ impl Subscription {
     /// exiting.
     pub fn tied_to(mut self, process: ProcessId) -> Result<Self, RegistryError> {
         if let Some(before) = self.tied_to.replace(process) {
-            self.registry.hub().untie(before, &self.queue);
+            self.registry.hub.untie(before, &self.queue);
         }
-        self.registry.hub().tie(process, &self.queue);
+        self.registry.hub.tie(process, &self.queue);
         // Check after tying, so that a concurrent exit cannot be missed.
-        if self.registry.admits(process) {
+        if self.registry.host.admits(process) {
             Ok(self)
         } else {
             Err(RegistryError::NoProcess { process })
@@ -147,7 +147,7 @@ impl Subscription {
         // A scope that is still closed yields an empty snapshot.
         self.queue.found(slot, found.unwrap_or_default());
         if missed > 0 {
-            self.registry.announce(RegistryEvent::WatcherResynced {
+            self.registry.host.announce(RegistryEvent::WatcherResynced {
                 registry: self.registry.name().clone(),
                 missed,
             });
@@ -157,7 +157,7 @@ impl Subscription {
 
 impl Drop for Subscription {
     fn drop(&mut self) {
-        let hub = self.registry.hub();
+        let hub = &self.registry.hub;
         for filter in self.queue.filters() {
             hub.disconnect(&filter, &self.queue);
         }

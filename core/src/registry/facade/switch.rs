@@ -200,13 +200,13 @@ impl Switch {
         let limit = self.options.limit;
         let busy = SwitchError::Busy { limit };
         // A full queue is reported like a timeout.
-        let claim = shared.switches().claim(Key::new("switch", "switch"));
+        let claim = shared.switches.claim(Key::new("switch", "switch"));
         let turn = claim.map_err(|_| busy.clone())?;
         timeout(node.runtime(), limit, turn.granted())
             .await
             .map_err(|_| busy)?;
 
-        let fitted = backend.make(node, shared.host().clone());
+        let fitted = backend.make(node, shared.host.clone());
         let to = fitted.backend.kind();
         let switched = if fitted.backend.claimant().is_some() {
             self.to_prepared(fitted).await
@@ -289,7 +289,7 @@ impl Switch {
         self.registry.tree.next_is_active();
         drop(gate);
         for (process, reason) in exits {
-            self.registry.shared.host().exit(process, &reason);
+            self.registry.shared.host.exit(process, &reason);
         }
         Ok(switched)
     }
@@ -386,7 +386,7 @@ impl Switch {
             return Err(SwitchError::Incomplete { expected, found });
         }
         let remote = seen.into_iter();
-        let remote = remote.filter(|entry| !self.registry.shared.is_local(entry.process));
+        let remote = remote.filter(|entry| !self.registry.shared.host.is_local(entry.process));
         let kept = everything(new).into_iter();
         let kept: BTreeSet<_> = kept
             .map(|entry| (entry.key.clone(), entry.process))
@@ -410,8 +410,8 @@ impl Switch {
             let (winner, loser, rule) = (holder, entry.process, Rule::Store);
             let cause = Cause::Conflict { winner, rule };
             let gone = Change::Unregistered { entry, cause };
-            shared.host().changed(&[gone]);
-            shared.announce(RegistryEvent::ConflictLost {
+            shared.host.changed(&[gone]);
+            shared.host.announce(RegistryEvent::ConflictLost {
                 registry: registry(),
                 key,
                 winner,
@@ -420,19 +420,19 @@ impl Switch {
             });
             exits.extend(exit.map(|reason| (loser, reason)));
         }
-        shared.announce(RegistryEvent::BackendSwitched {
+        shared.host.announce(RegistryEvent::BackendSwitched {
             registry: registry(),
             from: switched.from.clone(),
             to: switched.to.clone(),
             entries: switched.entries as u64,
         });
-        let lost = moved.lost.into_iter().map(|entry| Change::Unregistered {
+        let removal = |entry| Change::Unregistered {
             entry,
             cause: Cause::NodeGone,
-        });
-        let lost: Vec<_> = lost.collect();
+        };
+        let lost: Vec<_> = moved.lost.into_iter().map(removal).collect();
         if !lost.is_empty() {
-            shared.host().changed(&lost);
+            shared.host.changed(&lost);
         }
         exits
     }

@@ -57,8 +57,10 @@ pub(super) fn locked(
     Box::pin(async move {
         key.check()?;
         let query = Query::all().name(&key.name);
-        shared.read(|backend| backend.count(&key.scope, &query))?;
-        let claim = shared.locks().claim(key)?;
+        shared
+            .backend
+            .read(|backend| backend.count(&key.scope, &query))?;
+        let claim = shared.locks.claim(key)?;
         match timeout(shared.clock(), limit, claim.granted()).await {
             Ok(()) => Ok(KeyGuard(claim)),
             Err(_) => Err(RegistryError::DeadlineExceeded { limit }),

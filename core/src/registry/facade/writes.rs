@@ -126,9 +126,7 @@ impl Shared {
         limit: Duration,
     ) -> Progress<'_, Result<Vec<Registered>, RegisterAllError>> {
         if wanted.len() > ROWS_MAX {
-            let what = "the number of rows".into();
-            let limit = ROWS_MAX;
-            let error = RegistryError::LimitReached { what, limit };
+            let error = RegistryError::limit_reached("the number of rows", ROWS_MAX);
             return Progress::refused(error.into());
         }
         let wrong = |(row, wanted): (usize, &Registration)| {
@@ -245,7 +243,7 @@ impl Shared {
         E: From<RegistryError> + AsRef<RegistryError> + Send + Unpin + 'a,
         C: FnOnce(&dyn Backend) -> Answer<Result<T, E>> + Send + 'a,
     {
-        let meters = self.meters();
+        let meters = &self.meters;
         let begun = meters.times(operation).then(|| self.clock().now());
         match self.admit(change) {
             Ok(Admitted::Now(result)) => {
@@ -295,7 +293,7 @@ impl Shared {
             }
         };
         let result = timeout(clock, limit, work).await;
-        self.meters().took(operation, clock.now().since(begun));
+        self.meters.took(operation, clock.now().since(begun));
         result.unwrap_or_else(|_| Err(RegistryError::DeadlineExceeded { limit }.into()))
     }
 }

@@ -15,20 +15,9 @@ use crate::registry::data::{
     Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
     Value,
 };
-use crate::registry::tables::{Candidates, Rows, Seen, is_a_group, keys, keys_held, unknown_scope};
+use crate::registry::tables::{Candidates, Rows, Seen, keys, keys_held, unknown_scope};
 
 impl Local {
-    /// Determines why a unique name was not found. Called only on a miss, so that a hit
-    /// costs a single map lookup.
-    #[cold]
-    fn missing<T>(&self, scope: &str, operation: &str) -> Result<Option<T>, RegistryError> {
-        match self.scope(scope) {
-            Some(Keys::Unique) => Ok(None),
-            Some(Keys::Duplicate) => Err(is_a_group(operation)),
-            None => Err(unknown_scope(scope)),
-        }
-    }
-
     /// Returns a snapshot of the query's candidates, and calls `act` while they cannot
     /// change. The locks are held only for that long.
     pub(super) fn candidates(
@@ -67,11 +56,7 @@ impl Backend for Local {
     }
 
     fn scopes(&self) -> Vec<(Label, Keys)> {
-        let state = self.partitions[0].lock();
-        let scopes = state.table.scopes.values();
-        scopes
-            .map(|scope| (scope.label.clone(), scope.keys))
-            .collect()
+        self.partitions[0].lock().table.scopes().collect()
     }
 
     fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
@@ -105,20 +90,20 @@ impl Backend for Local {
     fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
         match self.names.holder(self.probe(scope, name)) {
             Seen::One(process) => Ok(Some(process)),
-            Seen::Group | Seen::Nothing => self.missing(scope, "whereis"),
+            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "whereis"),
         }
     }
 
     fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
         match self.names.entry(self.probe(scope, name)) {
             Seen::One(entry) => Ok(Some(entry)),
-            Seen::Group | Seen::Nothing => self.missing(scope, "lookup"),
+            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "lookup"),
         }
     }
 
     fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
         let entries = self.names.entries(self.probe(scope, name));
-        if entries.is_empty() && self.scope(scope).is_none() {
+        if entries.is_empty() && self.scopes.get(scope).is_none() {
             return Err(unknown_scope(scope));
         }
         Ok(entries)
@@ -159,10 +144,10 @@ impl Backend for Local {
         Answer::Now(self.fields.change(|fields| {
             self.serves()?;
             if !fields.contains_key(&field) && fields.len() >= LocalOptions::META_MAX {
-                return Err(RegistryError::LimitReached {
-                    what: "the number of registry-wide values".into(),
-                    limit: LocalOptions::META_MAX,
-                });
+                return Err(RegistryError::limit_reached(
+                    "the number of registry-wide values",
+                    LocalOptions::META_MAX,
+                ));
             }
             Ok(fields.insert(field, value))
         }))
@@ -217,18 +202,12 @@ impl Backend for Local {
 
     fn stats(&self) -> BackendStats {
         let states = self.lock_all();
-        let scopes = states[0].table.scopes.values().map(|scope| {
-            let parts = states
-                .iter()
-                .filter_map(|state| state.table.scope(&scope.label));
-            let (mut names, mut entries) = (0, 0);
-            for part in parts {
-                names += part.names;
-                entries += part.rows.len();
-            }
+        let scopes = states[0].table.scopes().map(|(scope, keys)| {
+            let counts = states.iter().map(|state| state.table.scope_counts(&scope));
+            let (names, entries) = counts.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
             ScopeStats {
-                scope: scope.label.clone(),
-                keys: scope.keys,
+                scope,
+                keys,
                 names,
                 entries,
             }
@@ -282,10 +261,7 @@ impl Backend for Local {
 
     fn export(&self) -> Result<BackendSnapshot, RegistryError> {
         let states = self.lock_all();
-        let scopes = states[0].table.scopes.values();
-        let scopes = scopes
-            .map(|scope| (scope.label.clone(), scope.keys))
-            .collect();
+        let scopes = states[0].table.scopes().collect();
         let mut entries = Vec::new();
         for state in &states {
             for scope in state.table.scopes.keys() {
@@ -307,7 +283,7 @@ impl Backend for Local {
     }
 
     fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
-        let unavailable = |why: String| Err(RegistryError::Unavailable { why: why.into() });
+        let unavailable = |why: String| Err(RegistryError::unavailable(why));
         let mut states = self.lock_all();
         self.serves()?;
         if transfer.remote_entries > 0 {
@@ -336,7 +312,7 @@ impl Backend for Local {
                 ));
             }
             state.table.add(&entry);
-            state.registered += 1;
+            state.counts.registered += 1;
         }
         self.fields.change(|fields| *fields = transfer.meta);
         Ok(())

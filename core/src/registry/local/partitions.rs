@@ -18,8 +18,8 @@ use crate::registry::data::{
     Removal, Update, Updated, Value, revised,
 };
 use crate::registry::tables::{
-    Batch, Candidates, KeyHash, KeyMap, NameClaim, Names, Probe, Rules, Table, already_registered,
-    keys,
+    Batch, Candidates, KeyHash, NameClaim, Names, Probe, Rules, ScopeKinds, Table,
+    already_registered, keys,
 };
 use crate::runtime::Entropy;
 
@@ -36,8 +36,7 @@ pub struct Local {
     rules: Rules,
     /// The readers' map, shared by all partitions.
     pub(super) names: Names,
-    /// The key kind of each scope, keyed by the scope and an empty name.
-    pub(super) scopes: KeyMap<Keys, ()>,
+    pub(super) scopes: ScopeKinds,
     pub(super) partitions: Box<[Partition]>,
     pub(super) holders: Holders,
     /// Number of registrations in all partitions, including reserved capacity.
@@ -86,7 +85,7 @@ impl Local {
             rules: Rules::new(&*host, options.owner_only),
             host,
             options,
-            scopes: KeyMap::new(hash),
+            scopes: ScopeKinds::new(hash),
             partitions: (0..partitions).map(partition).collect(),
             holders: Holders::new(partitions),
             names,
@@ -129,11 +128,6 @@ impl Local {
         self.partitions.iter().map(Partition::lock).collect()
     }
 
-    /// Returns the key kind of a scope without locking.
-    pub(super) fn scope(&self, scope: &str) -> Option<Keys> {
-        self.scopes.first(self.probe(scope, ""))
-    }
-
     /// Allocates the next revision.
     pub(super) fn next_revision(&self) -> u64 {
         self.revision.fetch_add(1, Ordering::Relaxed) + 1
@@ -149,10 +143,7 @@ impl Local {
             });
         match reserved {
             Ok(_) => Ok(()),
-            Err(_) => Err(RegistryError::LimitReached {
-                what: self.host.registry().clone(),
-                limit,
-            }),
+            Err(_) => Err(RegistryError::limit_reached(self.host.registry(), limit)),
         }
     }
 
@@ -160,7 +151,7 @@ impl Local {
     pub(super) fn serves(&self) -> Result<(), RegistryError> {
         if self.retired.load(Ordering::Acquire) {
             let why = "another backend has taken over, and nothing was changed";
-            return Err(RegistryError::Unavailable { why: why.into() });
+            return Err(RegistryError::unavailable(why));
         }
         Ok(())
     }
@@ -207,10 +198,10 @@ impl Local {
             };
         }
         if states[0].table.scopes.len() >= self.options.scopes_max {
-            return Err(RegistryError::LimitReached {
-                what: "the number of scopes".into(),
-                limit: self.options.scopes_max,
-            });
+            return Err(RegistryError::limit_reached(
+                "the number of scopes",
+                self.options.scopes_max,
+            ));
         }
         self.open_locked(&mut states, scope, keys);
         self.host.announce(RegistryEvent::ScopeOpened {
@@ -230,8 +221,7 @@ impl Local {
         for state in states {
             state.table.open_scope(scope, keys);
         }
-        let key = Key::new(scope, "");
-        self.scopes.put(self.probe(scope, "").hash, &key, keys, ());
+        self.scopes.insert(scope, keys);
     }
 
     pub(super) fn close(&self, scope: &Label) -> Result<usize, RegistryError> {
@@ -242,12 +232,11 @@ impl Local {
         let mut gone = Vec::new();
         for state in &mut states {
             let closed = state.table.close_scope(scope);
-            state.removed += closed.len() as u64;
+            state.counts.removed += closed.len() as u64;
             gone.extend(closed);
         }
-        self.scopes
-            .remove(self.probe(scope, "").hash, &Key::new(scope, ""));
-        sort(&mut gone);
+        self.scopes.remove(scope);
+        gone.sort_by(|one, other| result_order(one).cmp(&result_order(other)));
         let count = gone.len();
         self.entries.fetch_sub(count, Ordering::Relaxed);
         self.tell_gone(&mut changes, gone, &Cause::ScopeClosed);
@@ -383,7 +372,7 @@ impl Local {
             None => {
                 let entry = entry(self.next_revision());
                 state.table.add(&entry);
-                state.registered += 1;
+                state.counts.registered += 1;
                 Settled::Changed(Change::Registered(entry))
             }
             Some(own) => {
@@ -415,7 +404,7 @@ impl Local {
         if let RegistryError::AlreadyRegistered { key, holder } = &error
             && own(&state.table, wanted).is_err()
         {
-            state.refused += 1;
+            state.counts.refused += 1;
             self.host.announce(RegistryEvent::NameRefused {
                 registry: self.host.registry().clone(),
                 key: key.clone(),
@@ -476,11 +465,8 @@ impl Local {
         let before = self.rules.updated(keys, &update, named)?;
         let metadata = revised(&update.key, update.revision, &before.metadata)?;
         if metadata == before.metadata {
-            let updated = Updated {
-                entry: before,
-                before: metadata,
-            };
-            return Ok(updated);
+            let (entry, before) = (before, metadata);
+            return Ok(Updated { entry, before });
         }
         let entry = Entry::from(EntryParts {
             metadata,
@@ -509,7 +495,7 @@ impl Local {
             }
             let gone = state.table.remove_process(process);
             self.holders.forget(process, number);
-            state.removed += gone.len() as u64;
+            state.counts.removed += gone.len() as u64;
             self.entries.fetch_sub(gone.len(), Ordering::Relaxed);
             self.tell_gone(&mut changes, gone, &Cause::Exited);
             drop(state);
@@ -518,7 +504,7 @@ impl Local {
 
     fn remove(&self, state: &mut State, entry: &Entry) {
         state.table.remove_found(entry);
-        state.removed += 1;
+        state.counts.removed += 1;
         self.entries.fetch_sub(1, Ordering::Relaxed);
     }
 
@@ -563,6 +549,11 @@ fn own(table: &Table, wanted: &Registration) -> Result<Option<Entry>, RegistryEr
     }
 }
 
+/// Returns the sort key of an entry among the results for one scope.
+fn result_order(entry: &Entry) -> (&Label, ProcessId, u64) {
+    (&entry.key.name, entry.process, entry.revision)
+}
+
 /// Returns the registrations in the locked partitions that may match a query.
 pub(super) fn candidates(
     states: &[MutexGuard<'_, State>],
@@ -573,38 +564,21 @@ pub(super) fn candidates(
     tables.map(|table| table.candidates(scope, query)).collect()
 }
 
-/// Sorts entries in result order: by name, process and revision.
-pub(super) fn sort(entries: &mut [Entry]) {
-    entries.sort_by(|one, other| {
-        let of = |entry: &Entry| (entry.process, entry.revision);
-        one.key
-            .name
-            .cmp(&other.key.name)
-            .then_with(|| of(one).cmp(&of(other)))
-    });
-}
-
 /// One table with its writer lock.
 pub(super) struct Partition(Mutex<State>);
 
 /// The state protected by a partition's lock.
 pub(super) struct State {
     pub(super) table: Table,
-    /// Registrations that succeeded.
-    pub(super) registered: u64,
-    /// Registrations rejected because another process held the name.
-    pub(super) refused: u64,
-    /// Registrations that were removed.
-    pub(super) removed: u64,
+    /// The counters since the partition was created. [`stats`](Self::stats) adds the sizes.
+    pub(super) counts: PartitionStats,
 }
 
 impl Partition {
     pub(super) fn new(names: Names, indexed: Arc<[Label]>) -> Self {
         Self(Mutex::new(State {
             table: Table::new(names, indexed),
-            registered: 0,
-            refused: 0,
-            removed: 0,
+            counts: PartitionStats::default(),
         }))
     }
 
@@ -625,9 +599,7 @@ impl State {
         PartitionStats {
             entries: self.table.holdings.len(),
             processes: self.table.holdings.processes(),
-            registered: self.registered,
-            refused: self.refused,
-            removed: self.removed,
+            ..self.counts
         }
     }
 }

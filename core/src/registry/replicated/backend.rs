@@ -14,6 +14,7 @@ use crate::registry::data::{
     Value,
 };
 use crate::registry::tables::{keys_held, table_reads};
+use crate::runtime::NodeId;
 
 type Outcome<T> = Answer<Result<T, RegistryError>>;
 
@@ -105,7 +106,7 @@ impl Backend for Replicated {
         let (late, full) = inspection::laggards(&state.replica, state.now);
         let entries = state.replica.view.shown();
         let peers = state.replica.up().count();
-        let names = |nodes: &[crate::runtime::NodeId]| {
+        let names = |nodes: &[NodeId]| {
             let names: Vec<_> = nodes.iter().map(ToString::to_string).collect();
             names.join(", ")
         };
@@ -142,7 +143,7 @@ impl Backend for Replicated {
             entries: replica.view.shown(),
             processes: state.table.counts().1,
             registered: replica.view.registered,
-            refused: replica.counts.refused,
+            refused: replica.rejected_count,
             removed: replica.view.removed,
         };
         let bytes = state.table.bytes();

@@ -76,6 +76,8 @@ impl fmt::Debug for Resolver {
 pub(super) struct Rank(Option<u64>);
 
 impl Rank {
+    pub(super) const LOWEST: Self = Self(None);
+
     /// Ranks a claim with the resolver, if any.
     ///
     /// # Errors
@@ -83,12 +85,12 @@ impl Rank {
     /// Returns the panic message, together with the lowest rank, if the resolver panics.
     pub(super) fn of(claim: &Claim, resolver: Option<&Resolver>) -> (Self, Result<(), Label>) {
         let Some(Resolver(rank)) = resolver else {
-            return (Self(None), Ok(()));
+            return (Self::LOWEST, Ok(()));
         };
         // The claim is immutable, and the resolver is responsible for its own state.
         match catch_unwind(AssertUnwindSafe(|| rank(claim))) {
             Ok(rank) => (Self(Some(rank)), Ok(())),
-            Err(panic) => (Self(None), Err(panic_text(&*panic).into())),
+            Err(panic) => (Self::LOWEST, Err(panic_text(&*panic).into())),
         }
     }
 }

@@ -296,12 +296,9 @@ impl Driver {
         }
         for (to, bytes) in outbox.sends {
             for peer in to {
-                match self
-                    .context
-                    .send(peer, self.shared.config.port, bytes.clone())
-                {
-                    Ok(()) => {}
-                    Err(failure) => self.settle(peer, failure)?,
+                let port = self.shared.config.port;
+                if let Err(failure) = self.context.send(peer, port, bytes.clone()) {
+                    self.settle(peer, failure)?;
                 }
             }
         }

@@ -1,5 +1,6 @@
 //! Statistics, audits, export and import of a replica.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -103,8 +104,8 @@ pub(super) fn import(
 ) -> Result<(), RegistryError> {
     let limit = replica.config.entries_max;
     if transfer.entries.len() > limit {
-        let what = "the number of registrations on this node".into();
-        return Err(RegistryError::LimitReached { what, limit });
+        let what = "the number of registrations on this node";
+        return Err(RegistryError::limit_reached(what, limit));
     }
     replica.view.count_from(transfer.revision);
     for (scope, keys) in &transfer.scopes {
@@ -134,38 +135,34 @@ pub(super) fn import(
 /// the termination.
 pub(super) fn clear(replica: &mut Replica) -> impl Sized + use<> {
     let config = &replica.config;
+    let own = std::mem::take(&mut replica.own);
     replica.log = Log::new(config.log_steps_max, config.log_bytes_max);
     replica.cuts = Cuts::default();
     replica.cuttings.clear();
     replica.held.clear();
     replica.ready.clear();
     replica.questions.clear();
-    let moves = (
-        std::mem::take(&mut replica.arrivals),
-        std::mem::take(&mut replica.departures),
-    );
+    let arrivals = std::mem::take(&mut replica.arrivals);
+    let moves = (arrivals, std::mem::take(&mut replica.departures));
     let peers = replica.peers.values_mut();
     let theirs: Vec<_> = peers.filter_map(Peer::drop_state).collect();
     let view = View::new(replica.registry.clone(), config.resolver.clone());
     let view = std::mem::replace(&mut replica.view, view);
-    (std::mem::take(&mut replica.own), theirs, view, moves)
+    (own, theirs, view, moves)
 }
 
 fn contender<'a>(replica: &'a Replica, owner: NodeId, row: &Row) -> Option<&'a Contender> {
-    let contenders = replica.view.contenders(&row.claim.key).iter();
-    let mut found = contenders.filter(|it| it.owner == owner && it.row.number == row.number);
-    found.next()
+    let mut contenders = replica.view.contenders(&row.claim.key).iter();
+    contenders.find(|it| it.is(owner, row.number))
 }
 
 /// Returns inconsistencies between the view and the owners' holdings, between visible
 /// entries and the conflict rules, and between local rows and live processes.
 pub(super) fn audit(replica: &Replica, lives: &dyn Fn(&Row) -> bool) -> Vec<Label> {
     let mut problems: Vec<Label> = Vec::new();
-    let others = replica
-        .up()
-        .filter_map(|(node, peer)| Some((node, peer.holdings.as_ref()?)));
+
     let mut backed = 0;
-    for (owner, holdings) in others.chain([(replica.me.node, &replica.own)]) {
+    for (owner, holdings) in replica.all_holdings() {
         for row in holdings.rows.values() {
             let claim = holdings.scopes.get(&row.claim.key.scope);
             let kind = claim.map(|ScopeClaim { keys, .. }| *keys);
@@ -229,11 +226,7 @@ fn audit_own(replica: &Replica, lives: &dyn Fn(&Row) -> bool, problems: &mut Vec
         let (key, process) = (&row.claim.key, row.claim.process);
         problems.push(format!("{process} has ended and holds {key}").into());
     }
-    let held: usize = replica
-        .held
-        .values()
-        .map(std::collections::BTreeSet::len)
-        .sum();
+    let held: usize = replica.held.values().map(BTreeSet::len).sum();
     let rows = replica.own.rows.len();
     if held != rows || replica.own.sequence != replica.log.last() {
         let (sequence, last) = (replica.own.sequence, replica.log.last());

@@ -73,14 +73,12 @@ impl Meta {
     /// Applies a write if it wins over the stored one. Returns `true` if it did.
     pub(super) fn merge(&mut self, field: Label, written: Written) -> bool {
         let order = |written: &Written| (written.stamp.clock, written.stamp.alone, written.origin);
-        if let Some(known) = self.fields.get(&field)
-            && order(known) >= order(&written)
-        {
-            return false;
-        }
-        // Fingerprints are combined with XOR, so that the hash can be updated
-        // incrementally.
         if let Some(known) = self.fields.get(&field) {
+            if order(known) >= order(&written) {
+                return false;
+            }
+            // Fingerprints are combined with XOR, so that the hash can be updated
+            // incrementally.
             self.hash ^= fingerprint(&field, known);
         }
         self.hash ^= fingerprint(&field, &written);
@@ -107,16 +105,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::runtime::{Incarnation, NodeId};
-
-    fn origin(node: u32, life: u64) -> Origin {
-        let (node, incarnation) = (NodeId(node), Incarnation(1));
-        Origin {
-            node,
-            incarnation,
-            life,
-        }
-    }
 
     fn writes() -> impl Strategy<Value = Vec<(Label, Written)>> {
         let writer = (1..4_u32, 0..2_u64);
@@ -125,7 +113,7 @@ mod tests {
             let alone = false;
             let written = Written {
                 stamp: Stamp { alone, clock },
-                origin: origin(node, life),
+                origin: Origin::of(node, 1, life),
                 value: value.map(Value::Int),
             };
             (Label::from(format!("f{field}")), written)
@@ -170,7 +158,7 @@ mod tests {
                 alone: false,
                 clock,
             },
-            origin: origin(1, 0),
+            origin: Origin::of(1, 1, 0),
             value,
         };
         let put = written(1, Some(Value::Int(7)));
@@ -187,7 +175,7 @@ mod tests {
                 alone: true,
                 clock: 1,
             },
-            origin: origin(2, life),
+            origin: Origin::of(2, 1, life),
             value: Some(Value::Int(life as i64)),
         };
         let write = |life| (Label::from("f"), written(life));

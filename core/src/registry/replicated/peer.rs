@@ -252,14 +252,9 @@ impl Arrival {
 mod tests {
     use super::*;
     use crate::registry::data::Cause;
-    use crate::runtime::Incarnation;
 
     fn origin(incarnation: u32, life: u64) -> Origin {
-        Origin {
-            node: NodeId(2),
-            incarnation: Incarnation(incarnation),
-            life,
-        }
+        Origin::of(2, incarnation, life)
     }
 
     fn steps(count: u64) -> Vec<Step> {

@@ -22,7 +22,6 @@ use super::replica::Replica;
 use super::row::{Origin, Record, Row, Step};
 use super::snapshot::{Assembly, Cut, Cutting};
 use super::wire::{self, Body, Head, Packet};
-use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::Member;
 use crate::registry::data::Cause;
@@ -51,7 +50,6 @@ impl Replica {
     /// knowing yet, so a pull request is deferred until then. Data is discarded, and
     /// recovered later by a pull or by anti-entropy.
     pub(super) fn put_off(&mut self, from: Origin, body: &Body) {
-        self.counts.ignored += 1;
         match body {
             // The sender may be a former member, and this only retracts its own data.
             Body::Ended => self.end_of(from),
@@ -209,7 +207,6 @@ impl Replica {
     pub(super) fn receive(&mut self, packet: Packet, now: Timestamp) {
         let Packet { from, clock, body } = packet;
         if from.node == self.me.node {
-            self.counts.ignored += 1;
             return;
         }
         if self.ended {
@@ -286,7 +283,6 @@ impl Replica {
         let peer = self.peers.get_mut(&origin.node);
         let peer = peer.filter(|peer| peer.up && peer.compare(origin) == Acquaintance::Known);
         let Some(peer) = peer else {
-            self.counts.ignored += 1;
             return;
         };
         peer.head = peer.head.max(after + steps.len() as u64);
@@ -350,7 +346,6 @@ impl Replica {
             true => holdings.apply(&step),
             false => {
                 holdings.sequence += 1;
-                self.counts.ignored += 1;
                 Moved::Nothing
             }
         };
@@ -374,7 +369,6 @@ impl Replica {
             known && !peer.is_arriving() && newer && sequence >= peer.mark && peer.pull.is_some()
         });
         let Some(peer) = wanted else {
-            self.counts.ignored += 1;
             return;
         };
         peer.head = peer.head.max(sequence);
@@ -449,12 +443,7 @@ impl Replica {
         scopes.iter().for_each(|scope| self.reconsider(scope));
         let entries = snapshot.rows.len() as u64;
         self.take_rows(node, &before.rows, snapshot.rows);
-        self.out.push(Effect::Fact(RegistryEvent::PeerSynced {
-            registry: self.registry.clone(),
-            peer: node,
-            peer_incarnation: member.incarnation,
-            entries,
-        }));
+        self.emit_synced(member, entries);
         let more = self.peers.get(&node).is_some_and(Peer::has_next_step);
         if more {
             self.ready.insert(node);
@@ -484,11 +473,8 @@ impl Replica {
                 Some(_) => {}
             }
         }
-        if let Some(holdings) = self
-            .peers
-            .get_mut(&node)
-            .and_then(|it| it.holdings.as_mut())
-        {
+        let peer = self.peers.get_mut(&node);
+        if let Some(holdings) = peer.and_then(|it| it.holdings.as_mut()) {
             holdings.rows = after;
         }
         moves.into_iter().for_each(|moved| self.moved(node, moved));
@@ -752,18 +738,12 @@ impl Replica {
             return;
         }
         *pull = now;
-        let origin = peer.member;
-        if let (Some(assembly), Some(life)) = (&mut peer.assembly, peer.life)
+        if let (Some(origin), Some(assembly)) = (peer.origin(), &mut peer.assembly)
             && assembly.retry()
         {
             let (sender, sequence) = (assembly.sender, assembly.sequence);
             let parts = assembly.ask(Self::WINDOW);
-            let Member { node, incarnation } = origin;
-            let origin = Origin {
-                node,
-                incarnation,
-                life,
-            };
+
             let body = Body::PullParts {
                 origin,
                 sequence,
@@ -853,7 +833,7 @@ impl Replica {
                     && log.reaches_back_to(sequence)
                     && !log.after(sequence).any(Step::takes_away))
         };
-        let is_good_cut = |cut: &Cut| is_good(cut.sequence, cut.made());
+        let is_good_cut = |cut: &Cut| is_good(cut.sequence, cut.made);
         if let Some(cut) = self.cuts.newest(origin, now, is_good_cut) {
             let sequence = cut.sequence;
             return self.send_first_parts(to, origin, sequence, now);

@@ -26,11 +26,8 @@ use crate::registry::data::{
     Cause, Entry, Handle, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Rule,
     Stamp, Update, Updated, Value, revised,
 };
-use crate::registry::tables::{Batch, NameClaim, Rules, already_registered};
+use crate::registry::tables::{Admits, Batch, NameClaim, Rules, already_registered, unknown_scope};
 use crate::runtime::NodeId;
-
-/// A predicate that returns whether a local process may be registered.
-pub(super) type Admits<'a> = &'a dyn Fn(ProcessId) -> bool;
 
 type Answer<T> = Result<T, RegistryError>;
 
@@ -45,14 +42,6 @@ impl From<RegistryError> for Refused {
     fn from(error: RegistryError) -> Self {
         Self::Otherwise(error)
     }
-}
-
-/// Counters since the replica was created.
-#[derive(Debug, Clone, Copy, Default)]
-pub(super) struct Counts {
-    pub(super) refused: u64,
-    /// Ignored messages, from stale origins or non-members.
-    pub(super) ignored: u64,
 }
 
 /// The replica of one node.
@@ -106,7 +95,8 @@ pub(super) struct Replica {
     pub(super) served: NodeId,
     /// Unique names to check for a conflict with a local row.
     contested: BTreeSet<Key>,
-    pub(super) counts: Counts,
+    /// Registrations rejected because another process held the name.
+    pub(super) rejected_count: u64,
     pub(super) out: Vec<Effect>,
 }
 
@@ -148,7 +138,7 @@ impl Replica {
             ready: BTreeSet::new(),
             served: me.node,
             contested: BTreeSet::new(),
-            counts: Counts::default(),
+            rejected_count: 0,
             out: Vec::new(),
         }
     }
@@ -180,6 +170,13 @@ impl Replica {
     pub(super) fn up(&self) -> impl Iterator<Item = (NodeId, &Peer)> {
         let peers = self.peers.iter().map(|(node, peer)| (*node, peer));
         peers.filter(|(_, peer)| peer.up)
+    }
+
+    /// Returns the holdings of all members whose state is known, then those of this node.
+    pub(super) fn all_holdings(&self) -> impl Iterator<Item = (NodeId, &Holdings)> {
+        let peers = self.up();
+        let peers = peers.filter_map(|(node, peer)| Some((node, peer.holdings.as_ref()?)));
+        peers.chain([(self.me.node, &self.own)])
     }
 
     /// Applies a local step and appends it to the log.
@@ -289,11 +286,7 @@ impl Replica {
         }
         let Some(keys) = wanted else { return };
         self.view.open(scope, keys, &mut self.out);
-        let others = self
-            .up()
-            .filter_map(|(node, peer)| Some((node, peer.holdings.as_ref()?)));
-        let all = others.chain([(self.me.node, &self.own)]);
-        let rows = all.flat_map(|(owner, holdings)| {
+        let rows = self.all_holdings().flat_map(|(owner, holdings)| {
             let inside = |row: &&Arc<Row>| row.claim.key.scope == *scope;
             let rows = holdings.rows.values().filter(inside);
             rows.map(move |row| (owner, row.clone()))
@@ -391,12 +384,16 @@ impl Replica {
         Ok(())
     }
 
-    fn claim_scope(&mut self, scope: &Label, keys: Keys) -> Answer<()> {
+    fn check_scope_limit(&self) -> Answer<()> {
         let limit = self.config.scopes_max;
         if self.own.scopes.len() >= limit {
-            let what = "the number of scopes".into();
-            return Err(RegistryError::LimitReached { what, limit });
+            return Err(RegistryError::limit_reached("the number of scopes", limit));
         }
+        Ok(())
+    }
+
+    fn claim_scope(&mut self, scope: &Label, keys: Keys) -> Answer<()> {
+        self.check_scope_limit()?;
         self.closed.retain(|closed| closed != scope);
         let stamp = self.stamp();
         let claim = ScopeClaim { keys, stamp };
@@ -475,13 +472,11 @@ impl Replica {
         }
         let limit = self.config.entries_max;
         if self.own.rows.len() + added >= limit {
-            let what = "the number of registrations on this node".into();
-            return Err(RegistryError::LimitReached { what, limit }.into());
+            let what = "the number of registrations on this node";
+            return Err(RegistryError::limit_reached(what, limit).into());
         }
-        let scopes = self.config.scopes_max;
-        if !self.own.scopes.contains_key(&key.scope) && self.own.scopes.len() >= scopes {
-            let (what, limit) = ("the number of scopes".into(), scopes);
-            return Err(RegistryError::LimitReached { what, limit }.into());
+        if !self.own.scopes.contains_key(&key.scope) {
+            self.check_scope_limit()?;
         }
         Ok(true)
     }
@@ -491,7 +486,7 @@ impl Replica {
     fn refused(&mut self, wanted: &Registration, refused: Refused) -> RegistryError {
         match refused {
             Refused::Held(holder) => {
-                self.counts.refused += 1;
+                self.rejected_count += 1;
                 self.out.push(Effect::Fact(RegistryEvent::NameRefused {
                     registry: self.registry.clone(),
                     key: wanted.key.clone(),
@@ -521,11 +516,8 @@ impl Replica {
             self.refresh(number, wanted.handle.clone());
             let same = self.own.rows.get(&number).map(|row| &row.metadata);
             if same != Some(&wanted.metadata) {
-                let metadata = wanted.metadata;
-                self.commit(Step::Updated {
-                    row: number,
-                    metadata,
-                });
+                let (row, metadata) = (number, wanted.metadata);
+                self.commit(Step::Updated { row, metadata });
             }
             let entry = self.own_entry(&key, number);
             return Registered {
@@ -560,7 +552,7 @@ impl Replica {
     /// local request is.
     fn own_entry(&self, key: &Key, number: u64) -> Entry {
         let own = self.view.contenders(key).iter();
-        let own = own.filter(|it| it.owner == self.me.node && it.row.number == number);
+        let own = own.filter(|it| it.is(self.me.node, number));
         own.filter_map(Contender::entry)
             .next()
             .expect("a local row is visible in the view")
@@ -661,8 +653,8 @@ impl Replica {
                 return Ok(None);
             }
             if self.meta.len() >= limit {
-                let what = "the number of registry-wide values".into();
-                return Err(RegistryError::LimitReached { what, limit });
+                let what = "the number of registry-wide values";
+                return Err(RegistryError::limit_reached(what, limit));
             }
         }
         self.clock = self.clock.max(self.meta.clock());
@@ -687,13 +679,11 @@ impl Replica {
             (true, _) => "the replica has ended",
             (false, true) => "this node has been drained",
         };
-        Err(RegistryError::Unavailable { why: why.into() })
+        Err(RegistryError::unavailable(why))
     }
 
     fn keys(&self, scope: &Label) -> Answer<Keys> {
-        let scope = scope.clone();
-        let keys = self.view.keys(&scope);
-        keys.ok_or(RegistryError::UnknownScope { scope })
+        self.view.keys(scope).ok_or_else(|| unknown_scope(scope))
     }
 }
 
@@ -745,11 +735,8 @@ impl Replica {
 
     /// Drops the pending snapshots of a departed node.
     pub(super) fn stop_arrival(&mut self, node: NodeId) {
-        if self
-            .arrivals
-            .front()
-            .is_some_and(|it| it.begun && it.node == node)
-        {
+        let front = self.arrivals.front();
+        if front.is_some_and(|it| it.begun && it.node == node) {
             self.finish_arrival();
         }
         self.arrivals.retain(|arrival| arrival.node != node);
@@ -778,7 +765,7 @@ impl Replica {
                 Some(Record::Row(row)) if row.is_of(member) && row.number > arrival.last => {
                     self.take_row(&mut arrival, row);
                 }
-                Some(Record::Row(_) | Record::Scope { .. }) => self.counts.ignored += 1,
+                Some(Record::Row(_) | Record::Scope { .. }) => {}
                 None => {
                     self.complete(arrival, member);
                     return taken;
@@ -857,14 +844,18 @@ impl Replica {
         for moved in arrival.other {
             self.moved(node, moved);
         }
+        self.emit_synced(member, entries);
+        // Schedule a check for missing steps.
+        self.ready.insert(node);
+    }
+
+    pub(super) fn emit_synced(&mut self, member: Member, entries: u64) {
         self.out.push(Effect::Fact(RegistryEvent::PeerSynced {
             registry: self.registry.clone(),
-            peer: node,
+            peer: member.node,
             peer_incarnation: member.incarnation,
             entries,
         }));
-        // Schedule a check for missing steps.
-        self.ready.insert(node);
     }
 
     /// Removes the registrations of a departed node.

@@ -28,6 +28,15 @@ pub struct Origin {
 }
 
 impl Origin {
+    #[cfg(test)]
+    pub(super) const fn of(node: u32, incarnation: u32, life: u64) -> Self {
+        Self {
+            node: NodeId(node),
+            incarnation: Incarnation(incarnation),
+            life,
+        }
+    }
+
     /// Returns the cluster member that this origin belongs to.
     #[must_use]
     pub const fn member(self) -> Member {
@@ -97,13 +106,10 @@ impl Row {
 impl Step {
     /// Returns `true` if this is valid as step `number` of `member`.
     pub(super) fn is_valid(&self, number: u64, member: Member) -> bool {
-        match self {
-            Self::Registered(row) => row.number == number && row.is_of(member),
-            Self::ScopeOpened { .. }
-            | Self::ScopeClosed { .. }
-            | Self::Updated { .. }
-            | Self::Removed { .. } => true,
-        }
+        let Self::Registered(row) = self else {
+            return true;
+        };
+        row.number == number && row.is_of(member)
     }
 
     /// Returns `true` if the step removes a row or a scope.
@@ -117,13 +123,10 @@ impl Step {
     /// Strips the handle, so that retaining the step keeps none of the holder's resources
     /// alive.
     pub(super) fn without_handle(self) -> Self {
-        match self {
-            Self::Registered(row) => Self::Registered(without_handle(row)),
-            Self::ScopeOpened { .. }
-            | Self::ScopeClosed { .. }
-            | Self::Updated { .. }
-            | Self::Removed { .. } => self,
-        }
+        let Self::Registered(row) = self else {
+            return self;
+        };
+        Self::Registered(without_handle(row))
     }
 }
 
@@ -160,11 +163,7 @@ mod tests {
 
     #[test]
     fn a_later_start_and_a_later_life_are_greater() {
-        let origin = |incarnation, life| Origin {
-            node: NodeId(1),
-            incarnation: Incarnation(incarnation),
-            life,
-        };
+        let origin = |incarnation, life| Origin::of(1, incarnation, life);
         assert!(origin(1, 9) < origin(2, 1));
         assert!(origin(2, 1) < origin(2, 2));
         assert_eq!(origin(2, 5).to_string(), "n1.2+5");

@@ -140,7 +140,8 @@ impl Replicated {
         config: ReplicatedConfig,
     ) -> Result<Self, ReplicatedConfigError> {
         config.validate()?;
-        Ok(Self::valid(host, &AnyRuntime::new(runtime.clone()), config))
+        let runtime = AnyRuntime::new(runtime.clone());
+        Ok(Self::valid(host, &runtime, config))
     }
 
     /// Like [`new`](Self::new), for a validated configuration.

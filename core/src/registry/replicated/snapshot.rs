@@ -91,7 +91,7 @@ pub(super) struct Cut {
     pub(super) origin: Origin,
     pub(super) sequence: u64,
     parts: Vec<Vec<Record>>,
-    made: Timestamp,
+    pub(super) made: Timestamp,
     used: Timestamp,
 }
 
@@ -103,10 +103,6 @@ impl Cut {
     /// Returns the number of parts, which is at least one.
     pub(super) fn parts(&self) -> u32 {
         u32::try_from(self.parts.len()).unwrap_or(u32::MAX)
-    }
-
-    pub(super) const fn made(&self) -> Timestamp {
-        self.made
     }
 }
 
@@ -185,9 +181,9 @@ impl Cuts {
         now: Timestamp,
         is_good: impl Fn(&Cut) -> bool,
     ) -> Option<&Cut> {
-        let cuts = self.0.iter_mut();
-        let cuts = cuts.filter(|cut| cut.origin == origin && is_good(cut));
-        let cut = cuts.max_by_key(|cut| cut.sequence)?;
+        let usable = self.0.iter_mut();
+        let usable = usable.filter(|cut| cut.origin == origin && is_good(cut));
+        let cut = usable.max_by_key(|cut| cut.sequence)?;
         cut.used = now;
         Some(cut)
     }
@@ -196,9 +192,7 @@ impl Cuts {
     pub(super) fn keep(&mut self, cutting: Cutting) -> &Cut {
         if self.0.len() >= Self::CUTS_MAX {
             let oldest = (0..self.0.len()).min_by_key(|place| self.0[*place].used);
-            oldest
-                .into_iter()
-                .for_each(|place| drop(self.0.remove(place)));
+            self.0.remove(oldest.expect("the cache is full"));
         }
         self.0.push(Cut {
             origin: cutting.origin,
@@ -221,7 +215,6 @@ mod tests {
     use super::*;
     use crate::registry::data::{Keys, Stamp};
     use crate::registry::replicated::row::ScopeClaim;
-    use crate::runtime::Incarnation;
 
     fn record(name: &str) -> Record {
         let stamp = Stamp::default();
@@ -239,15 +232,7 @@ mod tests {
         }
     }
 
-    fn origin() -> Origin {
-        let (node, incarnation) = (NodeId(1), Incarnation(1));
-        let life = 0;
-        Origin {
-            node,
-            incarnation,
-            life,
-        }
-    }
+    const ORIGIN: Origin = Origin::of(1, 1, 0);
 
     fn cut_at_once(
         cuts: &mut Cuts,
@@ -256,7 +241,7 @@ mod tests {
         len: impl Fn(&Record) -> usize,
         now: Timestamp,
     ) -> &Cut {
-        let mut cutting = Cutting::new(origin(), sequence, records, 6, now);
+        let mut cutting = Cutting::new(ORIGIN, sequence, records, 6, now);
         while !cutting.is_complete() {
             assert_eq!(cutting.go_on(1, &len), 1);
         }
@@ -294,16 +279,16 @@ mod tests {
         for sequence in 0..Cuts::CUTS_MAX as u64 {
             cut(&mut cuts, sequence, sequence);
         }
-        let oldest = cuts.newest(origin(), Timestamp(100), |cut| cut.sequence == 0);
+        let oldest = cuts.newest(ORIGIN, Timestamp(100), |cut| cut.sequence == 0);
         assert!(oldest.is_some());
         cut(&mut cuts, 50, 101);
         let mut has = |wanted| {
-            let found = cuts.newest(origin(), Timestamp(102), |cut| cut.sequence == wanted);
+            let found = cuts.newest(ORIGIN, Timestamp(102), |cut| cut.sequence == wanted);
             found.is_some()
         };
         assert_eq!([has(0), has(1), has(2), has(50)], [true, false, true, true]);
         cuts.forget_before(Timestamp(103));
-        assert!(cuts.newest(origin(), Timestamp(104), |_| true).is_none());
+        assert!(cuts.newest(ORIGIN, Timestamp(104), |_| true).is_none());
     }
 
     #[test]

@@ -4,7 +4,7 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::conflict::{Rank, Resolver, decide};
+use super::conflict::{Claim, Rank, Resolver, decide};
 use super::effect::Effect;
 use super::row::Row;
 use crate::event::RegistryEvent;
@@ -39,7 +39,11 @@ impl Contender {
         }))
     }
 
-    fn is(&self, owner: NodeId, number: u64) -> bool {
+    fn ranked_claim(&self) -> (&Claim, Rank) {
+        (&self.row.claim, self.rank.unwrap_or(Rank::LOWEST))
+    }
+
+    pub(super) fn is(&self, owner: NodeId, number: u64) -> bool {
         self.owner == owner && self.row.number == number
     }
 }
@@ -62,12 +66,14 @@ pub(super) struct ScopeView {
     pub(super) names: BTreeMap<Label, Vec<Contender>>,
 }
 
+type Scopes = BTreeMap<Label, ScopeView>;
+
 /// The view of all visible scopes.
 #[derive(Debug)]
 pub(super) struct View {
     registry: Label,
     resolver: Option<Resolver>,
-    scopes: BTreeMap<Label, ScopeView>,
+    scopes: Scopes,
     revision: u64,
     shown: usize,
     /// Number of entries that became visible, and number removed.
@@ -98,7 +104,7 @@ impl View {
         self.revision = self.revision.max(revision);
     }
 
-    pub(super) const fn scopes(&self) -> &BTreeMap<Label, ScopeView> {
+    pub(super) const fn scopes(&self) -> &Scopes {
         &self.scopes
     }
 
@@ -177,10 +183,8 @@ impl View {
         let Some(contender) = self.find(&key, owner, number) else {
             return;
         };
-        let (old, before) = (
-            contender.entry(),
-            std::mem::replace(&mut contender.row, row),
-        );
+        let old = contender.entry();
+        let before = std::mem::replace(&mut contender.row, row);
         let Some(old) = old else { return };
         if told {
             contender.revision = Some(revision);
@@ -229,18 +233,13 @@ impl View {
         let contenders = self.contenders(key);
         let (best, others) = contenders.split_first()?;
         let lost = others.iter().find(|contender| contender.owner == owner)?;
-        let unranked = || Rank::of(&lost.row.claim, None).0;
-        let rank = |contender: &Contender| contender.rank.unwrap_or_else(unranked);
-        let order = decide((&best.row.claim, rank(best)), (&lost.row.claim, rank(lost)));
-        Some((lost.row.clone(), best.row.clone(), order.1))
+        let (_, rule) = decide(best.ranked_claim(), lost.ranked_claim());
+        Some((lost.row.clone(), best.row.clone(), rule))
     }
 
     /// Ranks all rows of a unique name and makes the winner visible.
     fn contend(&mut self, key: &Key, out: &mut Vec<Effect>) {
-        let Some(scope) = self.scopes.get_mut(&key.scope) else {
-            return;
-        };
-        let Some(contenders) = scope.names.get_mut(&key.name) else {
+        let Some(contenders) = contenders_mut(&mut self.scopes, key) else {
             return;
         };
         for contender in contenders.iter_mut().filter(|it| it.rank.is_none()) {
@@ -262,16 +261,14 @@ impl View {
         if seen == 0 {
             return;
         }
-        let (best, rule) = (
-            contenders[0].row.claim.process,
-            versus(&contenders[0], &contenders[seen]).1,
-        );
+        let winner = contenders[0].row.claim.process;
+        let (_, rule) = versus(&contenders[0], &contenders[seen]);
         let hidden = contenders[seen].entry();
         contenders[seen].revision = None;
         self.shown -= 1;
         self.removed += 1;
         out.extend(hidden.map(|entry| {
-            let cause = Cause::Conflict { winner: best, rule };
+            let cause = Cause::Conflict { winner, rule };
             Effect::Change(Change::Unregistered { entry, cause })
         }));
         self.show(key, 0, out);
@@ -279,10 +276,7 @@ impl View {
 
     /// Makes the contender at index `place` visible, if there is one.
     fn show(&mut self, key: &Key, place: usize, out: &mut Vec<Effect>) {
-        let Some(scope) = self.scopes.get_mut(&key.scope) else {
-            return;
-        };
-        let contenders = scope.names.get_mut(&key.name);
+        let contenders = contenders_mut(&mut self.scopes, key);
         let Some(contender) = contenders.and_then(|them| them.get_mut(place)) else {
             return;
         };
@@ -295,15 +289,17 @@ impl View {
     }
 
     fn find(&mut self, key: &Key, owner: NodeId, number: u64) -> Option<&mut Contender> {
-        let scope = self.scopes.get_mut(&key.scope)?;
-        let contenders = scope.names.get_mut(&key.name)?;
+        let contenders = contenders_mut(&mut self.scopes, key)?;
         contenders.iter_mut().find(|it| it.is(owner, number))
     }
 }
 
+fn contenders_mut<'a>(scopes: &'a mut Scopes, key: &Key) -> Option<&'a mut Vec<Contender>> {
+    scopes.get_mut(&key.scope)?.names.get_mut(&key.name)
+}
+
 fn versus(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
-    let rank = |it: &Contender| it.rank.unwrap_or_else(|| Rank::of(&it.row.claim, None).0);
-    let (order, rule) = decide((&one.row.claim, rank(one)), (&other.row.claim, rank(other)));
+    let (order, rule) = decide(one.ranked_claim(), other.ranked_claim());
     // A process can hold a name twice only on a node that has not yet received the removal
     // of the first row.
     (order.then(one.row.number.cmp(&other.row.number)), rule)

@@ -108,17 +108,10 @@ mod tests {
 
     use super::*;
     use crate::registry::data::Cause;
-    use crate::runtime::{Incarnation, NodeId};
 
     fn packet(body: Body) -> Packet {
-        let (node, incarnation) = (NodeId(1), Incarnation(2));
-        let life = u64::MAX;
         Packet {
-            from: Origin {
-                node,
-                incarnation,
-                life,
-            },
+            from: Origin::of(1, 2, u64::MAX),
             clock: u64::MAX,
             body,
         }

@@ -124,7 +124,8 @@ impl<T: Ord + Clone> Node<T> {
         }
         // On an append, split unevenly so that sequential inserts leave full nodes.
         let is_last = at + 1 == self.items.len();
-        (None, self.split(if is_last { MOST - 1 } else { MOST / 2 }))
+        let middle = if is_last { MOST - 1 } else { MOST / 2 };
+        (None, self.split(middle))
     }
 
     /// Splits the node at `middle` if it is overfull.

@@ -17,19 +17,7 @@ impl Candidates {
         let parts = vec![rows];
         Self { parts, hidden }
     }
-}
 
-impl FromIterator<Rows> for Candidates {
-    /// Collects the candidates of several tables.
-    fn from_iter<T: IntoIterator<Item = Rows>>(tables: T) -> Self {
-        Self {
-            parts: tables.into_iter().collect(),
-            hidden: None,
-        }
-    }
-}
-
-impl Candidates {
     /// Returns the matches in a scope, sorted by name, process and revision, and truncated
     /// to the query's limit.
     pub(crate) fn select(&self, scope: &str, query: &Query) -> Vec<Entry> {
@@ -71,6 +59,17 @@ impl Candidates {
         });
         let seen = near.filter(move |entry| hidden.is_none_or(|hidden| !hidden.has(entry)));
         seen.filter(move |entry| *entry.key.scope == *scope && query.matches(entry))
+    }
+}
+
+impl FromIterator<Rows> for Candidates {
+    /// Collects the candidates of several tables.
+    fn from_iter<T: IntoIterator<Item = Rows>>(tables: T) -> Self {
+        let parts = tables.into_iter().collect();
+        Self {
+            parts,
+            hidden: None,
+        }
     }
 }
 

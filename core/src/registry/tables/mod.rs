@@ -27,12 +27,12 @@ mod tombstones;
 mod visibility;
 
 pub(crate) use candidates::{Candidates, keys_held};
-pub(crate) use key_map::{KeyHash, KeyMap, Probe};
+pub(crate) use key_map::{KeyHash, Probe};
 pub(crate) use names::{Names, Seen};
-pub(crate) use readers::{Readers, table_reads};
+pub(crate) use readers::{Readers, ScopeKinds, table_reads};
 pub(crate) use rows::Rows;
 pub(crate) use rules::{
-    Batch, Held, NameClaim, Rules, already_registered, is_a_group, keys, unknown_scope,
+    Admits, Batch, Held, NameClaim, Rules, already_registered, keys, unknown_scope,
 };
 pub(crate) use table::Table;
 pub(crate) use visibility::{Hidden, Revealing};

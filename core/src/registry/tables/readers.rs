@@ -12,11 +12,57 @@ use crate::process::ProcessId;
 use crate::registry::data::{Entry, Key, Keys, RegistryError};
 use crate::runtime::Entropy;
 
+/// The key kind of each open scope, readable without a lock. Writers must hold all table
+/// locks.
+pub(crate) struct ScopeKinds(KeyMap<Keys, ()>);
+
+impl ScopeKinds {
+    pub(crate) fn new(hash: KeyHash) -> Self {
+        Self(KeyMap::new(hash))
+    }
+
+    pub(crate) fn get(&self, scope: &str) -> Option<Keys> {
+        self.0.first(self.0.probe(scope, ""))
+    }
+
+    /// Determines why a unique name was not found. Called only on a miss, so that a hit
+    /// costs a single map lookup.
+    #[cold]
+    pub(crate) fn missing<T>(
+        &self,
+        scope: &str,
+        operation: &str,
+    ) -> Result<Option<T>, RegistryError> {
+        match self.get(scope) {
+            Some(Keys::Unique) => Ok(None),
+            Some(Keys::Duplicate) => Err(is_a_group(operation)),
+            None => Err(unknown_scope(scope)),
+        }
+    }
+
+    pub(crate) fn insert(&self, scope: &Label, keys: Keys) {
+        let hash = self.0.probe(scope, "").hash;
+        self.0.put(hash, &Key::new(scope, ""), keys, ());
+    }
+
+    pub(crate) fn remove(&self, scope: &Label) {
+        let hash = self.0.probe(scope, "").hash;
+        self.0.remove(hash, &Key::new(scope, ""));
+    }
+
+    pub(crate) fn clear(&self) {
+        self.0.clear();
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.0.len()
+    }
+}
+
 /// The lock-free view of a table for single-name reads.
 pub(crate) struct Readers {
     names: Names,
-    /// The key kind of each scope, keyed by the scope and an empty name.
-    scopes: KeyMap<Keys, ()>,
+    scopes: ScopeKinds,
     visibility: Visibility,
 }
 
@@ -26,7 +72,7 @@ impl Readers {
         let hash = KeyHash::new(entropy, stream);
         let names = Names::new(hash.clone());
         let table = Table::new(names.clone(), Arc::from(indexes));
-        let scopes = KeyMap::new(hash);
+        let scopes = ScopeKinds::new(hash);
         let visibility = Visibility::new();
         let readers = Self {
             names,
@@ -49,7 +95,7 @@ impl Readers {
         };
         match seen {
             Seen::One(process) => Ok(Some(process)),
-            Seen::Group | Seen::Nothing => self.missing(scope, "whereis"),
+            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "whereis"),
         }
     }
 
@@ -71,7 +117,7 @@ impl Readers {
         match seen {
             Seen::One(entry) if hidden.is_some_and(|hidden| hidden.has(&entry)) => Ok(None),
             Seen::One(entry) => Ok(Some(entry)),
-            Seen::Group | Seen::Nothing => self.missing(scope, "lookup"),
+            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "lookup"),
         }
     }
 
@@ -81,24 +127,10 @@ impl Readers {
         if let Some(hidden) = hidden {
             entries.retain(|entry| !hidden.has(entry));
         }
-        if entries.is_empty() && self.keys(scope).is_none() {
+        if entries.is_empty() && self.scopes.get(scope).is_none() {
             return Err(unknown_scope(scope));
         }
         Ok(entries)
-    }
-
-    /// Returns the key kind of a scope.
-    pub(crate) fn keys(&self, scope: &str) -> Option<Keys> {
-        self.scopes.first(self.scopes.probe(scope, ""))
-    }
-
-    #[cold]
-    fn missing<T>(&self, scope: &str, operation: &str) -> Result<Option<T>, RegistryError> {
-        match self.keys(scope) {
-            Some(Keys::Unique) => Ok(None),
-            Some(Keys::Duplicate) => Err(is_a_group(operation)),
-            None => Err(unknown_scope(scope)),
-        }
     }
 
     /// Checks that the readers' map has as many names as the table. Requires the table's
@@ -110,15 +142,13 @@ impl Readers {
     /// Opens a scope. Requires the table's lock.
     pub(crate) fn open(&self, table: &mut Table, scope: &Label, keys: Keys) {
         table.open_scope(scope, keys);
-        let hash = self.scopes.probe(scope, "").hash;
-        self.scopes.put(hash, &Key::new(scope, ""), keys, ());
+        self.scopes.insert(scope, keys);
     }
 
     /// Closes a scope. Requires the table's lock.
     pub(crate) fn close(&self, table: &mut Table, scope: &Label) {
         table.close_scope(scope);
-        let hash = self.scopes.probe(scope, "").hash;
-        self.scopes.remove(hash, &Key::new(scope, ""));
+        self.scopes.remove(scope);
     }
 
     /// Removes everything and returns the values that own the handles. Requires the table's
@@ -183,8 +213,8 @@ macro_rules! table_reads {
                 let table = &self.shared.lock().table;
                 (table.held_by(process), table.hidden)
             };
-            let seen = |entry: &&Entry| hidden.is_none_or(|hidden| !hidden.has(entry));
-            keys_held(held.iter().filter(seen))
+            let is_visible = |entry: &&Entry| hidden.is_none_or(|hidden| !hidden.has(entry));
+            keys_held(held.iter().filter(is_visible))
         }
     };
 }

@@ -11,6 +11,9 @@ use crate::registry::data::{
 };
 use crate::runtime::{Incarnation, NodeId};
 
+/// A predicate that returns whether a local process may be registered.
+pub(crate) type Admits<'a> = &'a dyn Fn(ProcessId) -> bool;
+
 /// A registration as a backend stores it.
 pub(crate) trait Held {
     /// Returns the holder.

@@ -56,7 +56,13 @@ impl Table {
         let indexed = &self.indexed;
         self.scopes
             .entry(label.clone())
-            .or_insert_with_key(|label| Scope::new(label.clone(), keys, indexed));
+            .or_insert_with_key(|label| Scope {
+                label: label.clone(),
+                keys,
+                rows: Rows::default(),
+                names: 0,
+                index: Index::new(indexed),
+            });
     }
 
     /// Closes a scope and returns its registrations in order.
@@ -313,16 +319,4 @@ pub(crate) struct Scope {
     pub(crate) names: usize,
     /// Registrations by the values of their fields.
     pub(crate) index: Index,
-}
-
-impl Scope {
-    pub(crate) fn new(label: Label, keys: Keys, indexed: &[Label]) -> Self {
-        Self {
-            label,
-            keys,
-            rows: Rows::default(),
-            names: 0,
-            index: Index::new(indexed),
-        }
-    }
 }

@@ -35,7 +35,7 @@ fn name_locks_are_fifo_and_independent() {
         let order = order.lock().unwrap().clone();
         assert_eq!(order, [0, 1, 2, 3, 4, 5]);
         assert_eq!(runtime.now().since(started_at), MILLISECOND * 301);
-        assert_eq!(fixture.registry.shared().locks().len(), 0);
+        assert_eq!(fixture.registry.shared().locks.len(), 0);
     });
 }
 
@@ -65,7 +65,7 @@ fn dead_waiter_or_holder_does_not_block_the_next_waiter() {
         let killed_at = runtime.now();
         assert_eq!(next.result().await, Some(killed_at + MILLISECOND));
         assert_eq!(dead.result().await, None);
-        assert_eq!(fixture.registry.shared().locks().len(), 0);
+        assert_eq!(fixture.registry.shared().locks.len(), 0);
     });
 }
 
@@ -102,7 +102,7 @@ fn lock_wait_is_bounded_in_time_and_waiters() {
         assert_eq!(rejected, Err(RegistryError::DeadlineExceeded { limit }));
         let unknown = registry.lock("none", "a", limit).await.map(drop);
         assert!(matches!(unknown, Err(RegistryError::UnknownScope { .. })));
-        let locks = registry.shared().locks();
+        let locks = &registry.shared().locks;
         let claims: Vec<_> = (0..KeyLocks::WAITERS_MAX)
             .map(|_| locks.claim(guard.key().clone()).ok().unwrap())
             .collect();

@@ -66,6 +66,7 @@ struct Slotted {
     live: bool,
 }
 
+#[derive(Default)]
 struct State {
     filters: BTreeMap<Slot, Slotted>,
     items: VecDeque<Item>,
@@ -101,14 +102,7 @@ impl Queue {
         Self {
             id,
             capacity,
-            state: Mutex::new(State {
-                filters: BTreeMap::new(),
-                items: VecDeque::new(),
-                queued: 0,
-                missed: 0,
-                waker: None,
-                closed: false,
-            }),
+            state: Mutex::default(),
         }
     }
 
@@ -193,8 +187,8 @@ impl Queue {
 
     pub(crate) fn filters(&self) -> Vec<Filter> {
         let state = self.state.lock();
-        let slotted = state.filters.values();
-        slotted.map(|slotted| slotted.filter.clone()).collect()
+        let filters = state.filters.values();
+        filters.map(|slotted| slotted.filter.clone()).collect()
     }
 
     /// Queues the changes that match this subscriber's filters. Never waits.

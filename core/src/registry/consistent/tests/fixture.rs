@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use crate::process::{Node, ProcessId, ProcessSpec};
-use crate::registry::consistent::encoding::{Naming, Row};
+use crate::registry::consistent::encoding::{Naming, Row, encoded};
 use crate::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
 use crate::registry::data::{Key, Keys, Metadata, Registration, RegistryError};
 use crate::registry::{
@@ -119,7 +119,7 @@ impl Scene {
             priority: 0,
         };
         let place = Naming::new(&"names".into()).name(&Key::new("s", name));
-        self.store.put(place, row.encoded()).await.unwrap();
+        self.store.put(place, encoded(&row)).await.unwrap();
         process
     }
 
