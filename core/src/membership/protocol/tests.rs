@@ -76,6 +76,18 @@ impl Bench {
         (packets(&effects), effects.renewed)
     }
 
+    /// Runs the first probe period, and returns the time, target and number of its probe.
+    fn first_probe(&mut self) -> (Timestamp, Identity, u8) {
+        let sent = self.wake_until(Timestamp::ZERO + self.config.probe_period);
+        let probe = sent.iter().find_map(|(at, packet)| {
+            let Message::Ping(number) = packet.header.message else {
+                return None;
+            };
+            Some((*at, packet.header.dst, number))
+        });
+        probe.expect("a member is probed")
+    }
+
     fn state_of(&self, node: u32) -> Option<State> {
         let mut table = self.protocol.table();
         let row = table.find(|member| member.id().node == NodeId(node));
@@ -96,22 +108,11 @@ fn packets(effects: &Effects) -> Vec<Packet> {
     effects.sends.iter().map(decode).collect()
 }
 
-fn probe(sent: &[(Timestamp, Packet)]) -> (Timestamp, Identity, u8) {
-    let mut probes = sent.iter().filter_map(|(at, packet)| {
-        let Message::Ping(number) = packet.header.message else {
-            return None;
-        };
-        Some((*at, packet.header.dst, number))
-    });
-    probes.next().expect("someone is probed")
-}
-
 #[test]
 fn h01_others_are_asked_to_probe_before_anyone_is_suspected() {
     let mut bench = Bench::among(8);
     let period = bench.config.probe_period;
-    let sent = bench.wake_until(Timestamp::ZERO + period);
-    let (asked, target, number) = probe(&sent);
+    let (asked, target, number) = bench.first_probe();
     let sent = bench.wake_until(asked + bench.config.probe_timeout);
     let requests = sent.iter().filter_map(|(at, packet)| {
         let request = Message::PingReq {
@@ -134,8 +135,7 @@ fn h01_others_are_asked_to_probe_before_anyone_is_suspected() {
 fn h01_an_answer_through_another_saves_from_suspicion() {
     let mut bench = Bench::among(8);
     let period = bench.config.probe_period;
-    let sent = bench.wake_until(Timestamp::ZERO + period);
-    let (asked, target, probe_number) = probe(&sent);
+    let (asked, target, probe_number) = bench.first_probe();
     let sent = bench.wake_until(asked + bench.config.probe_timeout);
     let helper = sent.iter().find_map(|(_, packet)| {
         matches!(packet.header.message, Message::PingReq { .. }).then_some(packet.header.dst)
@@ -173,8 +173,7 @@ fn h02_a_suspicion_is_refuted_once_and_an_old_one_not_again() {
 fn an_accused_member_is_asked_again_until_the_verdict() {
     let mut bench = Bench::among(3);
     let period = bench.config.probe_period;
-    let sent = bench.wake_until(Timestamp::ZERO + period);
-    let (asked, target, _) = probe(&sent);
+    let (asked, target, _) = bench.first_probe();
     let accused = asked + period;
     let sent = bench.wake_until(accused + bench.config.suspicion);
     let is_challenge = |packet: &&(Timestamp, Packet)| {
@@ -199,8 +198,7 @@ fn an_accused_member_is_asked_again_until_the_verdict() {
 fn one_answer_to_a_challenge_clears_the_accused() {
     let mut bench = Bench::among(3);
     let period = bench.config.probe_period;
-    let sent = bench.wake_until(Timestamp::ZERO + period);
-    let (asked, target, _) = probe(&sent);
+    let (asked, target, _) = bench.first_probe();
     bench.wake_until(asked + period);
     assert_eq!(bench.state_of(target.node.0), Some(State::Suspect));
     let mut answer = Packet::new(target, bench.own(), Message::Ack(0));

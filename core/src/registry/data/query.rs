@@ -231,23 +231,7 @@ fn same_kind(one: &Value, other: &Value) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::data::entry::EntryParts;
-    use crate::runtime::{Incarnation, NodeId};
-
-    fn entry(name: &str, metadata: Metadata) -> Entry {
-        Entry::from(EntryParts {
-            key: Key::new("s", name),
-            process: ProcessId {
-                node: NodeId(1),
-                incarnation: Incarnation(1),
-                local: 1,
-            },
-            metadata,
-            revision: 1,
-            priority: 0,
-            handle: None,
-        })
-    }
+    use crate::registry::tests::mock_host::entry;
 
     #[test]
     fn all_tests_must_pass() {

@@ -166,25 +166,8 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::process::ProcessId;
-    use crate::registry::data::{EntryParts, Key, Metadata};
-    use crate::runtime::{Incarnation, NodeId};
-
-    fn entry(name: &str) -> Entry {
-        let process = ProcessId {
-            node: NodeId(1),
-            incarnation: Incarnation(1),
-            local: 1,
-        };
-        Entry::from(EntryParts {
-            key: Key::new("s", name),
-            process,
-            metadata: Metadata::new(),
-            revision: 1,
-            priority: 0,
-            handle: None,
-        })
-    }
+    use crate::registry::data::Metadata;
+    use crate::registry::tests::mock_host::entry;
 
     fn names<'a>(rows: impl Iterator<Item = &'a Entry>) -> Vec<&'a str> {
         rows.map(|entry| entry.key.name.as_str()).collect()
@@ -198,8 +181,8 @@ mod tests {
         ) {
             let mut rows = Rows::default();
             for text in texts.iter().rev() {
-                prop_assert!(rows.add(&entry(text)));
-                prop_assert!(!rows.add(&entry(text)));
+                prop_assert!(rows.add(&entry(text, Metadata::new())));
+                prop_assert!(!rows.add(&entry(text, Metadata::new())));
             }
             let texts: Vec<&str> = texts.iter().map(|text| &**text).collect();
             prop_assert_eq!(names(rows.iter()), texts.clone());
@@ -207,8 +190,8 @@ mod tests {
             prop_assert_eq!(names(rows.from(&from)), behind.clone());
             let mut left = before.len() + behind.len();
             for text in before.iter().chain(&behind) {
-                prop_assert!(rows.remove(&entry(text)));
-                prop_assert!(!rows.remove(&entry(text)));
+                prop_assert!(rows.remove(&entry(text, Metadata::new())));
+                prop_assert!(!rows.remove(&entry(text, Metadata::new())));
                 left -= 1;
                 prop_assert_eq!((rows.len(), rows.is_empty()), (left, left == 0));
             }

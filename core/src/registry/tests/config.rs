@@ -13,6 +13,12 @@ use crate::registry::{
 };
 use crate::runtime::{NodeId, Port};
 
+fn assert_json_round_trip(config: &RegistryConfig) {
+    let json = serde_json::to_string(config).unwrap();
+    let read: RegistryConfig = serde_json::from_str(&json).unwrap();
+    assert_eq!(read, *config);
+}
+
 const TEXT: &str = r#"
 backend = { kind = "partitioned", partitions = 4 }
 owner_only = true
@@ -46,11 +52,7 @@ fn toml_and_builder_configs_are_equal() {
         );
     assert_eq!(read, built);
     assert_eq!(built.validate(), Ok(()));
-    let json = serde_json::to_string(&built).unwrap();
-    assert_eq!(
-        serde_json::from_str::<RegistryConfig>(&json).unwrap(),
-        built
-    );
+    assert_json_round_trip(&built);
     let nothing: RegistryConfig = toml::from_str("").unwrap();
     assert_eq!(nothing, RegistryConfig::new());
 }
@@ -94,11 +96,7 @@ fn replicated_toml_and_builder_configs_are_equal() {
         .entries_max(2);
     assert_eq!(read, built);
     assert_eq!(built.validate(), Ok(()));
-    let json = serde_json::to_string(&built).unwrap();
-    assert_eq!(
-        serde_json::from_str::<RegistryConfig>(&json).unwrap(),
-        built
-    );
+    assert_json_round_trip(&built);
     let text = "[backend]\nkind = 'replicated'\nmembership = { cluster = 'shop' }";
     let least: RegistryConfig = toml::from_str(text).unwrap();
     let backend =
@@ -140,9 +138,7 @@ fn invalid_replicated_config_names_the_field() {
 fn replicated_registry_follows_its_config() {
     for_all_backends(|fixture| async move {
         let config: RegistryConfig = toml::from_str(SHARED).unwrap();
-        let registry = Registry::start(&fixture.node, "shared", config)
-            .await
-            .unwrap();
+        let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "replicated");
         let (process, other) = (fixture.idle_process(), fixture.idle_process());
         for name in ["a", "b", "a"] {
@@ -188,9 +184,7 @@ session = { ttl_ms = 3000, on_loss = "tell" }
         ));
         let field = "backend.session.ttl_ms".into();
         assert_eq!(wrong.validate(), Err(ConfigError::Zero { field }));
-        let registry = Registry::start(&fixture.node, "shared", config)
-            .await
-            .unwrap();
+        let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "consistent");
         let (process, other) = (fixture.idle_process(), fixture.idle_process());
         let registration = |name| Registration::new("agents", name, process);
@@ -282,9 +276,7 @@ fn invalid_config_names_the_field() {
 fn local_registry_follows_its_config() {
     for_all_backends(|fixture| async move {
         let config: RegistryConfig = toml::from_str(TEXT).unwrap();
-        let registry = Registry::start(&fixture.node, "configured", config)
-            .await
-            .unwrap();
+        let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "partitioned");
         let scopes = [
             ("agents".into(), Keys::Unique),
@@ -314,39 +306,5 @@ fn local_registry_follows_its_config() {
             .map(drop);
         assert!(matches!(rejected, Err(StartRegistryError::Config(_))));
         assert!(fixture.node.stop(LIMIT).await);
-    });
-}
-
-#[test]
-fn interleaved_joins_and_leaves_duplicate_no_entry() {
-    for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        let tasks: Vec<_> = (0..4)
-            .map(|number| {
-                let registry = fixture.registry.clone();
-                fixture.spawn(async move {
-                    let mut joined = 0_i32;
-                    for step in 0..5 {
-                        if (step + number) % 2 == 0 {
-                            let registration = Registration::new("groups", "g", process);
-                            joined += i32::from(registry.register(registration).await.is_ok());
-                        } else {
-                            let removal = Removal::new("groups", "g").of(process);
-                            joined -= i32::from(registry.unregister(removal).await.is_ok());
-                        }
-                    }
-                    joined
-                })
-            })
-            .collect();
-        let mut expected = 0;
-        for task in tasks {
-            expected += task.result().await.unwrap();
-        }
-        let members = fixture.registry.members("groups", "g").unwrap();
-        assert_eq!(members.len(), usize::try_from(expected).unwrap());
-        let mut revisions: Vec<_> = members.iter().map(|entry| entry.revision).collect();
-        revisions.dedup();
-        assert_eq!(revisions.len(), members.len());
     });
 }

@@ -7,12 +7,13 @@ use std::time::Duration;
 use super::faulty_backend::FaultyBackend;
 use super::fixture::{Fixture, Kind, LIMIT, drain, on_faulty_backend};
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Change, Key, Keys, Query, Registration};
+use crate::registry::data::{Cause, Change, Key, Query, Registration};
 use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError, SwitchOptions};
-use crate::runtime::{Clock, Incarnation, NodeId};
-use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
+use crate::runtime::{Incarnation, NodeId};
+use crate::supervision::ChildSpec;
 use crate::testing::TestRuntime;
 
+const MILLISECOND: Duration = Duration::from_millis(1);
 const WITHIN: SwitchOptions = SwitchOptions::within(LIMIT);
 
 /// The observed state of a backend's driver.
@@ -48,25 +49,14 @@ fn driven(driver: &Arc<Driver>) -> BackendSpec<TestRuntime> {
     })
 }
 
-fn config() -> RegistryConfig {
-    RegistryConfig::new().scope("names", Keys::Unique)
-}
-
 /// A registry on a driven backend, below a supervisor.
 async fn supervised(fixture: &Fixture) -> (Arc<Driver>, Registry<TestRuntime>) {
     let driver = Arc::new(Driver::default());
-    let spec = driven(&driver);
-    let registry = Registry::new_on(&fixture.node, "driven", spec, config());
-    let registry = registry.await.unwrap();
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
-    Supervisor::start(&fixture.node, "top", spec).await.unwrap();
-    settle(fixture).await;
+    let registry = fixture
+        .start_on(driven(&driver), RegistryConfig::new())
+        .await;
+    fixture.sleep(MILLISECOND).await;
     (driver, registry)
-}
-
-async fn settle(fixture: &Fixture) {
-    let runtime = fixture.node.runtime();
-    runtime.sleep(Duration::from_millis(1)).await;
 }
 
 #[test]
@@ -78,7 +68,7 @@ fn crashed_driver_restarts_without_losing_entries() {
         registry.register(registration).await.unwrap();
         assert_eq!(driver.starts(), 1);
         fixture.kill(driver.process()).await;
-        settle(&fixture).await;
+        fixture.sleep(MILLISECOND).await;
         assert_eq!(driver.starts(), 2);
         assert!(fixture.node.is_alive(driver.process()));
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
@@ -89,20 +79,17 @@ fn crashed_driver_restarts_without_losing_entries() {
 fn switch_stops_the_old_driver_and_starts_the_new_one() {
     on_faulty_backend(|fixture| async move {
         let (old, registry) = supervised(&fixture).await;
-        let faults = fixture.faults.clone();
-        registry
-            .switch_to(Kind::Memory.spec(faults), WITHIN)
-            .await
-            .unwrap();
+        let memory = fixture.spec(Kind::Memory);
+        registry.switch_to(memory, WITHIN).await.unwrap();
         assert!(!fixture.node.is_alive(old.process()));
         let new = Arc::new(Driver::default());
         registry.switch_to(driven(&new), WITHIN).await.unwrap();
-        settle(&fixture).await;
+        fixture.sleep(MILLISECOND).await;
         assert_eq!((old.starts(), new.starts()), (1, 1));
         assert!(fixture.node.is_alive(new.process()));
         // The parent supervisor now runs the new driver.
         fixture.kill(new.process()).await;
-        settle(&fixture).await;
+        fixture.sleep(MILLISECOND).await;
         assert_eq!((old.starts(), new.starts()), (1, 2));
     });
 }
@@ -120,7 +107,7 @@ fn switch_cancelled_after_commit_still_replaces_the_driver() {
             assert!(switch.as_mut().poll(&mut context).is_pending());
         });
         assert_eq!(switch.result().await, Some(()));
-        settle(&fixture).await;
+        fixture.sleep(MILLISECOND).await;
         assert!(!fixture.node.is_alive(old.process()));
         assert_eq!(new.starts(), 1);
         assert!(fixture.node.is_alive(new.process()));
@@ -153,7 +140,7 @@ fn switch_drops_remote_entries_only_if_allowed() {
         let backend = driver.backend.lock().unwrap().clone().unwrap();
         backend.insert_remote(Key::new("names", "foreign"), foreign);
         let mut subscription = registry.watch("names", Query::all()).unwrap();
-        let memory = || Kind::Memory.spec(fixture.faults.clone());
+        let memory = || fixture.spec(Kind::Memory);
         let rejected = registry.switch_to(memory(), WITHIN).await;
         assert_eq!(rejected, Err(SwitchError::RemoteEntries { entries: 1 }));
         assert_eq!(registry.whereis("names", "foreign"), Ok(Some(foreign)));

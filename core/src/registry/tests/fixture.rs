@@ -10,6 +10,8 @@ use crate::registry::data::{Change, Entry, Keys, Registration};
 use crate::registry::facade::Subscription;
 use crate::registry::local::LocalOptions;
 use crate::registry::{BackendSpec, Local, Notice, Registry, RegistryConfig};
+use crate::runtime::Clock;
+use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
 use crate::testing::{self, TestRuntime};
 
 pub(super) const SEEDS: u64 = 50;
@@ -116,6 +118,41 @@ impl Fixture {
         self.registry.register(registration).await.unwrap();
     }
 
+    /// Starts an idle process and registers it in the scope `names`.
+    pub(super) async fn holder_of(&self, name: &str) -> ProcessId {
+        let process = self.idle_process();
+        self.register("names", name, process).await;
+        process
+    }
+
+    /// Returns the spec of a backend that shares this fixture's faults.
+    pub(super) fn spec(&self, kind: Kind) -> BackendSpec<TestRuntime> {
+        kind.spec(self.faults.clone())
+    }
+
+    pub(super) async fn sleep(&self, time: Duration) {
+        self.node.runtime().sleep(time).await;
+    }
+
+    /// Starts a second registry.
+    pub(super) async fn start(&self, config: RegistryConfig) -> Registry<TestRuntime> {
+        Registry::start(&self.node, "second", config).await.unwrap()
+    }
+
+    /// Starts a second registry on `backend`, below a supervisor.
+    pub(super) async fn start_on(
+        &self,
+        backend: BackendSpec<TestRuntime>,
+        config: RegistryConfig,
+    ) -> Registry<TestRuntime> {
+        let config = config.scope("names", Keys::Unique);
+        let registry = Registry::new_on(&self.node, "second", backend, config);
+        let registry = registry.await.unwrap();
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
+        Supervisor::start(&self.node, "top", spec).await.unwrap();
+        registry
+    }
+
     /// Runs `work` concurrently with the test.
     pub(super) fn spawn<F>(&self, work: F) -> JoinHandle<F::Output>
     where
@@ -152,15 +189,11 @@ impl Fixture {
 
     pub(super) fn events(&self) -> Vec<RegistryEvent> {
         let events = self.node.runtime().events().into_iter();
-        let events = events.filter_map(|event| match event {
-            Event::Registry(event) => Some(event),
-            Event::Process(_)
-            | Event::Supervision(_)
-            | Event::Boot(_)
-            | Event::Membership(_)
-            | Event::Store(_)
-            | Event::Coordination(_)
-            | Event::Failure(_) => None,
+        let events = events.filter_map(|event| {
+            let Event::Registry(event) = event else {
+                return None;
+            };
+            Some(event)
         });
         events.collect()
     }

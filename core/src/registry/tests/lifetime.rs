@@ -12,22 +12,11 @@ use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 /// Returns the removed names with their causes, in order.
 fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
     let events = fixture.events().into_iter();
-    let gone = events.filter_map(|event| match event {
-        RegistryEvent::NameUnregistered { key, cause, .. } => Some((key.to_string(), cause)),
-        RegistryEvent::RegistryStarted { .. }
-        | RegistryEvent::ScopeOpened { .. }
-        | RegistryEvent::ScopeClosed { .. }
-        | RegistryEvent::NameRegistered { .. }
-        | RegistryEvent::NameUpdated { .. }
-        | RegistryEvent::NameRefused { .. }
-        | RegistryEvent::ConflictLost { .. }
-        | RegistryEvent::ResolverFailed { .. }
-        | RegistryEvent::PeerSynced { .. }
-        | RegistryEvent::PeerDropped { .. }
-        | RegistryEvent::WatcherResynced { .. }
-        | RegistryEvent::BackendSwitched { .. }
-        | RegistryEvent::SwitchRefused { .. }
-        | RegistryEvent::BackendHealthChanged { .. } => None,
+    let gone = events.filter_map(|event| {
+        let RegistryEvent::NameUnregistered { key, cause, .. } = event else {
+            return None;
+        };
+        Some((key.to_string(), cause))
     });
     gone.collect()
 }
@@ -35,8 +24,7 @@ fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
 #[test]
 fn dropped_registry_unregisters_every_name() {
     for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         fixture.register("groups", "b", process).await;
         let (node, faults) = (fixture.node.clone(), fixture.faults.clone());
         drop(fixture.registry.clone());
@@ -58,9 +46,7 @@ fn dropped_registry_unregisters_every_name() {
 fn supervised_registry_outlives_its_handles() {
     for_all_backends(|fixture| async move {
         let config = RegistryConfig::new().scope("names", Keys::Unique);
-        let kept = Registry::start(&fixture.node, "kept", config)
-            .await
-            .unwrap();
+        let kept = fixture.start(config).await;
         let process = fixture.idle_process();
         let registration = Registration::new("names", "a", process);
         kept.register(registration).await.unwrap();

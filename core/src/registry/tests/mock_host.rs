@@ -6,7 +6,7 @@ use std::sync::{Arc, MutexGuard};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::data::{Change, Keys, Registration};
+use crate::registry::data::{Change, Entry, EntryParts, Key, Keys, Metadata, Registration};
 use crate::registry::local::LocalOptions;
 use crate::registry::{Answer, Backend, Host, Local, SharedHost};
 use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
@@ -97,7 +97,19 @@ pub(crate) const fn process(local: u64) -> ProcessId {
     }
 }
 
-/// A host.
+/// Returns an entry of process 1 in scope `s`.
+pub(crate) fn entry(name: &str, metadata: Metadata) -> Entry {
+    Entry::from(EntryParts {
+        key: Key::new("s", name),
+        process: process(1),
+        metadata,
+        revision: 1,
+        priority: 0,
+        handle: None,
+    })
+}
+
+/// Returns a new mock host, and the same host for a backend.
 pub(crate) fn host() -> (Arc<Fixture>, SharedHost) {
     let fixture = Arc::new(Fixture {
         name: "names".into(),

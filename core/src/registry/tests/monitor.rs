@@ -6,13 +6,12 @@ use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, on_faulty_backend};
-use crate::event::{Event, FailureEvent, HealthStatus, RegistryEvent};
-use crate::registry::data::{Keys, Registration};
+use crate::event::HealthStatus::{self, Healthy, Unhealthy};
+use crate::event::{Event, FailureEvent, RegistryEvent};
+use crate::registry::data::Registration;
 use crate::registry::{
     BackendConfig, BackendSpec, FailOver, MonitorConfig, Registry, RegistryConfig,
 };
-use crate::runtime::Clock;
-use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
 use crate::testing::TestRuntime;
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -24,14 +23,8 @@ async fn monitored(
     let faults = Arc::new(Faults::default());
     let own = faults.clone();
     let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own));
-    let config = RegistryConfig::new()
-        .scope("names", Keys::Unique)
-        .monitor(monitor);
-    let registry = Registry::new_on(&fixture.node, "monitored", spec, config);
-    let registry = registry.await.unwrap();
-    let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
-    Supervisor::start(&fixture.node, "top", spec).await.unwrap();
-    (faults, registry)
+    let config = RegistryConfig::new().monitor(monitor);
+    (faults, fixture.start_on(spec, config).await)
 }
 
 fn transitions(fixture: &Fixture) -> Vec<(HealthStatus, HealthStatus)> {
@@ -64,15 +57,14 @@ fn incidents(fixture: &Fixture) -> Vec<String> {
 fn health_change_is_emitted_once_after_the_threshold() {
     on_faulty_backend(|fixture| async move {
         let (faults, registry) = monitored(&fixture, MonitorConfig::new()).await;
-        let runtime = fixture.node.runtime().clone();
-        use HealthStatus::{Healthy, Unhealthy};
+
         faults.report(Unhealthy);
-        runtime.sleep(SECOND * 5 / 2).await;
+        fixture.sleep(SECOND * 5 / 2).await;
         assert_eq!(transitions(&fixture), []);
-        runtime.sleep(SECOND * 3).await;
+        fixture.sleep(SECOND * 3).await;
         assert_eq!(transitions(&fixture), [(Healthy, Unhealthy)]);
         faults.report(Healthy);
-        runtime.sleep(SECOND * 5).await;
+        fixture.sleep(SECOND * 5).await;
         assert_eq!(
             transitions(&fixture),
             [(Healthy, Unhealthy), (Unhealthy, Healthy)]
@@ -90,9 +82,8 @@ fn failing_writes_mark_a_backend_unhealthy() {
         for _ in 0..10 {
             let registration = Registration::new("names", "a", process);
             registry.register(registration).await.unwrap_err();
-            fixture.node.runtime().sleep(SECOND / 2).await;
+            fixture.sleep(SECOND / 2).await;
         }
-        use HealthStatus::{Healthy, Unhealthy};
         assert_eq!(transitions(&fixture).first(), Some(&(Healthy, Unhealthy)));
     });
 }
@@ -106,8 +97,8 @@ fn failover_keeps_all_entries() {
         let process = fixture.idle_process();
         let registration = Registration::new("names", "a", process);
         registry.register(registration).await.unwrap();
-        faults.report(HealthStatus::Unhealthy);
-        fixture.node.runtime().sleep(SECOND * 4).await;
+        faults.report(Unhealthy);
+        fixture.sleep(SECOND * 4).await;
         assert_eq!(registry.backend_kind(), "partitioned");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
         fixture.kill(process).await;
@@ -126,15 +117,15 @@ fn lossy_failover_is_rejected_with_an_incident() {
         let registration = Registration::new("names", "a", process);
         registry.register(registration).await.unwrap();
         faults.no_export.store(true, Ordering::SeqCst);
-        faults.report(HealthStatus::Unhealthy);
-        fixture.node.runtime().sleep(SECOND * 7 / 2).await;
+        faults.report(Unhealthy);
+        fixture.sleep(SECOND * 7 / 2).await;
         assert_eq!(registry.backend_kind(), "faulty");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
         let incidents = incidents(&fixture);
         assert_eq!(incidents.len(), 1, "{incidents:?}");
         assert!(incidents[0].contains("export refused"), "{incidents:?}");
         faults.no_export.store(false, Ordering::SeqCst);
-        fixture.node.runtime().sleep(SECOND).await;
+        fixture.sleep(SECOND).await;
         assert_eq!(registry.backend_kind(), "memory");
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
     });

@@ -42,23 +42,15 @@ fn switch_moves_names_groups_metadata_handles_and_values() {
             fixture.register("groups", "g", process).await;
         }
         registry.put_meta("epoch", 7).await.unwrap();
-        let before = (
-            registry.list("names"),
-            registry.list("groups"),
-            registry.scopes(),
-        );
+        let view = || (registry.list("names"), registry.list("groups"));
+        let before = (view(), registry.scopes());
         for kind in [Kind::Partitioned, Kind::Faulty, Kind::Memory] {
             let from = registry.backend_kind();
-            let spec = kind.spec(fixture.faults.clone());
+            let spec = fixture.spec(kind);
             let switched = registry.switch_to(spec, WITHIN).await.unwrap();
             assert_eq!((&*switched.from, switched.entries), (from, 3));
             assert_eq!(&*switched.to, registry.backend_kind());
-            let after = (
-                registry.list("names"),
-                registry.list("groups"),
-                registry.scopes(),
-            );
-            assert_eq!(before, after);
+            assert_eq!((view(), registry.scopes()), before);
             assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
             assert!(registry.address::<u32>("names", "a").is_ok());
             assert_eq!(registry.held_by(process).len(), 2);
@@ -82,7 +74,7 @@ fn replaced_backend_keeps_no_handle_alive() {
         let registration = Registration::new("s", "a", fixture.idle_process()).address(&address);
         registry.register(registration).await.unwrap();
         drop(address);
-        let memory = Kind::Memory.spec(fixture.faults.clone());
+        let memory = fixture.spec(Kind::Memory);
         registry.switch_to(memory, WITHIN).await.unwrap();
         assert!(registry.address::<u32>("s", "a").is_ok());
         let removal = Removal::new("s", "a");
@@ -158,8 +150,7 @@ fn switches_under_load_lose_and_duplicate_nothing() {
 fn failed_import_keeps_the_old_backend() {
     for_all_backends(|fixture| async move {
         let registry = &fixture.registry;
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         let before = registry.backend_kind();
         let mut refusals = 0;
         let fault = |faults: &Faults, number| match number {
@@ -202,10 +193,9 @@ fn failed_import_keeps_the_old_backend() {
 #[test]
 fn failed_export_keeps_the_old_backend() {
     on_faulty_backend(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         fixture.faults.no_export.store(true, Ordering::SeqCst);
-        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let spec = fixture.spec(Kind::Memory);
         let rejected = fixture.registry.switch_to(spec, WITHIN).await;
         assert!(matches!(rejected, Err(SwitchError::Export(_))));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
@@ -232,7 +222,7 @@ fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
         let early = register("early");
         runtime.sleep(Duration::from_millis(1)).await;
         let limit = Duration::from_millis(100);
-        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let spec = fixture.spec(Kind::Memory);
         let rejected = fixture
             .registry
             .switch_to(spec, SwitchOptions::within(limit))
@@ -242,7 +232,7 @@ fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
         assert_eq!(fixture.registry.backend_kind(), "faulty");
 
         let registry = fixture.registry.clone();
-        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let spec = fixture.spec(Kind::Memory);
         let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
         runtime.sleep(Duration::from_millis(1)).await;
         let gated = register("gated");
@@ -279,7 +269,7 @@ fn cancelled_switch_unblocks_writes() {
         });
         runtime.sleep(Duration::from_millis(1)).await;
         let registry = fixture.registry.clone();
-        let spec = Kind::Memory.spec(fixture.faults.clone());
+        let spec = fixture.spec(Kind::Memory);
         let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
         runtime.sleep(Duration::from_millis(1)).await;
         fixture.kill(switch.process).await;
@@ -293,12 +283,11 @@ fn cancelled_switch_unblocks_writes() {
 #[test]
 fn concurrent_switches_are_serialized() {
     for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         let first = fixture.registry.backend_kind();
         let switches = [Kind::Memory, Kind::Faulty, Kind::Partitioned, Kind::Memory];
         let switches = switches.map(|kind| {
-            let (registry, spec) = (fixture.registry.clone(), kind.spec(fixture.faults.clone()));
+            let (registry, spec) = (fixture.registry.clone(), fixture.spec(kind));
             fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() })
         });
         for switch in switches {

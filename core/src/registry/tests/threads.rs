@@ -110,7 +110,7 @@ fn at_the_same_time(fixture: &Fixture, switching: bool) {
                 if !switching || done.load(Ordering::SeqCst) {
                     break;
                 }
-                let spec = kind.spec(fixture.faults.clone());
+                let spec = fixture.spec(kind);
                 block_on(registry.switch_to(spec, SwitchOptions::within(LIMIT))).unwrap();
             }
         });

@@ -6,8 +6,7 @@ use super::fixture::{Fixture, LIMIT, drain, follow, for_all_backends, on_faulty_
 use crate::event::RegistryEvent;
 use crate::registry::Notice;
 use crate::registry::data::{
-    Change, Entry, Key, Keys, Metadata, MetadataUpdate, Query, Registration, RegistryError,
-    Removal, Update,
+    Change, Entry, Key, Keys, Metadata, Query, Registration, RegistryError, Removal, Update,
 };
 use crate::registry::facade::Subscription;
 use crate::runtime::{Clock, timeout};
@@ -69,13 +68,12 @@ fn removed_filter_drops_its_queued_notices() {
 #[test]
 fn update_is_delivered_only_if_the_old_or_new_entry_matches() {
     for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         let query = Query::all().is("tier", 1);
         let mut subscription = fixture.registry.watch("names", query).unwrap();
         for tier in [2, 1, 2, 3] {
             let metadata = Metadata::new().with("tier", tier);
-            let update = Update::new("names", "a", MetadataUpdate::Replace(metadata));
+            let update = Update::replace("names", "a", metadata);
             fixture.registry.update(update).await.unwrap();
         }
         assert_eq!(drain_summary(&mut subscription), "|~a|~a|");
@@ -143,11 +141,8 @@ fn watch_started_at_any_time_converges_to_the_registry() {
                         let removal = Removal::new("names", &*name);
                         registry.unregister(removal).await.map(drop).unwrap_or(());
                     }
-                    crate::runtime::Clock::sleep(
-                        registry.node().runtime(),
-                        std::time::Duration::from_millis(step % 3),
-                    )
-                    .await;
+                    let pause = Duration::from_millis(step % 3);
+                    registry.node().runtime().sleep(pause).await;
                 }
             }));
         }
@@ -155,7 +150,7 @@ fn watch_started_at_any_time_converges_to_the_registry() {
         let follower = fixture.spawn(async move {
             let mut subscription = registry.watch("names", Query::all()).unwrap();
             let mut table = Vec::new();
-            let quiet = std::time::Duration::from_secs(1);
+            let quiet = Duration::from_secs(1);
             let runtime = registry.node().runtime();
             while let Ok(Some(notice)) = timeout(runtime, quiet, subscription.next()).await {
                 follow(&mut table, vec![notice]);
@@ -213,16 +208,12 @@ fn tied_subscription_ends_with_its_process() {
 #[test]
 fn subscription_outlives_its_scope() {
     for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let reopen = || fixture.registry.open_scope("names", Keys::Unique);
+        let process = fixture.holder_of("a").await;
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
         fixture.registry.close_scope("names").await.unwrap();
         assert!(fixture.registry.watch("names", Query::all()).is_err());
-        fixture
-            .registry
-            .open_scope("names", Keys::Unique)
-            .await
-            .unwrap();
+        reopen().await.unwrap();
         fixture.register("names", "b", process).await;
         assert_eq!(drain_summary(&mut subscription), "=a|-a|+b|");
         // The subscriber lags, and the scope is gone by its next read.
@@ -233,11 +224,7 @@ fn subscription_outlives_its_scope() {
         }
         fixture.registry.close_scope("names").await.unwrap();
         assert_eq!(drain_summary(&mut subscription), "|");
-        fixture
-            .registry
-            .open_scope("names", Keys::Unique)
-            .await
-            .unwrap();
+        reopen().await.unwrap();
         fixture.register("names", "d", process).await;
         assert_eq!(drain_summary(&mut subscription), "+d|");
     });
@@ -260,8 +247,7 @@ fn dropped_next_consumes_no_notice() {
 #[test]
 fn change_right_after_the_snapshot_is_delivered() {
     on_faulty_backend(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         let next = (Key::new("names", "b"), process);
         *fixture.faults.after_snapshot.lock().unwrap() = Some(next);
         let mut subscription = fixture.registry.watch("names", Query::all()).unwrap();
@@ -272,8 +258,7 @@ fn change_right_after_the_snapshot_is_delivered() {
 #[test]
 fn await_registered_returns_without_delay_and_removes_its_filter() {
     for_all_backends(|fixture| async move {
-        let process = fixture.idle_process();
-        fixture.register("names", "a", process).await;
+        let process = fixture.holder_of("a").await;
         let runtime = fixture.node.runtime().clone();
         let started_at = runtime.now();
         let found = fixture.registry.await_registered("names", "a", LIMIT).await;

@@ -40,24 +40,8 @@ impl Filter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::process::ProcessId;
-    use crate::registry::data::{Cause, Entry, EntryParts, Key, Metadata};
-    use crate::runtime::{Incarnation, NodeId};
-
-    fn entry(metadata: Metadata) -> Entry {
-        Entry::from(EntryParts {
-            key: Key::new("s", "a/1"),
-            process: ProcessId {
-                node: NodeId(1),
-                incarnation: Incarnation(1),
-                local: 1,
-            },
-            metadata,
-            revision: 1,
-            priority: 0,
-            handle: None,
-        })
-    }
+    use crate::registry::data::{Cause, Metadata};
+    use crate::registry::tests::mock_host::entry;
 
     #[test]
     fn a_change_that_ends_a_match_is_told_and_one_that_never_matched_is_not() {
@@ -67,17 +51,17 @@ mod tests {
             Metadata::new().with("tier", 2),
         );
         let updated = |before: &Metadata, now: &Metadata| Change::Updated {
-            entry: entry(now.clone()),
+            entry: entry("a/1", now.clone()),
             before: before.clone(),
         };
         assert!(filter.concerns(&updated(&one, &two)));
         assert!(filter.concerns(&updated(&two, &one)));
         assert!(!filter.concerns(&updated(&two, &two)));
-        assert!(filter.concerns(&Change::Registered(entry(one.clone()))));
-        assert!(!filter.concerns(&Change::Registered(entry(two.clone()))));
+        assert!(filter.concerns(&Change::Registered(entry("a/1", one.clone()))));
+        assert!(!filter.concerns(&Change::Registered(entry("a/1", two.clone()))));
         let cause = Cause::Exited;
         let gone = |metadata| Change::Unregistered {
-            entry: entry(metadata),
+            entry: entry("a/1", metadata),
             cause: cause.clone(),
         };
         assert!(filter.concerns(&gone(one)));
@@ -87,7 +71,7 @@ mod tests {
     #[test]
     fn equal_names_in_another_scope_are_another_matter() {
         let filter = Filter::new("t".into(), Query::all()).unwrap();
-        assert!(!filter.concerns(&Change::Registered(entry(Metadata::new()))));
+        assert!(!filter.concerns(&Change::Registered(entry("a/1", Metadata::new()))));
     }
 
     #[test]

@@ -6,10 +6,9 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::fixture::{TTL, WITHIN, memory, over, play, play_in_memory};
-use crate::registry::consistent::{ConsistentConfig, OnLoss};
-use crate::registry::data::Query;
-use crate::registry::{BackendConfig, Notice, SwitchError, SwitchOptions};
+use super::fixture::{TTL, WITHIN, over, play, play_in_memory};
+use crate::registry::consistent::ConsistentConfig;
+use crate::registry::{BackendConfig, SwitchError, SwitchOptions};
 use crate::runtime::Clock;
 use crate::store::between::Between;
 use crate::store::{
@@ -75,12 +74,11 @@ fn a_store_that_falls_silent_at_any_point_changes_nothing() {
         }
         scene.registry.put_meta("epoch", 7).await.unwrap();
         let before = scene.registry.list("s").unwrap();
-        let mut watch = scene.registry.watch("s", Query::all()).unwrap();
-        assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
+        let mut watch = scene.watch();
         // Importing all names takes four transactions.
         for transactions in 0..4 {
             let store = Brittle::store(&scene.store, transactions);
-            let spec = over(&store, OnLoss::Exit);
+            let spec = over(&store);
             let refused = scene.registry.switch_to(spec, WITHIN).await;
             assert!(
                 matches!(refused, Err(SwitchError::Import(_))),
@@ -148,7 +146,7 @@ fn a_switch_that_is_cancelled_at_any_point_leaves_one_backend_in_charge_of_all()
             };
             assert_eq!(scene.rows().await, in_store, "after {polls} polls");
             scene.sound();
-            let spec = memory(&scene);
+            let spec = scene.memory();
             scene.registry.switch_to(spec, WITHIN).await.unwrap();
         }
     });

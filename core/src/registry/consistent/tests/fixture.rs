@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use crate::process::{Node, ProcessId, ProcessSpec};
 use crate::registry::consistent::encoding::{Naming, Row, encoded};
-use crate::registry::consistent::{Consistent, ConsistentConfig, OnLoss};
-use crate::registry::data::{Key, Keys, Metadata, Registration, RegistryError};
+use crate::registry::consistent::{Consistent, ConsistentConfig};
+use crate::registry::data::{Key, Keys, Metadata, Query, Registration, RegistryError};
 use crate::registry::{
-    BackendConfig, BackendSpec, Registry, RegistryConfig, SwitchError, SwitchOptions,
+    BackendConfig, BackendSpec, Notice, Registry, RegistryConfig, RegistrySubscription,
+    SwitchError, SwitchOptions,
 };
 use crate::runtime::{Clock, Incarnation, NodeId};
 use crate::store::{LocalOptions, LocalStore, Read, Store};
@@ -142,26 +143,28 @@ impl Scene {
         let audit = self.registry.audit();
         assert!(audit.is_empty(), "{audit:?}");
     }
-}
 
-/// Returns the spec for switching to a store.
-pub(super) fn over(store: &Store, on_loss: OnLoss) -> BackendSpec<TestRuntime> {
-    let config = ConsistentConfig::default().ttl(TTL).on_loss(on_loss);
-    Consistent::spec(config, store.clone()).unwrap()
-}
+    /// Returns the spec for switching back to memory.
+    pub(super) fn memory(&self) -> BackendSpec<TestRuntime> {
+        let config = self.registry.config();
+        config.backend_spec_for(&BackendConfig::memory()).cast()
+    }
 
-/// Returns the spec for switching back to memory.
-pub(super) fn memory(scene: &Scene) -> BackendSpec<TestRuntime> {
-    scene
-        .registry
-        .config()
-        .backend_spec_for(&BackendConfig::memory())
-        .cast()
-}
+    /// Subscribes to scope `s` and consumes the initial snapshot.
+    pub(super) fn watch(&self) -> RegistrySubscription {
+        let mut watch = self.registry.watch("s", Query::all()).unwrap();
+        assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
+        watch
+    }
 
-impl Scene {
+    /// Kills a process and waits for it to exit.
+    pub(super) async fn kill(&self, process: ProcessId) {
+        self.node.kill(process);
+        self.node.exited(process).await;
+    }
+
     pub(super) async fn switch(&self, options: SwitchOptions) -> Result<usize, SwitchError> {
-        let spec = over(&self.store, OnLoss::Exit);
+        let spec = over(&self.store);
         let switched = self.registry.switch_to(spec, options).await;
         switched.map(|switched| switched.entries)
     }
@@ -183,4 +186,10 @@ impl Scene {
         let wanted = Registration::new(scope, name, process);
         self.registry.register(wanted).await.unwrap();
     }
+}
+
+/// Returns the spec for switching to a store.
+pub(super) fn over(store: &Store) -> BackendSpec<TestRuntime> {
+    let config = ConsistentConfig::default().ttl(TTL);
+    Consistent::spec(config, store.clone()).unwrap()
 }

@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, TTL, WITHIN, memory, play};
+use super::fixture::{LIMIT, TTL, WITHIN, play};
 use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
 use crate::registry::Notice;
 use crate::registry::consistent::encoding::Naming;
 use crate::registry::consistent::{ConsistentConfig, OnLoss};
-use crate::registry::data::{Cause, Change, Key, Query, Registration, RegistryError, Removal};
+use crate::registry::data::{Cause, Change, Key, Registration, RegistryError, Removal};
 use crate::runtime::timeout;
 use crate::store::KeyRange;
 
@@ -62,7 +62,7 @@ fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
         let wanted = Registration::new("s", "a", scene.process()).address(&address);
         scene.registry.register(wanted).await.unwrap();
         drop(address);
-        let to_memory = scene.registry.switch_to(memory(&scene), WITHIN);
+        let to_memory = scene.registry.switch_to(scene.memory(), WITHIN);
         to_memory.await.unwrap();
         let removal = Removal::new("s", "a");
         scene.registry.unregister(removal).await.unwrap();
@@ -75,8 +75,7 @@ fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
 fn a_lost_session_takes_its_names_along_before_others_can_have_them() {
     play(&ConsistentConfig::default(), |scene| async move {
         let holder = scene.register("k").await.unwrap();
-        let mut watch = scene.registry.watch("s", Query::all()).unwrap();
-        assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
+        let mut watch = scene.watch();
         let lease = scene.store.leases().await.unwrap()[0];
         scene.store.revoke(lease).await.unwrap();
         let told = scene.node.exited(holder).await;
@@ -130,8 +129,7 @@ fn a_driver_that_crashes_and_comes_back_in_time_goes_on_with_all_names() {
     play(&ConsistentConfig::default(), |scene| async move {
         let holder = scene.register("k").await.unwrap();
         let driver = scene.child("session").await;
-        scene.node.kill(driver);
-        scene.node.exited(driver).await;
+        scene.kill(driver).await;
         // Wait longer than the previous driver's session could have lasted.
         scene.pass(3 * TTL).await;
         assert_eq!(scene.holder("k"), Some(holder));
@@ -148,8 +146,7 @@ fn a_driver_that_crashes_while_the_store_is_silent_gives_its_names_up_in_time() 
         let holder = scene.register("k").await.unwrap();
         scene.top.terminate_child("store").await.unwrap();
         let driver = scene.child("session").await;
-        scene.node.kill(driver);
-        scene.node.exited(driver).await;
+        scene.kill(driver).await;
         assert_eq!(scene.holder("k"), Some(holder), "its session may live");
         scene.pass(TTL + Duration::from_millis(1)).await;
         assert_eq!(scene.holder("k"), None, "nobody may rely on it any more");
@@ -161,8 +158,7 @@ fn a_name_of_the_dead_leaves_the_store_and_so_do_those_of_a_driver_that_is_stopp
     play(&ConsistentConfig::default(), |scene| async move {
         let gone = scene.register("gone").await.unwrap();
         scene.register("kept").await.unwrap();
-        scene.node.kill(gone);
-        scene.node.exited(gone).await;
+        scene.kill(gone).await;
         assert_eq!(scene.holder("gone"), None);
         scene.pass(Duration::from_millis(1)).await;
         assert!(!scene.in_store("gone").await && scene.in_store("kept").await);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{TTL, WITHIN, memory, play_in_memory};
+use super::fixture::{TTL, WITHIN, play_in_memory};
 use crate::event::{Event, ProcessEvent, RegistryEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
@@ -61,8 +61,7 @@ fn everything_moves_there_and_back_and_nobody_who_watches_notices() {
                 .map(|it| it.revision)
         };
         let before = view();
-        let mut watch = registry.watch("s", Query::all()).unwrap();
-        assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
+        let mut watch = scene.watch();
         for _ in 0..2 {
             let last = revisions().max();
             assert_eq!(scene.switch(WITHIN).await, Ok(73));
@@ -76,7 +75,7 @@ fn everything_moves_there_and_back_and_nobody_who_watches_notices() {
             scene.pass(TTL * 3).await;
             assert_eq!((view(), scene.rows().await), (before.clone(), 74));
             let last = revisions().max();
-            let back = registry.switch_to(memory(&scene), WITHIN).await.unwrap();
+            let back = registry.switch_to(scene.memory(), WITHIN).await.unwrap();
             assert_eq!(
                 (&*back.from, &*back.to, back.entries),
                 ("consistent", "memory", 73)
@@ -101,8 +100,7 @@ fn a_name_that_another_node_has_stops_the_switch_unless_its_loss_is_accepted() {
         scene.register_in("s", "lost", loser).await;
         scene.register_in("s", "kept", keeper).await;
         let winner = scene.elsewhere("lost").await;
-        let mut watch = scene.registry.watch("s", Query::all()).unwrap();
-        assert!(matches!(watch.try_next(), Some(Notice::Snapshot(_))));
+        let mut watch = scene.watch();
         let key = Key::new("s", "lost");
         let names = vec![(key.clone(), winner)];
         let refused = scene.switch(WITHIN).await;
@@ -164,10 +162,10 @@ fn a_registry_leaves_a_store_without_what_others_hold_there_if_that_is_accepted(
         scene.register("kept").await.unwrap();
         scene.elsewhere("foreign").await;
         scene.switch(WITHIN).await.unwrap();
-        let refused = scene.registry.switch_to(memory(&scene), WITHIN).await;
+        let refused = scene.registry.switch_to(scene.memory(), WITHIN).await;
         assert_eq!(refused, Err(SwitchError::RemoteEntries { entries: 1 }));
         let options = WITHIN.giving_up_remote_entries();
-        let back = scene.registry.switch_to(memory(&scene), options).await;
+        let back = scene.registry.switch_to(scene.memory(), options).await;
         let back = back.unwrap();
         assert_eq!((back.entries, back.given_up), (1, 1));
         assert_eq!(scene.registry.names("s").unwrap(), ["kept"]);
@@ -255,7 +253,7 @@ fn nothing_is_lost_while_a_registry_under_load_goes_there_and_back() {
         for _ in 0..6 {
             scene.switch(WITHIN).await.unwrap();
             scene.pass(Duration::from_micros(11)).await;
-            let spec = memory(&scene);
+            let spec = scene.memory();
             scene.registry.switch_to(spec, WITHIN).await.unwrap();
             scene.pass(Duration::from_micros(7)).await;
         }
@@ -273,12 +271,11 @@ fn a_driver_that_crashes_after_the_switch_is_restarted_and_goes_on_with_all_name
         for _ in 0..2 {
             scene.switch(WITHIN).await.unwrap();
             let driver = scene.session().await;
-            scene.node.kill(driver);
-            scene.node.exited(driver).await;
+            scene.kill(driver).await;
             scene.pass(TTL * 3).await;
             assert_eq!(scene.holder("k"), Some(holder));
             assert!(scene.in_store("k").await);
-            let spec = memory(&scene);
+            let spec = scene.memory();
             scene.registry.switch_to(spec, WITHIN).await.unwrap();
         }
     });

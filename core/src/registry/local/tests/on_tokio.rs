@@ -1,15 +1,14 @@
 //! Tests of races between processes on a multi-threaded tokio runtime.
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicI64, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use crate::event::{Event, RegistryEvent};
 use crate::label::Label;
 use crate::process::{Context, Node, ProcessId, ProcessSpec};
 use crate::registry::data::{
-    Keys, Metadata, MetadataUpdate, Query, Registration, RegistryError, Removal, Update, Value,
+    Keys, Metadata, Query, Registration, RegistryError, Removal, Update, Value,
 };
 use crate::registry::local::LocalOptions;
 use crate::registry::{Local, Registry};
@@ -110,40 +109,6 @@ struct Worker {
 }
 
 #[test]
-fn of_many_racers_one_wins_and_the_others_learn_the_holder() {
-    const RACERS: u64 = 8;
-    const NAMES: u64 = 300;
-    on_threads(|fixture| async move {
-        let holders: Vec<_> = (0..RACERS).map(|_| fixture.idler()).collect();
-        let answers = Arc::new(Mutex::new(Vec::new()));
-        fixture
-            .together(RACERS, |fixture, number| {
-                let (holder, answers) = (holders[number as usize], answers.clone());
-                async move {
-                    for name in 0..NAMES {
-                        let wanted = Registration::new("s", format!("{name}"), holder);
-                        let answer = fixture.registry.register(wanted).await;
-                        answers.lock().unwrap().push((name, holder, answer));
-                    }
-                }
-            })
-            .await;
-        let answers = std::mem::take(&mut *answers.lock().unwrap());
-        let won = answers.iter().filter(|(_, _, answer)| answer.is_ok());
-        let won: Vec<_> = won.map(|(name, holder, _)| (*name, *holder)).collect();
-        let winners: BTreeMap<u64, ProcessId> = won.iter().copied().collect();
-        assert_eq!((won.len(), winners.len() as u64), (winners.len(), NAMES));
-        for (name, _, answer) in answers {
-            if let Err(error) = answer {
-                let is_told = |holder| winners.get(&name) == Some(&holder);
-                let told = matches!(error, RegistryError::AlreadyRegistered { holder, .. } if is_told(holder));
-                assert!(told, "{name}: {error}");
-            }
-        }
-    });
-}
-
-#[test]
 fn a_reader_sees_exactly_what_holds_while_it_reads() {
     const ROUNDS: u64 = 1500;
     on_threads(|fixture| async move {
@@ -186,7 +151,7 @@ async fn write(
                 fixture.registry.register(wanted).await.unwrap();
             }
             2 => {
-                let update = Update::new("s", "a", MetadataUpdate::Replace(metadata));
+                let update = Update::replace("s", "a", metadata);
                 fixture.registry.update(update).await.unwrap();
             }
             _ => {

@@ -1,6 +1,6 @@
 //! Tests of the rules for registering, updating and removing entries.
 
-use crate::event::RegistryEvent;
+use crate::event::{HealthStatus, RegistryEvent};
 use crate::registry::Backend;
 use crate::registry::data::{
     Cause, Change, Handle, Key, Metadata, MetadataUpdate, Query, RegistryError, Removal, Update,
@@ -28,26 +28,9 @@ fn a_name_has_one_holder_and_the_others_learn_who() {
             matches!(&facts[..], [RegistryEvent::NameRefused { holder, .. }] if *holder == process(1))
         );
         assert_eq!(fixture.changes(), [Change::Registered(first.entry)]);
-        assert_eq!(
-            backend
-                .stats()
-                .partitions
-                .iter()
-                .map(|one| one.refused)
-                .sum::<u64>(),
-            1
-        );
+        let partitions = backend.stats().partitions;
+        assert_eq!(partitions.iter().map(|one| one.refused).sum::<u64>(), 1);
         assert_sound(&backend);
-    }
-}
-
-#[test]
-fn a_name_is_found_once_however_many_partitions_there_are() {
-    for (_, backend) in both(&LocalOptions::new()) {
-        let known = done(backend.register(wanted("a", 1))).unwrap().entry;
-        let query = Query::all().name("a");
-        assert_eq!(backend.count("s", &query), Ok(1));
-        assert_eq!(backend.select("s", &query), Ok(vec![known]));
     }
 }
 
@@ -103,34 +86,6 @@ fn refusals_leave_no_trace() {
         let after = backend.stats();
         assert_eq!((before.bytes, before.scopes), (after.bytes, after.scopes));
         assert_eq!(backend.held_by(process(2)), []);
-        assert_sound(&backend);
-    }
-}
-
-#[test]
-fn a_process_that_ends_is_not_registered_and_its_names_go_at_once() {
-    for (fixture, backend) in both(&LocalOptions::new()) {
-        for name in ["a", "b", "c", "d"] {
-            done(backend.register(wanted(name, 1))).unwrap();
-            done(backend.register(joined(name, 1))).unwrap();
-        }
-        fixture.told().dying.insert(process(1));
-        let refused = done(backend.register(wanted("e", 1)));
-        assert_eq!(
-            refused,
-            Err(RegistryError::NoProcess {
-                process: process(1)
-            })
-        );
-        backend.process_exited(process(1));
-        fixture.told().dead.insert(process(1));
-        assert_eq!(backend.held_by(process(1)), []);
-        assert_eq!(backend.stats().entries(), 0);
-        for name in ["a", "b", "c", "d"] {
-            assert_eq!(backend.whereis("s", name), Ok(None));
-            assert_eq!(backend.members("g", name), Ok(Vec::new()));
-            assert!(done(backend.register(wanted(name, 2))).is_ok());
-        }
         assert_sound(&backend);
     }
 }
@@ -208,12 +163,7 @@ fn owner_only_lets_nobody_else_change_anything() {
             done(backend.unregister(Removal::new("s", "a"))).err(),
             done(backend.unregister(Removal::new("s", "a").of(process(2)))).err(),
             done(backend.unregister(Removal::new("g", "a").of(process(1)).by(None))).err(),
-            done(backend.update(Update::new(
-                "s",
-                "a",
-                MetadataUpdate::Replace(Metadata::new()),
-            )))
-            .err(),
+            done(backend.update(Update::replace("s", "a", Metadata::new()))).err(),
         ];
         for error in by_nobody {
             assert!(
@@ -245,7 +195,7 @@ fn an_update_that_panics_or_makes_too_much_changes_nothing() {
             backend.lookup("s", "a").unwrap().unwrap().metadata,
             Metadata::new()
         );
-        assert_eq!(backend.health().status, crate::event::HealthStatus::Healthy);
+        assert_eq!(backend.health().status, HealthStatus::Healthy);
         assert_sound(&backend);
     }
 }
@@ -283,10 +233,7 @@ fn a_batch_happens_whole_or_not_at_all() {
             full,
             Err(RegistryError::LimitReached { limit: 5, .. })
         ));
-        assert_eq!(
-            backend.health().status,
-            crate::event::HealthStatus::Unhealthy
-        );
+        assert_eq!(backend.health().status, HealthStatus::Unhealthy);
         assert_sound(&backend);
     }
 }

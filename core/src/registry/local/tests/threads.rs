@@ -5,7 +5,7 @@ use std::sync::mpsc::sync_channel;
 use std::time::Duration;
 
 use crate::registry::Backend;
-use crate::registry::data::{Key, Metadata, MetadataUpdate, RegistryError, Removal, Update, Value};
+use crate::registry::data::{Key, Metadata, RegistryError, Removal, Update, Value};
 use crate::registry::local::LocalOptions;
 use crate::registry::tests::mock_host::{assert_sound, both, done, process, wanted};
 
@@ -73,7 +73,7 @@ fn an_update_leaves_no_gap() {
             scope.spawn(|| {
                 for n in 1..=UPDATES {
                     let metadata = Metadata::new().with("n", n);
-                    let update = Update::new("s", "a", MetadataUpdate::Replace(metadata));
+                    let update = Update::replace("s", "a", metadata);
                     done(backend.update(update)).unwrap();
                 }
                 running.store(false, Ordering::SeqCst);

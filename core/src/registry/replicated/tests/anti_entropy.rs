@@ -7,10 +7,7 @@ use crate::event::RegistryEvent;
 use crate::registry::replicated::inspection::laggards;
 use crate::registry::replicated::wire::{Body, Seal};
 use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
-
-fn network(nodes: u32) -> Network {
-    Network::new(nodes, ReplicatedConfig::default())
-}
+use crate::runtime::NodeId;
 
 fn body(flight: &Flight) -> Body {
     let packet = Seal::of("names").decode(&flight.bytes);
@@ -25,9 +22,9 @@ fn snapshots(network: &mut Network, node: u32) -> usize {
 
 #[test]
 fn changes_that_come_in_the_wrong_order_wait_for_those_before_them() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     for name in ["a", "b", "c"] {
-        network.register(1, SCOPE, name).expect("free");
+        network.claim(1, name);
         network.flush(1);
     }
     network.deliver(2);
@@ -43,8 +40,8 @@ fn changes_that_come_in_the_wrong_order_wait_for_those_before_them() {
 
 #[test]
 fn a_change_that_was_lost_is_found_out_by_comparing() {
-    let mut network = network(2);
-    let process = network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    let process = network.claim(1, "k");
     network.flush(1);
     network.flights.clear();
     let synced = snapshots(&mut network, 2);
@@ -63,13 +60,8 @@ fn whoever_missed_more_than_the_log_keeps_takes_a_snapshot() {
     let mut network = Network::new(2, config);
     let synced = snapshots(&mut network, 2);
     network.split(&[1]);
-    for number in 0..20 {
-        network
-            .register(1, SCOPE, &format!("k{number}"))
-            .expect("free");
-    }
-    network.heal();
-    network.settle();
+    network.claim_many(1, 20);
+    network.heal_and_settle();
     assert!(snapshots(&mut network, 2) > synced);
     assert_eq!(network.site(2).seen.len(), 20);
 }
@@ -78,13 +70,8 @@ fn whoever_missed_more_than_the_log_keeps_takes_a_snapshot() {
 fn more_changes_at_once_than_the_log_keeps_are_still_heard_of() {
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut network = Network::new(2, config);
-    for number in 0..20 {
-        network
-            .register(1, SCOPE, &format!("k{number}"))
-            .expect("free");
-    }
-    network.flush(1);
-    network.deliver_all();
+    network.claim_many(1, 20);
+    network.push(1);
     assert_eq!(
         network.site(2).seen.len(),
         20,
@@ -94,20 +81,12 @@ fn more_changes_at_once_than_the_log_keeps_are_still_heard_of() {
 
 #[test]
 fn a_snapshot_is_seen_as_a_whole_or_not_at_all_and_lost_parts_are_asked_for() {
-    let mut network = network(1);
+    let mut network = Network::of(1);
     network.room = 120;
-    for number in 0..200 {
-        network
-            .register(1, SCOPE, &format!("k{number}"))
-            .expect("free");
-    }
+    network.claim_many(1, 200);
     network.crash(1);
     network.start(1);
-    for number in 0..200 {
-        network
-            .register(1, SCOPE, &format!("k{number}"))
-            .expect("free");
-    }
+    network.claim_many(1, 200);
     network.start(2);
     network.introduce(1);
     network.introduce(2);
@@ -123,7 +102,7 @@ fn a_snapshot_is_seen_as_a_whole_or_not_at_all_and_lost_parts_are_asked_for() {
         let seen = network.site(2).seen.len();
         assert!(seen == 0 || seen == 200, "{seen} of 200");
         if network.flights.is_empty() {
-            network.now = network.now + Duration::from_secs(2);
+            network.pass(Duration::from_secs(2));
             network.tick(2);
         }
         assert!(parts < 1_000, "it never completes");
@@ -137,15 +116,15 @@ fn a_snapshot_is_seen_as_a_whole_or_not_at_all_and_lost_parts_are_asked_for() {
 
 #[test]
 fn changes_that_overtake_a_snapshot_are_applied_after_it() {
-    let mut network = network(1);
-    network.register(1, SCOPE, "old").expect("free");
+    let mut network = Network::of(1);
+    network.claim(1, "old");
     network.start(2);
     network.heal();
     // The request is delivered, and the response is in flight.
     let ask = network.flights.iter().position(|flight| flight.from == 2);
     network.deliver(ask.expect("it asks"));
     network.unregister(1, SCOPE, "old").expect("its own");
-    let process = network.register(1, SCOPE, "new").expect("free");
+    let process = network.claim(1, "new");
     network.flush(1);
     let delta = network
         .flights
@@ -161,25 +140,21 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
 #[test]
 fn what_an_unreachable_owner_has_comes_from_somebody_else() {
     // Nodes 2 and 3 cannot reach each other, but consider each other members.
-    let mut network = network(3);
+    let mut network = Network::of(3);
     network.link(2, 3, false);
-    let process = network.register(2, SCOPE, "k").expect("free");
-    for _ in 0..12 {
-        network.round();
-    }
+    let process = network.claim(2, "k");
+    network.rounds(12);
     assert_eq!(network.holder(3, "k"), Some(process));
     network.unregister(2, SCOPE, "k").expect("its own");
-    for _ in 0..12 {
-        network.round();
-    }
+    network.rounds(12);
     assert_eq!(network.holder(3, "k"), None);
 }
 
 #[test]
 fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     network.link(1, 2, false);
-    network.register(2, SCOPE, "k").expect("free");
+    network.claim(2, "k");
     let member = network.member(2);
     // It is known to have changed something.
     network.act(1, |replica| {
@@ -189,7 +164,7 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
     });
     network.sent = (0, 0);
     for _ in 0..20 {
-        network.now = network.now + Duration::from_millis(500);
+        network.pass(Duration::from_millis(500));
         network.tick(1);
         network.deliver_all();
     }
@@ -201,7 +176,7 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
     );
     network.tell(1, MemberUpdate::Down(member));
     network.sent = (0, 0);
-    network.now = network.now + Duration::from_secs(5);
+    network.pass(Duration::from_secs(5));
     network.tick(1);
     assert_eq!(network.sent.0, 0);
 }
@@ -210,18 +185,14 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
 fn idle_nodes_send_a_bounded_number_of_short_messages_whatever_their_number() {
     let mut costs = Vec::new();
     for nodes in [3, 12, 40] {
-        let mut network = network(nodes);
+        let mut network = Network::of(nodes);
         for node in 1..=nodes {
-            network
-                .register(node, SCOPE, &format!("k{node}"))
-                .expect("free");
+            network.claim(node, &format!("k{node}"));
         }
         network.settle();
         network.round();
         network.sent = (0, 0);
-        for _ in 0..10 {
-            network.round();
-        }
+        network.rounds(10);
         let (messages, bytes) = network.sent;
         let rounds = 10 * usize::try_from(nodes).expect("few nodes");
         costs.push((messages / rounds, bytes / messages));
@@ -240,47 +211,42 @@ fn a_flood_of_one_peer_is_cut_and_caught_up_with() {
         ..ReplicatedConfig::default()
     };
     let mut network = Network::new(2, config);
-    network.register(1, SCOPE, "first").expect("free");
+    network.claim(1, "first");
     network.flush(1);
     let first = network.flights.pop().expect("it was handed out");
     for number in 0..10 {
-        network
-            .register(1, SCOPE, &format!("k{number}"))
-            .expect("free");
+        network.claim(1, &format!("k{number}"));
         network.flush(1);
     }
     while let Some(place) = network.flights.iter().position(|it| it.from == 1) {
         network.deliver(place);
     }
-    let replica = network.sites[&2].replica.as_ref().expect("it is up");
-    let peer = &replica.peers[&crate::runtime::NodeId(1)];
+    let replica = network.replica(2);
+    let peer = &replica.peers[&NodeId(1)];
     assert_eq!((peer.pending.len(), peer.overflowed), (3, true));
-    assert_eq!(
-        laggards(replica, network.now).1,
-        [crate::runtime::NodeId(1)]
-    );
+    assert_eq!(laggards(replica, network.now).1, [NodeId(1)]);
     network.flights.push(first);
     network.settle();
-    let replica = network.sites[&2].replica.as_ref().expect("it is up");
-    assert!(!replica.peers[&crate::runtime::NodeId(1)].overflowed);
+    let replica = network.replica(2);
+    assert!(!replica.peers[&NodeId(1)].overflowed);
 }
 
 #[test]
 fn lagging_for_long_is_noticed() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "lost").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "lost");
     network.flush(1);
     network.flights.clear();
-    network.register(1, SCOPE, "k").expect("free");
+    network.claim(1, "k");
     network.flush(1);
     network.deliver(0);
     network.flights.clear();
     let late = |network: &Network| {
-        let replica = network.sites[&2].replica.as_ref().expect("it is up");
+        let replica = network.replica(2);
         !laggards(replica, network.now).0.is_empty()
     };
     assert!(!late(&network));
-    network.now = network.now + Duration::from_secs(11);
+    network.pass(Duration::from_secs(11));
     assert!(late(&network));
     network.settle();
     assert!(!late(&network));
@@ -288,19 +254,18 @@ fn lagging_for_long_is_noticed() {
 
 #[test]
 fn a_claim_that_was_given_up_beats_nobody_who_begins_anew() {
-    let mut network = network(1);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(1);
+    network.claim(1, "k");
     network.start(2);
     network.introduce(1);
     network.introduce(2);
     network.deliver_all();
     assert!(network.holder(2, "k").is_some(), "it has a snapshot");
     network.unregister(1, SCOPE, "k").expect("it is held");
-    network.flush(1);
-    network.deliver_all();
+    network.push(1);
     // At the same instant, so that a cached snapshot could be sent again.
     network.replace(2);
-    let process = network.register(2, SCOPE, "k").expect("free");
+    let process = network.claim(2, "k");
     network.introduce(2);
     network.deliver_all();
     network.settle();
@@ -322,11 +287,9 @@ fn a_member_that_never_answers_keeps_no_other_waiting() {
     for node in [1, 2] {
         network.tell(node, MemberUpdate::Up(network.member(3)));
     }
-    let process = network.register(1, SCOPE, "k").expect("free");
+    let process = network.claim(1, "k");
     network.tell(1, MemberUpdate::Up(network.member(2)));
     network.tell(2, MemberUpdate::Up(network.member(1)));
-    for _ in 0..10 {
-        network.round();
-    }
+    network.rounds(10);
     assert_eq!(network.holder(2, "k"), Some(process));
 }

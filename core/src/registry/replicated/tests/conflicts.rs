@@ -8,10 +8,6 @@ use crate::process::ProcessId;
 use crate::registry::data::{Cause, Change, Key, Keys, Registration, RegistryError, Rule};
 use crate::registry::replicated::{OnConflict, ReplicatedConfig, Resolver};
 
-fn network(nodes: u32) -> Network {
-    Network::new(nodes, ReplicatedConfig::default())
-}
-
 fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
     let facts = network.site(node).facts.iter();
     let lost = facts.filter_map(|fact| {
@@ -31,17 +27,14 @@ fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
 
 #[test]
 fn after_a_split_the_earlier_claim_wins_everywhere_and_the_loser_is_told_why() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     network.split(&[1]);
-    network.register(1, SCOPE, "busy").expect("free here");
-    let late = network.register(1, SCOPE, "k").expect("free here");
-    let early = network.register(2, SCOPE, "k").expect("free there");
+    network.claim(1, "busy");
+    let late = network.claim(1, "k");
+    let early = network.claim(2, "k");
     network.changes(1);
-    network.heal();
-    network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), Some(early));
-    }
+    network.heal_and_settle();
+    network.assert_holder("k", Some(early));
     assert_eq!(lost(&mut network, 1), [(early, late, Rule::Earlier)]);
     assert_eq!(lost(&mut network, 2), []);
     assert!(
@@ -61,10 +54,9 @@ fn a_loser_may_stay_without_its_name() {
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut network = Network::new(2, config);
     network.split(&[1]);
-    let one = network.register(1, SCOPE, "k").expect("free here");
-    let other = network.register(2, SCOPE, "k").expect("free there");
-    network.heal();
-    network.settle();
+    let one = network.claim(1, "k");
+    let other = network.claim(2, "k");
+    network.heal_and_settle();
     assert_eq!(network.holder(2, "k"), Some(one));
     assert!(network.site(2).alive.contains(&other));
     // Whether or not it restarts, it finds the name taken.
@@ -75,9 +67,9 @@ fn a_loser_may_stay_without_its_name() {
 
 #[test]
 fn a_higher_priority_wins_over_an_earlier_claim_and_stays_as_it_was_first() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     network.split(&[1]);
-    let first = network.register(1, SCOPE, "k").expect("free here");
+    let first = network.claim(1, "k");
     let second = network.process(2);
     let wanted = Registration::new(SCOPE, "k", second).priority(1);
     network.ask(2, wanted).expect("free there");
@@ -85,27 +77,25 @@ fn a_higher_priority_wins_over_an_earlier_claim_and_stays_as_it_was_first() {
     network
         .ask(2, Registration::new(SCOPE, "k", second))
         .expect("its own name");
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(second));
     assert_eq!(lost(&mut network, 1), [(second, first, Rule::Priority)]);
 }
 
 #[test]
 fn a_winner_that_comes_and_ends_in_one_batch_leaves_the_name_with_its_holder() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     // The nodes exchange no messages until all of this has happened.
     for name in ["busy", "busier"] {
-        network.register(1, SCOPE, name).expect("free here");
+        network.claim(1, name);
     }
-    let own = network.register(1, SCOPE, "k").expect("free here");
-    network.register(2, SCOPE, "other").expect("free there");
-    network.register(2, SCOPE, "k").expect("free there");
+    let own = network.claim(1, "k");
+    network.claim(2, "other");
+    network.claim(2, "k");
     network.unregister(2, SCOPE, "k").expect("its own");
     network.changes(1);
     network.flush(1);
-    network.flush(2);
-    network.deliver_all();
+    network.push(2);
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(own));
     assert_eq!(lost(&mut network, 1), []);
@@ -127,9 +117,9 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut network = Network::new(3, config);
     network.split(&[1]);
-    network.register(1, SCOPE, "busy").expect("free here");
-    let loser = network.register(1, SCOPE, "k").expect("free here");
-    let winner = network.register(2, SCOPE, "k").expect("free there");
+    network.claim(1, "busy");
+    let loser = network.claim(1, "k");
+    let winner = network.claim(2, "k");
     network.heal();
     // Nodes 1 and 2 are not connected yet; node 3 is connected to both.
     let meet = |network: &mut Network, other: u32| {
@@ -150,24 +140,18 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
     network.unregister(2, SCOPE, "k").expect("its own");
     meet(&mut network, 2);
     assert_eq!(network.holder(3, "k"), Some(loser));
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), network.holder(1, "k"));
 }
 
 #[test]
 fn a_split_in_three_has_one_winner() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     network.split(&[1]);
     network.split(&[2]);
-    let claims: Vec<_> = (1..=3)
-        .map(|node| network.register(node, SCOPE, "k").expect("free here"))
-        .collect();
-    network.heal();
-    network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), Some(claims[0]));
-    }
+    let claims: Vec<_> = (1..=3).map(|node| network.claim(node, "k")).collect();
+    network.heal_and_settle();
+    network.assert_holder("k", Some(claims[0]));
     let lost: usize = (1..=3).map(|node| lost(&mut network, node).len()).sum();
     assert_eq!(lost, 2);
 }
@@ -177,10 +161,9 @@ fn a_resolver_goes_before_the_other_rules() {
     let resolver = Resolver::new(|claim| u64::from(claim.process.node.0));
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
     network.split(&[1]);
-    let first = network.register(1, SCOPE, "k").expect("free here");
-    let second = network.register(3, SCOPE, "k").expect("free there");
-    network.heal();
-    network.settle();
+    let first = network.claim(1, "k");
+    let second = network.claim(3, "k");
+    network.heal_and_settle();
     assert_eq!(network.holder(2, "k"), Some(second));
     assert_eq!(lost(&mut network, 1), [(second, first, Rule::Resolver)]);
 }
@@ -190,14 +173,13 @@ fn a_resolver_that_crashes_is_reported_and_the_default_rule_applies() {
     let resolver = Resolver::new(|_| panic!("no idea"));
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
     network.split(&[1]);
-    let first = network.register(1, SCOPE, "k").expect("free here");
-    network.register(2, SCOPE, "k").expect("free there");
-    network.heal();
-    network.settle();
+    let first = network.claim(1, "k");
+    network.claim(2, "k");
+    network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(first));
     let failed = |fact: &RegistryEvent| matches!(fact, RegistryEvent::ResolverFailed { what, .. } if what == "no idea");
     assert!(network.site(2).facts.iter().any(failed));
-    network.register(1, SCOPE, "other").expect("it goes on");
+    network.claim(1, "other");
 }
 
 #[test]
@@ -209,36 +191,31 @@ fn a_resolver_is_asked_only_where_there_is_a_conflict() {
         0
     });
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
-    network.register(1, SCOPE, "k").expect("free");
+    network.claim(1, "k");
     network.settle();
     assert_eq!(asked.load(std::sync::atomic::Ordering::Relaxed), 0);
 }
 
 #[test]
 fn the_removal_of_a_loser_reaches_third_nodes() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     network.split(&[1]);
     network.split(&[2]);
-    let winner = network.register(1, SCOPE, "k").expect("free here");
-    let loser = network.register(2, SCOPE, "k").expect("free there");
+    let winner = network.claim(1, "k");
+    let loser = network.claim(2, "k");
     // The third node sees only the losing claim, then both.
     network.link(2, 3, true);
     network.introduce(3);
     network.introduce(2);
     network.link(1, 3, false);
     network.link(1, 2, false);
-    for _ in 0..4 {
-        network.round();
-    }
+    network.rounds(4);
     assert_eq!(network.holder(3, "k"), Some(loser));
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(winner));
     network.exit(winner);
     network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), None, "no zombie on n{node}");
-    }
+    network.assert_holder("k", None);
 }
 
 #[test]
@@ -246,57 +223,47 @@ fn the_end_of_a_loser_does_not_touch_the_winner() {
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut network = Network::new(3, config);
     network.split(&[1]);
-    let winner = network.register(1, SCOPE, "k").expect("free here");
-    let loser = network.register(2, SCOPE, "k").expect("free there");
-    network.heal();
-    network.settle();
+    let winner = network.claim(1, "k");
+    let loser = network.claim(2, "k");
+    network.heal_and_settle();
     network.exit(loser);
     network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), Some(winner));
-    }
+    network.assert_holder("k", Some(winner));
 }
 
 #[test]
 fn a_winner_that_ends_while_it_wins_leaves_the_name_free_or_to_the_other() {
     for seed in 0..20 {
-        let mut network = network(3);
+        let mut network = Network::of(3);
         network.rng = crate::runtime::EntropyStream::from_seed([seed; 32]);
         network.split(&[1]);
-        let winner = network.register(1, SCOPE, "k").expect("free here");
-        let other = network.register(2, SCOPE, "k").expect("free there");
+        let winner = network.claim(1, "k");
+        let other = network.claim(2, "k");
         network.heal();
         let delivered = network.flights.len().min(usize::from(seed));
         (0..delivered).for_each(|_| network.deliver(0));
         network.exit(winner);
         network.settle();
         let kept = network.site(2).alive.contains(&other).then_some(other);
-        for node in 1..=3 {
-            assert_eq!(network.holder(node, "k"), kept);
-        }
+        network.assert_holder("k", kept);
     }
 }
 
 #[test]
 fn a_restarted_node_does_not_take_names_from_those_who_have_long_held_them() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     for number in 0..10 {
         let name = format!("busy{number}");
-        network.register(2, SCOPE, &name).expect("free");
+        network.claim(2, &name);
     }
-    let holder = network.register(2, SCOPE, "k").expect("free");
+    let holder = network.claim(2, "k");
     network.settle();
     network.crash(1);
     network.start(1);
     // It knows no peers yet, and its logical clock is reset.
-    network
-        .register(1, SCOPE, "k")
-        .expect("free as far as it knows");
-    network.heal();
-    network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), Some(holder));
-    }
+    network.claim(1, "k");
+    network.heal_and_settle();
+    network.assert_holder("k", Some(holder));
 }
 
 #[test]
@@ -304,15 +271,13 @@ fn a_scope_with_two_kinds_of_keys_becomes_one_by_the_first_claim() {
     let mut network = Network::strangers(2, ReplicatedConfig::default());
     let open = |network: &mut Network, node, keys| {
         network
-            .act(node, |replica| replica.open_scope(&"x".into(), keys))
-            .expect("it is up")
+            .on(node, |replica| replica.open_scope(&"x".into(), keys))
             .expect("unknown here");
     };
     open(&mut network, 1, Keys::Unique);
     open(&mut network, 2, Keys::Duplicate);
     network.register(2, "x", "k").expect("a group there");
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     for node in 1..=2 {
         assert_eq!(network.site(node).scopes.get("x"), Some(&Keys::Unique));
     }

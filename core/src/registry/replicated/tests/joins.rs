@@ -28,10 +28,7 @@ fn joining() -> Network {
         ..ReplicatedConfig::default().log(4, 1 << 20)
     };
     let mut network = Network::new(1, config);
-    for number in 0..NAMES {
-        let name = format!("k{number}");
-        network.register(1, SCOPE, &name).expect("free");
-    }
+    network.claim_many(1, NAMES);
     network.start(2);
     network
 }
@@ -52,7 +49,7 @@ fn many_names_come_in_little_by_little_and_are_seen_at_once() {
         while advance(&mut network, 2) {
             steps += 1;
             let name = format!("own{steps}");
-            own.push(network.register(2, SCOPE, &name).expect("free"));
+            own.push(network.claim(2, &name));
             let seen = network.site(2).seen.len() - own.len();
             assert!(seen == 0 || seen == NAMES, "{seen} of {NAMES}");
         }
@@ -66,7 +63,7 @@ fn many_names_come_in_little_by_little_and_are_seen_at_once() {
 #[test]
 fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
     let mut network = joining();
-    let early = network.register(2, SCOPE, "k3").expect("free here");
+    let early = network.claim(2, "k3");
     network.heal();
     while !network.flights.is_empty() {
         network.hand_in(0);
@@ -77,7 +74,7 @@ fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
     }
     // No name is visible yet, and the last one has not been processed.
     assert_eq!(network.holder(2, "k99"), None);
-    let late = network.register(2, SCOPE, "k99").expect("free here");
+    let late = network.claim(2, "k99");
     // The first one has been processed, so a new claim on it would lose.
     let refused = network.register(2, SCOPE, "k0");
     let holder = network.holder(1, "k0").expect("it is held");
@@ -98,43 +95,39 @@ fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
 #[test]
 fn the_names_of_a_node_that_goes_go_little_by_little_and_are_free_for_whoever_asks() {
     let mut network = joining();
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     let gone = network.member(1);
     network.crash(1);
     let now = network.now;
     network.act(2, |replica| replica.member(MemberUpdate::Down(gone), now));
     assert!(advance(&mut network, 2));
     assert_eq!(network.site(2).seen.len(), NAMES - BATCH);
-    let process = network.register(2, SCOPE, "k99").expect("nobody has it");
+    let process = network.claim(2, "k99");
     assert_eq!(network.holder(2, "k99"), Some(process));
     while advance(&mut network, 2) {}
     assert_eq!(network.site(2).seen.len(), 1);
     // It restarts with other names while the old ones are being removed.
     network.start(1);
-    network.register(1, SCOPE, "k1").expect("free");
-    network.heal();
-    network.settle();
+    network.claim(1, "k1");
+    network.heal_and_settle();
     assert_eq!(network.site(2).seen.len(), 2);
 }
 
 #[test]
 fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
     let mut network = Network::strangers(2, ReplicatedConfig::default());
-    let first = network.register(1, SCOPE, "a").expect("free");
-    let second = network.register(2, SCOPE, "b").expect("free");
+    let first = network.claim(1, "a");
+    let second = network.claim(2, "b");
     let field = network.act(2, |replica| {
         replica.write_meta("field".into(), Some(1.into()))
     });
     assert_eq!(field, Some(Ok(None)));
     // The second node knows the first, which does not know it.
     network.introduce(2);
-    for _ in 0..4 {
-        network.round();
-    }
+    network.rounds(4);
     assert_eq!(network.holder(1, "b"), None);
     assert_eq!(network.holder(2, "a"), None);
-    let replica = network.sites[&1].replica.as_ref().expect("it is up");
+    let replica = network.replica(1);
     assert_eq!(replica.meta.present().count(), 0);
     // Once it does, no request has to be repeated.
     network.flights.clear();
@@ -147,8 +140,8 @@ fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
 
 #[test]
 fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
-    let mut network = Network::new(2, ReplicatedConfig::default());
-    let process = network.register(2, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    let process = network.claim(2, "k");
     let early = network.member(2);
     let incarnation = Incarnation(early.incarnation.0 + 9);
     let late = Member {
@@ -180,11 +173,7 @@ const fn member(node: u32) -> Member {
 /// Returns a replica of node 2 with the given number of names.
 fn owner(names: usize) -> Replica {
     let Member { node, incarnation } = member(2);
-    let me = Origin {
-        node,
-        incarnation,
-        life: 1,
-    };
+    let me = Origin::of(2, 1, 1);
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut replica = Replica::new(me, "names".into(), Arc::new(config), 10_000);
     assert_eq!(replica.open_scope(&"s".into(), Keys::Unique), Ok(()));

@@ -8,12 +8,12 @@ use proptest::prelude::*;
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::process::ProcessId;
-use crate::registry::data::{Key, Keys, Metadata, MetadataUpdate, Registration, Update, Value};
+use crate::registry::data::{Key, Keys, Metadata, Registration, Update, Value};
+use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::replicated::conflict::{Rank, decide};
 use crate::registry::replicated::inspection::audit;
 use crate::registry::replicated::replica::Replica;
 use crate::registry::replicated::row::Row;
-use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
 
 /// A reader's view: names with holders and metadata, without node-local fields.
 type Seen = BTreeSet<(Key, ProcessId, Metadata, usize)>;
@@ -188,14 +188,6 @@ fn acts() -> impl Strategy<Value = Act> {
 }
 
 impl Network {
-    fn perform_act(&mut self, act: &Act) {
-        match act {
-            Act::Ask(ask) => self.call(ask),
-            Act::Traffic(traffic) => self.move_on(traffic),
-            Act::Trouble(trouble) => self.disturb(trouble),
-        }
-    }
-
     fn call(&mut self, act: &Ask) {
         let nodes = u32::try_from(self.sites.len()).expect("few nodes");
         let node_of = |node: &u32| (node - 1) % nodes + 1;
@@ -228,7 +220,7 @@ impl Network {
             }
             Ask::Update { node, name, value } => {
                 let metadata = Metadata::new().with("v", *value);
-                let update = Update::new(SCOPE, name_of(name), MetadataUpdate::Replace(metadata));
+                let update = Update::replace(SCOPE, name_of(name), metadata);
                 drop(self.act(node_of(node), |replica| replica.update(update)));
             }
             Ask::Exit { node, which } => {
@@ -314,14 +306,8 @@ impl Network {
                     self.introduce(node);
                 }
             }
-            Trouble::Down { at, of } => {
-                let member = self.member(self.node_of(*of));
-                self.tell(self.node_of(*at), MemberUpdate::Down(member));
-            }
-            Trouble::Up { at, of } => {
-                let member = self.member(self.node_of(*of));
-                self.tell(self.node_of(*at), MemberUpdate::Up(member));
-            }
+            Trouble::Down { at, of } => self.report_down(self.node_of(*at), self.node_of(*of)),
+            Trouble::Up { at, of } => self.report_up(self.node_of(*at), self.node_of(*of)),
         }
     }
 
@@ -345,7 +331,11 @@ fn runs(nodes: u32, log: usize, room: usize, loss: u64, batch: usize, acts: &[Ac
     let mut network = Network::with_room(nodes, config, room);
     network.dawdles = batch < 3;
     for act in acts {
-        network.perform_act(act);
+        match act {
+            Act::Ask(ask) => network.call(ask),
+            Act::Traffic(traffic) => network.move_on(traffic),
+            Act::Trouble(trouble) => network.disturb(trouble),
+        }
         network.audit();
     }
     // Heal all faults except some message loss, and restart crashed nodes.

@@ -13,12 +13,9 @@ use crate::registry::data::{
 };
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
-use crate::registry::replicated::wire::{Packet, Seal};
+use crate::registry::replicated::wire::{Body, Packet, Seal};
 use crate::registry::replicated::{MemberUpdate, Origin, ReplicatedConfig};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
-
-/// Maximum number of local rows visible under one name in a unique scope.
-const ONE: usize = 1;
 
 /// A message in flight.
 #[derive(Clone)]
@@ -29,6 +26,7 @@ pub(super) struct Flight {
 }
 
 /// A node, up or not.
+#[derive(Default)]
 pub(super) struct Site {
     pub(super) replica: Option<Replica>,
     incarnation: u32,
@@ -73,6 +71,11 @@ impl Network {
         Self::with_room(nodes, config, 400)
     }
 
+    /// As `new`, with the default configuration.
+    pub(super) fn of(nodes: u32) -> Self {
+        Self::new(nodes, ReplicatedConfig::default())
+    }
+
     /// As `new`, with messages of about `room` bytes.
     pub(super) fn with_room(nodes: u32, config: ReplicatedConfig, room: usize) -> Self {
         let mut network = Self::strangers(0, config);
@@ -105,20 +108,7 @@ impl Network {
 
     /// Starts or restarts a node with a higher incarnation.
     pub(super) fn start(&mut self, node: u32) {
-        let site = self.sites.entry(node).or_insert_with(|| Site {
-            replica: None,
-            incarnation: 0,
-            lives: 0,
-            processes: 0,
-            alive: BTreeSet::new(),
-            arriving: None,
-            seen: BTreeMap::new(),
-            scopes: BTreeMap::new(),
-            changes: Vec::new(),
-            facts: Vec::new(),
-            warnings: Vec::new(),
-        });
-        site.incarnation += 1;
+        self.sites.entry(node).or_default().incarnation += 1;
         self.replace(node);
     }
 
@@ -127,11 +117,7 @@ impl Network {
         let (config, room) = (self.config.clone(), self.room);
         let site = self.site(node);
         site.lives += 1;
-        let me = Origin {
-            node: NodeId(node),
-            incarnation: Incarnation(site.incarnation),
-            life: site.lives,
-        };
+        let me = Origin::of(node, site.incarnation, site.lives);
         site.replica = Some(Replica::new(me, "names".into(), config, room));
         site.alive.clear();
         site.arriving = None;
@@ -176,6 +162,16 @@ impl Network {
         self.advance(node, self.dawdles);
     }
 
+    /// Notifies node `at` that node `of` is down.
+    pub(super) fn report_down(&mut self, at: u32, of: u32) {
+        self.tell(at, MemberUpdate::Down(self.member(of)));
+    }
+
+    /// Notifies node `at` that node `of` is up.
+    pub(super) fn report_up(&mut self, at: u32, of: u32) {
+        self.tell(at, MemberUpdate::Up(self.member(of)));
+    }
+
     /// Applies all or some of a node's received changes.
     fn advance(&mut self, node: u32, dawdles: bool) {
         let now = self.now;
@@ -198,7 +194,7 @@ impl Network {
 
     /// Partitions the nodes, so that each side considers the other dead.
     pub(super) fn split(&mut self, side: &[u32]) {
-        let nodes: Vec<u32> = self.sites.keys().copied().collect();
+        let nodes = self.nodes();
         let (these, those): (Vec<u32>, Vec<u32>) =
             nodes.into_iter().partition(|node| side.contains(node));
         for one in &these {
@@ -213,8 +209,9 @@ impl Network {
     /// Restores all links and sends every node the actual membership.
     pub(super) fn heal(&mut self) {
         self.cut.clear();
-        let nodes: Vec<u32> = self.sites.keys().copied().collect();
-        nodes.into_iter().for_each(|node| self.introduce(node));
+        for node in self.nodes() {
+            self.introduce(node);
+        }
     }
 
     /// Calls `act` on a node, if it is up, and processes the immediate effects.
@@ -226,6 +223,19 @@ impl Network {
             self.perform(node, effect);
         }
         Some(answer)
+    }
+
+    /// As [`act`](Self::act), for a node that must be up.
+    pub(super) fn on<T>(&mut self, node: u32, act: impl FnOnce(&mut Replica) -> T) -> T {
+        self.act(node, act).expect("the node is up")
+    }
+
+    pub(super) fn replica(&self, node: u32) -> &Replica {
+        self.sites[&node].replica.as_ref().expect("the node is up")
+    }
+
+    fn nodes(&self) -> Vec<u32> {
+        self.sites.keys().copied().collect()
     }
 
     fn perform(&mut self, node: u32, effect: Effect) {
@@ -262,7 +272,7 @@ impl Network {
         }
     }
 
-    fn send(&mut self, from: u32, to: &[NodeId], body: super::super::wire::Body) {
+    fn send(&mut self, from: u32, to: &[NodeId], body: Body) {
         let Some(replica) = &self.sites[&from].replica else {
             return;
         };
@@ -313,8 +323,9 @@ impl Network {
                 let place = self.rng.below(self.flights.len() as u64);
                 self.deliver(usize::try_from(place).expect("few messages"));
             }
-            let nodes: Vec<u32> = self.sites.keys().copied().collect();
-            nodes.into_iter().for_each(|node| self.advance(node, false));
+            for node in self.nodes() {
+                self.advance(node, false);
+            }
             if self.flights.is_empty() {
                 return;
             }
@@ -339,7 +350,7 @@ impl Network {
     /// Runs one interval: every node flushes and compares summaries, and all messages are
     /// delivered.
     pub(super) fn round(&mut self) {
-        let nodes: Vec<u32> = self.sites.keys().copied().collect();
+        let nodes = self.nodes();
         for node in &nodes {
             self.flush(*node);
         }
@@ -349,6 +360,25 @@ impl Network {
             self.tick(*node);
         }
         self.deliver_all();
+    }
+
+    pub(super) fn rounds(&mut self, count: usize) {
+        (0..count).for_each(|_| self.round());
+    }
+
+    pub(super) fn pass(&mut self, time: Duration) {
+        self.now = self.now + time;
+    }
+
+    /// Flushes a node's pending changes and delivers all messages.
+    pub(super) fn push(&mut self, node: u32) {
+        self.flush(node);
+        self.deliver_all();
+    }
+
+    pub(super) fn heal_and_settle(&mut self) {
+        self.heal();
+        self.settle();
     }
 
     /// Runs rounds until all nodes converge, and returns the number of rounds.
@@ -407,10 +437,9 @@ impl Network {
         wanted: Registration,
     ) -> Result<Registered, RegistryError> {
         let alive = self.site(node).alive.clone();
-        let answer = self.act(node, |replica| {
+        self.on(node, |replica| {
             replica.register(wanted, &|process| alive.contains(&process))
-        });
-        answer.expect("the node is up")
+        })
     }
 
     pub(super) fn unregister(
@@ -420,8 +449,28 @@ impl Network {
         name: &str,
     ) -> Result<Entry, RegistryError> {
         let removal = Removal::new(scope, name);
-        let answer = self.act(node, |replica| replica.unregister(&removal));
-        answer.expect("the node is up")
+        self.on(node, |replica| replica.unregister(&removal))
+    }
+
+    /// Registers a new process under a name that must be free in the node's view.
+    #[track_caller]
+    pub(super) fn claim(&mut self, node: u32, name: &str) -> ProcessId {
+        self.register(node, SCOPE, name).expect("the name is free")
+    }
+
+    /// Claims the names `k0`, `k1` and so on.
+    pub(super) fn claim_many(&mut self, node: u32, count: usize) {
+        for number in 0..count {
+            self.claim(node, &format!("k{number}"));
+        }
+    }
+
+    /// Asserts that every node sees this holder of a unique name.
+    #[track_caller]
+    pub(super) fn assert_holder(&self, name: &str, holder: Option<ProcessId>) {
+        for node in self.sites.keys() {
+            assert_eq!(self.holder(*node, name), holder, "on n{node}");
+        }
     }
 
     /// Returns the holder of a unique name, as seen by `node`.
@@ -467,7 +516,7 @@ impl Site {
                 assert!(known.is_none(), "what is registered is new");
                 let same = self.seen.keys().filter(|(key, ..)| *key == entry.key);
                 let holders = same.count();
-                assert!(*keys == Keys::Duplicate || holders == ONE, "{}", entry.key);
+                assert!(*keys == Keys::Duplicate || holders == 1, "{}", entry.key);
             }
             Change::Updated { entry, before } => {
                 let known = self

@@ -1,25 +1,21 @@
 //! Tests of partitions, false failure detections, restarts and stale updates.
 
+use std::time::Duration;
+
 use super::network::{GROUPS, Network, SCOPE};
 use crate::event::RegistryEvent;
-use crate::registry::data::{
-    Cause, Change, Keys, Metadata, MetadataUpdate, RegistryError, Update, Value,
-};
+use crate::registry::data::{Cause, Change, Keys, Metadata, RegistryError, Update, Value};
+use crate::registry::replicated::MemberUpdate;
 use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
-use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
-
-fn network(nodes: u32) -> Network {
-    Network::new(nodes, ReplicatedConfig::default())
-}
+use crate::runtime::NodeId;
 
 #[test]
 fn others_see_a_name_with_one_change_each() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     (1..=3).for_each(|node| drop(network.changes(node)));
-    let process = network.register(1, SCOPE, "k").expect("free");
-    network.flush(1);
-    network.deliver_all();
+    let process = network.claim(1, "k");
+    network.push(1);
     for node in 2..=3 {
         assert_eq!(network.holder(node, "k"), Some(process));
         assert_eq!(network.changes(node).len(), 1);
@@ -30,32 +26,28 @@ fn others_see_a_name_with_one_change_each() {
 
 #[test]
 fn a_node_that_joins_late_receives_everything() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     for number in 0..100 {
-        network
-            .register(1 + number % 2, SCOPE, &format!("k{number}"))
-            .expect("free");
+        network.claim(1 + number % 2, &format!("k{number}"));
         network.register(1, GROUPS, "g").expect("a group");
     }
     network.settle();
     network.start(3);
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     assert_eq!(network.site(3).seen.len(), 200);
 }
 
 #[test]
 fn changes_of_one_owner_are_seen_in_its_order() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     network.changes(2);
-    let process = network.register(1, SCOPE, "k").expect("free");
+    let process = network.claim(1, "k");
     let metadata = Metadata::new().with("v", 1);
-    let update = Update::new(SCOPE, "k", MetadataUpdate::Replace(metadata));
+    let update = Update::replace(SCOPE, "k", metadata);
     let updated = network.act(1, |replica| replica.update(update));
     assert!(updated.is_some_and(|it| it.is_ok()));
     network.unregister(1, SCOPE, "k").expect("its own");
-    network.flush(1);
-    network.deliver_all();
+    network.push(1);
     let changes = network.changes(2);
     let [
         Change::Registered(first),
@@ -71,17 +63,14 @@ fn changes_of_one_owner_are_seen_in_its_order() {
 
 #[test]
 fn the_dead_are_cleaned_away_together() {
-    let mut network = network(4);
+    let mut network = Network::of(4);
     for node in 1..=4 {
-        network
-            .register(node, SCOPE, &format!("k{node}"))
-            .expect("free");
+        network.claim(node, &format!("k{node}"));
     }
     network.settle();
     for node in 2..=4 {
         network.crash(node);
-        let member = network.member(node);
-        network.tell(1, MemberUpdate::Down(member));
+        network.report_down(1, node);
     }
     assert_eq!(network.site(1).seen.len(), 1);
     let dropped = |fact: &&RegistryEvent| matches!(fact, RegistryEvent::PeerDropped { .. });
@@ -90,52 +79,44 @@ fn the_dead_are_cleaned_away_together() {
 
 #[test]
 fn a_node_that_was_taken_for_dead_gets_its_names_back() {
-    let mut network = network(3);
-    let process = network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(3);
+    let process = network.claim(1, "k");
     network.settle();
-    let member = network.member(1);
-    network.tell(2, MemberUpdate::Down(member));
+    network.report_down(2, 1);
     assert_eq!(network.holder(2, "k"), None);
-    network.tell(2, MemberUpdate::Up(member));
+    network.report_up(2, 1);
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(process));
 }
 
 #[test]
 fn a_name_that_found_a_new_holder_meanwhile_goes_to_one_of_the_two() {
-    let mut network = network(3);
-    let first = network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(3);
+    let first = network.claim(1, "k");
     network.settle();
-    let member = network.member(1);
-    network.tell(2, MemberUpdate::Down(member));
-    let second = network
-        .register(2, SCOPE, "k")
-        .expect("free as far as it knows");
-    network.flush(2);
-    network.deliver_all();
-    network.tell(2, MemberUpdate::Up(member));
+    network.report_down(2, 1);
+    let second = network.claim(2, "k");
+    network.push(2);
+    network.report_up(2, 1);
     network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), Some(first));
-    }
+    network.assert_holder("k", Some(first));
     assert!(!network.site(2).alive.contains(&second));
 }
 
 #[test]
 fn what_was_queued_before_a_node_went_cannot_bring_its_names_back() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "k");
     network.flush(1);
     let late = network.flights.clone();
     network.deliver_all();
     network.unregister(1, SCOPE, "k").expect("its own");
     network.settle();
-    let member = network.member(1);
-    network.tell(2, MemberUpdate::Down(member));
+    network.report_down(2, 1);
     network.flights.extend(late.clone());
     network.deliver_all();
     assert!(network.site(2).seen.is_empty(), "it is no member");
-    network.tell(2, MemberUpdate::Up(member));
+    network.report_up(2, 1);
     network.flights.clear();
     network.flights.extend(late);
     network.deliver_all();
@@ -145,20 +126,17 @@ fn what_was_queued_before_a_node_went_cannot_bring_its_names_back() {
 
 #[test]
 fn a_snapshot_that_is_older_than_what_was_known_is_not_taken() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "k");
     // Keep a current snapshot in flight, not an earlier one.
-    network.now = network.now + std::time::Duration::from_secs(5);
+    network.pass(Duration::from_secs(5));
     let now = network.now;
-    let (one, life) = (
-        network.member(1),
-        network.sites[&1].replica.as_ref().map(|it| it.me.life),
-    );
+    let one = network.member(1);
     network.act(1, |replica| {
-        replica.answer_pull(crate::runtime::NodeId(2), one, None, now);
+        replica.answer_pull(NodeId(2), one, None, now);
     });
     let late = network.flights.clone();
-    assert!(life.is_some() && !late.is_empty());
+    assert!(!late.is_empty());
     network.unregister(1, SCOPE, "k").expect("its own");
     network.settle();
     network.tell(2, MemberUpdate::Down(one));
@@ -174,15 +152,15 @@ fn a_snapshot_that_is_older_than_what_was_known_is_not_taken() {
 
 #[test]
 fn a_restart_replaces_what_the_node_held_before_and_old_messages_count_no_more() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "old").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "old");
     network.flush(1);
     let late = network.flights.clone();
     network.settle();
     network.crash(1);
     network.start(1);
     network.heal();
-    let process = network.register(1, SCOPE, "new").expect("free");
+    let process = network.claim(1, "new");
     network.settle();
     assert_eq!(network.holder(2, "old"), None);
     network.flights.extend(late);
@@ -194,25 +172,22 @@ fn a_restart_replaces_what_the_node_held_before_and_old_messages_count_no_more()
 
 #[test]
 fn flapping_a_hundred_times_empties_nothing() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     for node in 1..=3 {
         for number in 0..5 {
-            network
-                .register(node, SCOPE, &format!("k{node}.{number}"))
-                .expect("free");
+            network.claim(node, &format!("k{node}.{number}"));
         }
     }
     network.settle();
     for time in 0..100 {
         let (at, of) = (1 + time % 3, 1 + (time + 1) % 3);
-        let member = network.member(of);
-        network.tell(at, MemberUpdate::Down(member));
+        network.report_down(at, of);
         for _ in 0..time % 4 {
             if !network.flights.is_empty() {
                 network.deliver(0);
             }
         }
-        network.tell(at, MemberUpdate::Up(member));
+        network.report_up(at, of);
         network.flush(of);
     }
     network.settle();
@@ -223,70 +198,57 @@ fn flapping_a_hundred_times_empties_nothing() {
 
 #[test]
 fn a_node_that_is_told_of_itself_does_not_take_itself_for_a_peer() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     let own = network.member(1);
     network.tell(1, MemberUpdate::Up(own));
     network.tell(1, MemberUpdate::Down(own));
-    network.register(1, SCOPE, "k").expect("free");
+    network.claim(1, "k");
     network.settle();
-    let replica = network.sites[&1].replica.as_ref().expect("it is up");
+    let replica = network.replica(1);
     assert!(!replica.peers.contains_key(&own.node));
 }
 
 #[test]
 fn what_was_removed_while_two_nodes_were_apart_stays_removed() {
     // Both 2 and 3 see 1 all the time, but not each other.
-    let mut network = network(3);
-    network.register(2, SCOPE, "k").expect("free");
+    let mut network = Network::of(3);
+    network.claim(2, "k");
     network.settle();
     network.link(2, 3, false);
-    let (two, three) = (network.member(2), network.member(3));
-    network.tell(2, MemberUpdate::Down(three));
-    network.tell(3, MemberUpdate::Down(two));
+    network.report_down(2, 3);
+    network.report_down(3, 2);
     network.unregister(2, SCOPE, "k").expect("its own");
-    for _ in 0..5 {
-        network.round();
-    }
-    network.heal();
-    network.settle();
-    for node in 1..=3 {
-        assert_eq!(network.holder(node, "k"), None);
-    }
+    network.rounds(5);
+    network.heal_and_settle();
+    network.assert_holder("k", None);
 }
 
 #[test]
 fn a_name_is_held_once_even_where_views_of_the_members_overlap() {
     // A ring of four in which each node reaches its neighbours only, and knows so.
-    let mut network = network(4);
+    let mut network = Network::of(4);
     for (one, other) in [(1, 3), (2, 4)] {
         network.link(one, other, false);
-        let (first, second) = (network.member(one), network.member(other));
-        network.tell(one, MemberUpdate::Down(second));
-        network.tell(other, MemberUpdate::Down(first));
+        network.report_down(one, other);
+        network.report_down(other, one);
     }
-    network.register(1, SCOPE, "k").expect("free");
-    network
-        .register(3, SCOPE, "k")
-        .expect("free as far as it knows");
-    for _ in 0..8 {
-        network.round();
-    }
-    network.heal();
-    network.settle();
+    network.claim(1, "k");
+    network.claim(3, "k");
+    network.rounds(8);
+    network.heal_and_settle();
     let holders: Vec<_> = (1..=4).map(|node| network.holder(node, "k")).collect();
     assert!(holders[0].is_some() && holders.iter().all(|it| *it == holders[0]));
 }
 
 #[test]
 fn a_scope_that_a_node_leaves_loses_its_rows_there_and_others_keep_theirs() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "k");
     network.register(1, GROUPS, "g").expect("a group");
     network.settle();
     let closed = network.act(1, |replica| replica.close_scope(&SCOPE.into()));
     assert_eq!(closed, Some(Ok(1)));
-    network.flush(1);
-    network.deliver_all();
+    network.push(1);
     assert_eq!(network.site(2).seen.len(), 1);
     assert!(
         network.site(2).scopes.contains_key(SCOPE),
@@ -296,8 +258,8 @@ fn a_scope_that_a_node_leaves_loses_its_rows_there_and_others_keep_theirs() {
 
 #[test]
 fn leaving_a_scope_and_joining_again_is_seen_in_that_order() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "k");
     network.settle();
     network.changes(2);
     let keys = Keys::Unique;
@@ -305,7 +267,7 @@ fn leaving_a_scope_and_joining_again_is_seen_in_that_order() {
     assert!(closed.is_some_and(|it| it.is_ok()));
     let opened = network.act(1, |replica| replica.open_scope(&SCOPE.into(), keys));
     assert_eq!(opened, Some(Ok(())));
-    let again = network.register(1, SCOPE, "k").expect("free again");
+    let again = network.claim(1, "k");
     network.settle();
     let changes = network.changes(2);
     let [
@@ -320,7 +282,7 @@ fn leaving_a_scope_and_joining_again_is_seen_in_that_order() {
 
 #[test]
 fn a_scope_is_known_wherever_a_member_has_it_open() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     let keys = Keys::Unique;
     let opened = network.act(1, |replica| replica.open_scope(&"x".into(), keys));
     assert_eq!(opened, Some(Ok(())));
@@ -328,20 +290,14 @@ fn a_scope_is_known_wherever_a_member_has_it_open() {
     let process = network.register(2, "x", "k").expect("known from the other");
     network.settle();
     // It is now open on both nodes, so losing the first changes nothing.
-    let member = network.member(1);
-    network.tell(2, MemberUpdate::Down(member));
-    assert!(
-        network
-            .site(2)
-            .seen
-            .values()
-            .any(|it| it.process == process)
-    );
+    network.report_down(2, 1);
+    let mut entries = network.site(2).seen.values();
+    assert!(entries.any(|it| it.process == process));
 }
 
 #[test]
 fn values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     let put = |network: &mut Network, node, value| {
         let put = network.act(node, |replica| replica.write_meta("f".into(), value));
         put.expect("it is up").expect("there is room")
@@ -354,7 +310,7 @@ fn values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
     );
     network.settle();
     let seen = |network: &Network, node: u32| {
-        let replica = network.sites[&node].replica.as_ref().expect("it is up");
+        let replica = network.replica(node);
         replica.meta.get("f").cloned()
     };
     assert_eq!(seen(&network, 3), Some(Value::Int(2)));
@@ -368,48 +324,41 @@ fn values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
 
 #[test]
 fn a_value_that_was_deleted_while_a_node_was_away_does_not_come_back_with_it() {
-    let mut network = network(3);
+    let mut network = Network::of(3);
     let value = Some(Value::Int(1));
     drop(network.act(1, |replica| replica.write_meta("f".into(), value)));
     network.settle();
     network.split(&[3]);
     drop(network.act(1, |replica| replica.write_meta("f".into(), None)));
-    for _ in 0..1_000 {
-        network.round();
-    }
-    network.heal();
-    network.settle();
-    let replica = network.sites[&3].replica.as_ref().expect("it is up");
+    network.rounds(1_000);
+    network.heal_and_settle();
+    let replica = network.replica(3);
     assert_eq!(replica.meta.get("f"), None);
 }
 
 #[test]
 fn a_value_outlives_the_node_that_wrote_it() {
-    let mut network = network(2);
+    let mut network = Network::of(2);
     let value = Some(Value::Int(1));
     drop(network.act(1, |replica| replica.write_meta("f".into(), value)));
     network.settle();
     network.crash(1);
-    let member = network.member(1);
-    network.tell(2, MemberUpdate::Down(member));
+    network.report_down(2, 1);
     network.start(3);
-    network.heal();
-    network.settle();
-    let replica = network.sites[&3].replica.as_ref().expect("it is up");
+    network.heal_and_settle();
+    let replica = network.replica(3);
     assert_eq!(replica.meta.get("f"), Some(&Value::Int(1)));
 }
 
 #[test]
 fn what_moves_to_another_replica_of_its_node_keeps_the_age_of_its_claim() {
-    let mut network = network(2);
-    let holder = network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    let holder = network.claim(1, "k");
     network.settle();
     let transfer = network.act(1, |replica| export(replica));
     network.act(1, Replica::end);
     network.deliver_all();
-    network
-        .register(2, SCOPE, "k")
-        .expect("free for as long as nobody shares it");
+    network.claim(2, "k");
     network.replace(1);
     network.site(1).alive.insert(holder);
     let imported = network.act(1, |replica| import(replica, transfer.expect("it is up")));
@@ -422,13 +371,12 @@ fn what_moves_to_another_replica_of_its_node_keeps_the_age_of_its_claim() {
 
 #[test]
 fn whoever_hands_over_holds_nothing_and_takes_nothing() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "k");
     network.settle();
     assert_eq!(network.act(1, Replica::hand_over), Some(Ok(1)));
-    network.flush(1);
-    network.deliver_all();
-    network.register(2, SCOPE, "k").expect("free at once");
+    network.push(1);
+    network.claim(2, "k");
     let refused = network.register(1, SCOPE, "other");
     assert!(matches!(refused, Err(RegistryError::Unavailable { .. })));
     network.settle();
@@ -436,8 +384,8 @@ fn whoever_hands_over_holds_nothing_and_takes_nothing() {
 
 #[test]
 fn who_comes_up_after_a_replica_has_ended_is_told_too() {
-    let mut network = network(2);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "k");
     network.settle();
     let other = network.member(2);
     network.tell(1, MemberUpdate::Down(other));
@@ -451,8 +399,8 @@ fn who_comes_up_after_a_replica_has_ended_is_told_too() {
 
 #[test]
 fn a_life_that_ended_is_forgotten_even_by_those_who_missed_its_end() {
-    let mut network = network(3);
-    network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(3);
+    network.claim(1, "k");
     network.settle();
     network.link(1, 3, false);
     network.act(1, Replica::end);
@@ -460,8 +408,6 @@ fn a_life_that_ended_is_forgotten_even_by_those_who_missed_its_end() {
     assert!(network.holder(2, "k").is_none() && network.holder(3, "k").is_some());
     // The owner is gone; the other nodes propagate its removal.
     network.crash(1);
-    for _ in 0..12 {
-        network.round();
-    }
+    network.rounds(12);
     assert_eq!(network.holder(3, "k"), None);
 }

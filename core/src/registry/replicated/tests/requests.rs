@@ -2,20 +2,17 @@
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::registry::data::{
-    Cause, Change, Handle, Key, Keys, Metadata, MetadataUpdate, Query, Registration, RegistryError,
-    Removal, Update, Value,
+    Cause, Change, Handle, Key, Keys, Metadata, Query, Registration, RegistryError, Removal,
+    Update, Value,
 };
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::replicated::inspection::{export, import};
-
-fn pair() -> Network {
-    Network::new(2, ReplicatedConfig::default())
-}
+use crate::registry::replicated::replica::Replica;
 
 #[test]
 fn a_name_that_another_node_holds_is_refused_and_not_ours_to_change() {
-    let mut network = pair();
-    let holder = network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    let holder = network.claim(1, "k");
     network.settle();
     let key = Key::new(SCOPE, "k");
     let taken = network.register(2, SCOPE, "k");
@@ -26,11 +23,7 @@ fn a_name_that_another_node_holds_is_refused_and_not_ours_to_change() {
     assert_eq!(taken, Err(error));
     let not_local = RegistryError::NotLocal { process: holder };
     assert_eq!(network.unregister(2, SCOPE, "k"), Err(not_local.clone()));
-    let update = Update::new(
-        SCOPE,
-        "k",
-        MetadataUpdate::Replace(Metadata::new().with("a", 1)),
-    );
+    let update = Update::replace(SCOPE, "k", Metadata::new().with("a", 1));
     let updated = network.act(2, |replica| replica.update(update));
     assert_eq!(updated, Some(Err(not_local.clone())));
     let stranger = network.ask(2, Registration::new(SCOPE, "other", holder));
@@ -39,8 +32,8 @@ fn a_name_that_another_node_holds_is_refused_and_not_ours_to_change() {
 
 #[test]
 fn registering_again_replaces_metadata_and_handle_in_place() {
-    let mut network = pair();
-    let process = network.register(1, SCOPE, "k").expect("free");
+    let mut network = Network::of(2);
+    let process = network.claim(1, "k");
     network.changes(1);
     let wanted = Registration::new(SCOPE, "k", process).handle(Handle::new(7_u32));
     let same = network.ask(1, wanted.clone()).expect("its own name");
@@ -64,7 +57,7 @@ fn registering_again_replaces_metadata_and_handle_in_place() {
 
 #[test]
 fn what_local_callers_get_is_let_go_of_with_the_registration() {
-    let mut network = pair();
+    let mut network = Network::of(2);
     let value = std::sync::Arc::new(());
     let process = network.process(1);
     let handle = Handle::new(value.clone());
@@ -80,16 +73,14 @@ fn what_local_callers_get_is_let_go_of_with_the_registration() {
 
 #[test]
 fn a_batch_happens_as_a_whole_or_not_at_all() {
-    let mut network = pair();
-    network.register(2, SCOPE, "b").expect("free");
+    let mut network = Network::of(2);
+    network.claim(2, "b");
     network.settle();
     let process = network.process(1);
     let wanted = |name| Registration::new(SCOPE, name, process);
     let all = |network: &mut Network, names: &[&'static str]| {
         let batch = names.iter().map(|name| wanted(*name)).collect();
-        network
-            .act(1, |replica| replica.register_all(batch, &|_| true))
-            .expect("it is up")
+        network.on(1, |replica| replica.register_all(batch, &|_| true))
     };
     network.changes(1);
     let refused = all(&mut network, &["a", "b", "c"]);
@@ -107,7 +98,7 @@ fn a_batch_happens_as_a_whole_or_not_at_all() {
 
 #[test]
 fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
-    let mut network = pair();
+    let mut network = Network::of(2);
     let process = network.process(1);
     let wanted = Registration::new(GROUPS, "g", process);
     let first = network.ask(1, wanted.clone()).expect("a group");
@@ -116,9 +107,7 @@ fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
     assert_eq!(network.site(2).seen.len(), 2);
     let leave = |network: &mut Network| {
         let removal = Removal::new(GROUPS, "g").of(process);
-        network
-            .act(1, |replica| replica.unregister(&removal))
-            .expect("it is up")
+        network.on(1, |replica| replica.unregister(&removal))
     };
     assert_eq!(leave(&mut network), Ok(first.entry));
     assert_eq!(leave(&mut network), Ok(second.entry));
@@ -127,7 +116,7 @@ fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
     assert_eq!(leave(&mut network), Err(error));
     network.settle();
     assert!(network.site(2).seen.is_empty());
-    let replica = network.sites[&2].replica.as_ref().expect("it is up");
+    let replica = network.replica(2);
     assert!(
         replica.view.scopes()[GROUPS].names.is_empty(),
         "no empty shell"
@@ -136,14 +125,14 @@ fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
 
 #[test]
 fn taking_away_what_matches_takes_own_registrations_only() {
-    let mut network = pair();
+    let mut network = Network::of(2);
     let process = network.process(1);
     for (name, tier) in [("a", 1), ("b", 2), ("c", 2)] {
         let metadata = Metadata::new().with("tier", tier);
         let wanted = Registration::new(SCOPE, name, process).metadata(metadata);
         network.ask(1, wanted).expect("free");
     }
-    network.register(2, SCOPE, "d").expect("free");
+    network.claim(2, "d");
     network.settle();
     let query = Query::all().is("tier", 2);
     let gone = network.act(1, |replica| {
@@ -157,55 +146,14 @@ fn taking_away_what_matches_takes_own_registrations_only() {
 }
 
 #[test]
-fn a_dying_process_is_refused() {
-    let mut network = pair();
-    let process = network.process(1);
-    network.site(1).alive.clear();
-    let refused = network.ask(1, Registration::new(SCOPE, "k", process));
-    assert_eq!(refused, Err(RegistryError::NoProcess { process }));
-}
-
-#[test]
-fn only_the_owner_may_change_what_is_its_own() {
-    let config = ReplicatedConfig::default().owner_only(true);
-    let mut network = Network::new(1, config);
-    let process = network.register(1, SCOPE, "k").expect("free");
-    let removal = Removal::new(SCOPE, "k");
-    let refused = network.act(1, |replica| replica.unregister(&removal));
-    assert!(matches!(refused, Some(Err(RegistryError::NotOwner { .. }))));
-    let removal = removal.of(process);
-    let done = network.act(1, |replica| replica.unregister(&removal));
-    assert!(matches!(done, Some(Ok(_))));
-}
-
-#[test]
-fn an_update_that_panics_changes_nothing() {
-    let mut network = pair();
-    network.register(1, SCOPE, "k").expect("free");
-    network.changes(1);
-    let revision = MetadataUpdate::With(Box::new(|_| panic!("oh")));
-    let update = Update::new(SCOPE, "k", revision);
-    let answer = network.act(1, |replica| replica.update(update));
-    let text = "oh".into();
-    let key = Key::new(SCOPE, "k");
-    let error = RegistryError::UpdatePanicked { key, text };
-    assert_eq!(answer, Some(Err(error)));
-    assert!(network.changes(1).is_empty());
-}
-
-#[test]
 fn a_scope_that_is_closed_here_stays_closed_while_others_go_on() {
-    let mut network = pair();
-    network.register(1, SCOPE, "a").expect("free");
-    network.register(2, SCOPE, "b").expect("free");
+    let mut network = Network::of(2);
+    network.claim(1, "a");
+    network.claim(2, "b");
     network.register(1, GROUPS, "g").expect("a group");
     network.settle();
     network.changes(1);
-    let close = |network: &mut Network| {
-        network
-            .act(1, |replica| replica.close_scope(&SCOPE.into()))
-            .expect("it is up")
-    };
+    let close = |network: &mut Network| network.on(1, |replica| replica.close_scope(&SCOPE.into()));
     assert_eq!(close(&mut network), Ok(2));
     let causes = network.changes(1).into_iter().map(|change| {
         let Change::Unregistered { cause, .. } = change else {
@@ -215,10 +163,8 @@ fn a_scope_that_is_closed_here_stays_closed_while_others_go_on() {
     });
     let causes: Vec<_> = causes.collect();
     assert_eq!(causes, [Cause::ScopeClosed, Cause::ScopeClosed]);
-    network.register(2, SCOPE, "c").expect("open there");
-    for _ in 0..3 {
-        network.round();
-    }
+    network.claim(2, "c");
+    network.rounds(3);
     let scope = SCOPE.into();
     assert_eq!(
         network.register(1, SCOPE, "d"),
@@ -247,7 +193,7 @@ fn the_limits_are_named() {
         ..ReplicatedConfig::default()
     };
     let mut network = Network::new(1, config);
-    network.register(1, SCOPE, "a").expect("room for one");
+    network.claim(1, "a");
     let full = |limit| move |error: &RegistryError| matches!(error, RegistryError::LimitReached { limit: most, .. } if *most == limit);
     assert!(
         network
@@ -259,9 +205,7 @@ fn the_limits_are_named() {
     let mut put = |field: &str| {
         let field = field.into();
         let value = Some(Value::Null);
-        network
-            .act(1, |replica| replica.write_meta(field, value))
-            .expect("it is up")
+        network.on(1, |replica| replica.write_meta(field, value))
     };
     assert_eq!(put("f"), Ok(None));
     assert_eq!(put("f"), Ok(Some(Value::Null)));
@@ -270,21 +214,20 @@ fn the_limits_are_named() {
 
 #[test]
 fn what_is_exported_is_imported_by_the_next_life_under_the_eyes_of_the_others() {
-    let mut network = pair();
-    let process = network.register(1, SCOPE, "k").expect("free");
-    network.register(2, SCOPE, "far").expect("free");
+    let mut network = Network::of(2);
+    let process = network.claim(1, "k");
+    network.claim(2, "far");
     network.settle();
-    let replica = network.sites[&1].replica.as_ref().expect("it is up");
+    let replica = network.replica(1);
     let transfer = export(replica);
     assert_eq!((transfer.entries.len(), transfer.remote_entries), (1, 1));
-    network.act(1, super::super::replica::Replica::end);
+    network.act(1, Replica::end);
     network.deliver_all();
     assert_eq!(network.holder(2, "k"), None, "that life has ended");
     network.replace(1);
     network.site(1).alive.insert(process);
     let imported = network.act(1, |replica| import(replica, transfer));
     assert_eq!(imported, Some(Ok(())));
-    network.heal();
-    network.settle();
+    network.heal_and_settle();
     assert_eq!(network.holder(2, "k"), Some(process));
 }
