@@ -10,11 +10,11 @@ use foca::{Header, Message as Kind, State};
 
 use super::config::MembershipConfig;
 use super::error::{MembershipError, ProtocolError};
-use super::hub::{Hub, Wishes};
+use super::hub::{Hub, Requests};
 use super::outbox::{Outbox, Sent};
 use super::protocol::{Effects, GracefulLeave, Protocol, notice};
 use super::report_once::Problem;
-use super::wire::{Identity, Packet, Refusal};
+use super::wire::{Identity, OpenError, Packet};
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::label::Label;
@@ -29,10 +29,10 @@ const BATCH: usize = 256;
 /// Number of messages sent without receiving any before a warning is reported.
 const UNANSWERED: u32 = 32;
 
-type Timer = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The node's membership state.
-enum Part {
+enum Role {
     /// The node is a member.
     Member(Box<Protocol>),
     /// The node is leaving. Contains the reason with which the driver then exits, if any.
@@ -42,9 +42,9 @@ enum Part {
 }
 
 /// The next input for the driver.
-enum Next {
+enum Input {
     Signal(Signal),
-    Wishes(Wishes),
+    Requests(Requests),
     Message(Message),
     Closed,
     Due,
@@ -54,9 +54,9 @@ struct Driver {
     context: Context,
     hub: Arc<Hub>,
     inbox: Inbox,
-    part: Part,
+    role: Role,
     outbox: Outbox,
-    timer: Option<(Timestamp, Timer)>,
+    timer: Option<(Timestamp, Sleep)>,
     /// Number of messages sent so far, or `None` once one has been received.
     unanswered: Option<u32>,
     stopped: bool,
@@ -82,7 +82,7 @@ async fn run(context: Context, hub: Arc<Hub>) -> Result<ExitReason, ExitReason> 
     let (port, capacity) = (hub.config.port, hub.config.inbox_capacity);
     let inbox = context.track_failure(context.runtime().bind(port, capacity))?;
     let mut driver = Driver::new(context, hub, inbox);
-    driver.begin()?;
+    driver.start()?;
     driver.context.ready();
     driver.run().await
 }
@@ -92,8 +92,8 @@ impl Driver {
         let own = hub.own();
         let now = context.runtime().now();
         Self {
-            // A placeholder until `begin` runs.
-            part: Part::Departed(Identity::new(own.node, own.incarnation, 0).departing()),
+            // A placeholder until `start` runs.
+            role: Role::Departed(Identity::new(own.node, own.incarnation, 0).departing()),
             outbox: Outbox::new(hub.config.sends_per_second_max, now),
             context,
             hub,
@@ -104,39 +104,39 @@ impl Driver {
         }
     }
 
-    fn begin(&mut self) -> Result<(), ExitReason> {
-        match self.hub.begin(&self.context) {
-            Ok((identity, table)) => self.take_part(identity, table),
+    fn start(&mut self) -> Result<(), ExitReason> {
+        match self.hub.driver_started(&self.context) {
+            Ok((identity, table)) => self.start_protocol(identity, table),
             Err(departed) => {
-                self.part = Part::Departed(departed.departing());
+                self.role = Role::Departed(departed.departing());
                 Ok(())
             }
         }
     }
 
     /// Starts the protocol under `identity`.
-    fn take_part(
+    fn start_protocol(
         &mut self,
         identity: Identity,
         table: Vec<foca::Member<Identity>>,
     ) -> Result<(), ExitReason> {
         let runtime = self.context.runtime();
-        let chance = runtime.stream(&format!("membership {}", identity.generation));
+        let entropy = runtime.stream(&format!("membership {}", identity.generation));
         let len_max = runtime.payload_len_max();
-        let protocol = Protocol::new(identity, &self.hub.config, len_max, chance);
-        self.part = Part::Member(Box::new(protocol));
-        self.step(|protocol, now, effects| protocol.begin(table, now, effects))
+        let protocol = Protocol::new(identity, &self.hub.config, len_max, entropy);
+        self.role = Role::Member(Box::new(protocol));
+        self.step(|protocol, now, effects| protocol.start(table, now, effects))
     }
 
     async fn run(&mut self) -> Result<ExitReason, ExitReason> {
         loop {
             for _ in 0..BATCH {
-                if let Some(end) = self.take_turn().await? {
+                if let Some(end) = self.handle_next().await? {
                     return Ok(end);
                 }
             }
             // The loop may run many iterations without suspending, so yield explicitly.
-            self.wake()?;
+            self.handle_timeout()?;
             let mut yielded = false;
             poll_fn(|task| {
                 if std::mem::replace(&mut yielded, true) {
@@ -150,41 +150,41 @@ impl Driver {
     }
 
     /// Handles one input. Returns the exit reason if the driver must stop.
-    async fn take_turn(&mut self) -> Result<Option<ExitReason>, ExitReason> {
+    async fn handle_next(&mut self) -> Result<Option<ExitReason>, ExitReason> {
         match poll_fn(|task| self.poll_next(task)).await {
-            Next::Signal(Signal::Exit { reason, .. }) => return self.stop(reason),
+            Input::Signal(Signal::Exit { reason, .. }) => return self.stop(reason),
             // The driver has no links, monitors or children.
-            Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
-            Next::Wishes(wishes) => self.grant(&wishes)?,
-            Next::Message(message) => self.receive(&message)?,
-            Next::Closed => {
+            Input::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
+            Input::Requests(requests) => self.handle_requests(&requests)?,
+            Input::Message(message) => self.receive(&message)?,
+            Input::Closed => {
                 let error = MembershipError::Closed;
                 return Err(self.context.node().failure(error).escalate());
             }
-            Next::Due => self.wake()?,
+            Input::Due => self.handle_timeout()?,
         }
         Ok(self.finish_leave())
     }
 
     /// Polls the inputs in priority order: signals, user requests, messages, timers.
-    fn poll_next(&mut self, task: &mut task::Context<'_>) -> Poll<Next> {
+    fn poll_next(&mut self, task: &mut task::Context<'_>) -> Poll<Input> {
         if let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
-            return Poll::Ready(Next::Signal(signal));
+            return Poll::Ready(Input::Signal(signal));
         }
-        if let Poll::Ready(wishes) = self.hub.poll_wishes(task.waker()) {
-            return Poll::Ready(Next::Wishes(wishes));
+        if let Poll::Ready(requests) = self.hub.poll_requests(task.waker()) {
+            return Poll::Ready(Input::Requests(requests));
         }
         if let Poll::Ready(message) = pin!(self.inbox.receive()).poll(task) {
-            return Poll::Ready(message.map_or(Next::Closed, Next::Message));
+            return Poll::Ready(message.map_or(Input::Closed, Input::Message));
         }
-        self.poll_due(task).map(|()| Next::Due)
+        self.poll_due(task).map(|()| Input::Due)
     }
 
     fn poll_due(&mut self, task: &mut task::Context<'_>) -> Poll<()> {
-        let due = match &self.part {
-            Part::Member(protocol) => protocol.due(),
-            Part::Leaving(leaving, _) => leaving.due(),
-            Part::Departed(_) => None,
+        let due = match &self.role {
+            Role::Member(protocol) => protocol.next_deadline(),
+            Role::Leaving(leaving, _) => leaving.next_deadline(),
+            Role::Departed(_) => None,
         };
         let Some(due) = due else {
             self.timer = None;
@@ -193,25 +193,25 @@ impl Driver {
         let timer = match &mut self.timer {
             Some((at, timer)) if *at == due => timer,
             _ => {
-                let timer: Timer = Box::pin(self.context.runtime().sleep_until(due));
+                let timer: Sleep = Box::pin(self.context.runtime().sleep_until(due));
                 &mut self.timer.insert((due, timer)).1
             }
         };
         timer.as_mut().poll(task).map(|()| self.timer = None)
     }
 
-    fn wake(&mut self) -> Result<(), ExitReason> {
-        match &mut self.part {
-            Part::Member(_) => self.step(Protocol::wake),
-            Part::Leaving(leaving, _) => {
+    fn handle_timeout(&mut self) -> Result<(), ExitReason> {
+        match &mut self.role {
+            Role::Member(_) => self.step(Protocol::handle_timeout),
+            Role::Leaving(leaving, _) => {
                 let departing = leaving.identity();
-                let told = leaving.wake(self.context.runtime().now());
-                for member in told {
+                let recipients = leaving.handle_timeout(self.context.runtime().now());
+                for member in recipients {
                     self.announce_leave(departing, member)?;
                 }
                 Ok(())
             }
-            Part::Departed(_) => Ok(()),
+            Role::Departed(_) => Ok(()),
         }
     }
 
@@ -221,7 +221,7 @@ impl Driver {
         step: impl FnOnce(&mut Protocol, Timestamp, &mut Effects) -> Result<(), foca::Error>,
     ) -> Result<(), ExitReason> {
         let now = self.context.runtime().now();
-        let Part::Member(protocol) = &mut self.part else {
+        let Role::Member(protocol) = &mut self.role else {
             return Ok(());
         };
         let mut effects = Effects::default();
@@ -231,7 +231,7 @@ impl Driver {
         }
         self.hub
             .publish(&self.context, &protocol.table().collect::<Vec<_>>());
-        if effects.stood_still {
+        if effects.was_paused {
             self.hub.count(|counts| counts.stood_still += 1);
         }
         if let Err(error) = result {
@@ -247,48 +247,48 @@ impl Driver {
         let from = message.from;
         let packet = match self.hub.envelope.open(&message.payload) {
             Ok(packet) => packet,
-            Err(refusal) => {
-                self.refuse(from, refusal);
+            Err(rejection) => {
+                self.reject(from, rejection);
                 return Ok(());
             }
         };
         let own = self.hub.own();
-        let content = Packet::decode(packet).ok();
-        let Some(content) =
-            content.filter(|content| content.header.src.node == from && from != own.node)
+        let decoded = Packet::decode(packet).ok();
+        let Some(decoded) =
+            decoded.filter(|decoded| decoded.header.src.node == from && from != own.node)
         else {
-            self.refuse(from, Refusal::Garbage);
+            self.reject(from, OpenError::Garbage);
             return Ok(());
         };
         self.unanswered = None;
-        let (now, rest) = (self.context.runtime().now(), self.hub.config.suspicion);
-        let is_reached = self
+        let (now, quiet_period) = (self.context.runtime().now(), self.hub.config.suspicion);
+        let is_reachable = self
             .hub
-            .with_reports(|reports| reports.heard_from(from, now, rest));
-        if is_reached {
+            .with_reports(|reports| reports.record_message(from, now, quiet_period));
+        if is_reachable {
             self.context.node().heard_of(from);
         }
-        match &mut self.part {
-            Part::Member(protocol) => match other_start(protocol.identity(), &content) {
-                Some((other, runs)) => self.contest(other, runs, from),
-                None => self.admit(packet, content),
+        match &mut self.role {
+            Role::Member(protocol) => match outranking_identity(protocol.identity(), &decoded) {
+                Some((other, is_running)) => self.handle_other_incarnation(other, is_running, from),
+                None => self.admit(packet, decoded),
             },
-            Part::Leaving(leaving, _) => {
+            Role::Leaving(leaving, _) => {
                 // A peer that is also leaving need not be notified.
-                let leaves = content.header.src.departing;
-                if leaves || content.header.dst == leaving.identity() {
-                    leaving.hear(from);
+                let leaves = decoded.header.src.departing;
+                if leaves || decoded.header.dst == leaving.identity() {
+                    leaving.acknowledge(from);
                 }
                 Ok(())
             }
-            Part::Departed(departing) => {
+            Role::Departed(departing) => {
                 // Notify a peer that still considers this node a member, unless the message
                 // is a response to such a notice.
                 let departing = *departing;
-                if content.header.dst == departing || content.header.message == Kind::TurnUndead {
+                if decoded.header.dst == departing || decoded.header.message == Kind::TurnUndead {
                     return Ok(());
                 }
-                self.announce_leave(departing, content.header.src)
+                self.announce_leave(departing, decoded.header.src)
             }
         }
     }
@@ -296,13 +296,18 @@ impl Driver {
     /// Handles a report of another incarnation of this node that outranks this one. If that
     /// incarnation is running, the higher incarnation number is the member; otherwise this
     /// one is.
-    fn contest(&mut self, other: Identity, runs: bool, from: NodeId) -> Result<(), ExitReason> {
+    fn handle_other_incarnation(
+        &mut self,
+        other: Identity,
+        is_running: bool,
+        from: NodeId,
+    ) -> Result<(), ExitReason> {
         let (own, newer) = (self.hub.own(), other.member());
-        if runs && newer > own {
+        if is_running && newer > own {
             if self.hub.raise(Problem::Superseded) {
                 self.report(MembershipError::Superseded { own, newer }, Severity::Error);
             }
-            return self.step(Protocol::stand_aside);
+            return self.step(Protocol::yield_to_newer);
         }
         self.hub.resolve(Problem::Superseded);
         if newer > own {
@@ -315,65 +320,65 @@ impl Driver {
 
     /// Responds to an announce or ping from an outdated incarnation with the state of the
     /// later one.
-    fn tell_of_later(
+    fn notify_outdated(
         &mut self,
         header: &Header<Identity>,
         later: foca::Member<Identity>,
     ) -> Result<(), ExitReason> {
-        let Part::Member(protocol) = &self.part else {
+        let Role::Member(protocol) = &self.role else {
             return Ok(());
         };
         if !matches!(header.message, Kind::Announce | Kind::Ping(_)) {
             return Ok(());
         }
-        let answer = Packet::new(protocol.identity(), header.src, Kind::Gossip).with(later);
-        let answer = answer.encode(Packet::LEN_MIN);
-        let answer = answer.expect("the shortest packet has room for one member");
+        let response = Packet::new(protocol.identity(), header.src, Kind::Gossip).with(later);
+        let response = response.encode(Packet::LEN_MIN);
+        let response = response.expect("the shortest packet has room for one member");
         let now = self.context.runtime().now();
-        self.send(now, header.src.node, &answer)
+        self.send(now, header.src.node, &response)
     }
 
     /// Passes a packet to the protocol, after removing outdated entries and nodes beyond
     /// the member limit.
-    fn admit(&mut self, packet: &[u8], mut content: Packet) -> Result<(), ExitReason> {
-        let Part::Member(protocol) = &mut self.part else {
+    fn admit(&mut self, packet: &[u8], mut decoded: Packet) -> Result<(), ExitReason> {
+        let Role::Member(protocol) = &mut self.role else {
             return Ok(());
         };
-        let from = content.header.src.node;
-        let complete = content.members.len();
-        content
+        let from = decoded.header.src.node;
+        let complete = decoded.members.len();
+        decoded
             .members
-            .retain(|member| self.hub.later_than(*member.id()).is_none());
-        let later = self.hub.later_than(content.header.src);
-        if content.members.len() < complete || later.is_some() {
+            .retain(|member| self.hub.superseding(*member.id()).is_none());
+        let later = self.hub.superseding(decoded.header.src);
+        if decoded.members.len() < complete || later.is_some() {
             self.hub.count(|counts| counts.outdated += 1);
         }
         if let Some(later) = later {
-            return self.tell_of_later(&content.header, later);
+            return self.notify_outdated(&decoded.header, later);
         }
-        let refused = if protocol.admits(from) {
-            protocol.admit(&mut content)
+        let rejected = if protocol.admits(from) {
+            protocol.admit(&mut decoded)
         } else {
             Some(from)
         };
-        match refused {
+        match rejected {
             None if protocol.has_room() => self.hub.resolve(Problem::TooManyMembers),
             None => {}
-            Some(peer) => self.refuse_member(peer),
+            Some(peer) => self.reject_member(peer),
         }
-        if refused == Some(from) {
+        if rejected == Some(from) {
             return Ok(());
         }
-        if content.members.len() == complete {
+        if decoded.members.len() == complete {
             return self
                 .step(|protocol, now, effects| protocol.receive(packet, from, now, effects));
         }
-        let packet = content.encode(packet.len());
+        let packet = decoded.encode(packet.len());
         let packet = packet.expect("a packet with fewer members is no longer");
         self.step(|protocol, now, effects| protocol.receive(&packet, from, now, effects))
     }
 
-    fn refuse_member(&self, peer: NodeId) {
+    fn reject_member(&self, peer: NodeId) {
         self.hub.count(|counts| counts.unadmitted += 1);
         if self.hub.raise(Problem::TooManyMembers) {
             let members_max = self.hub.config.members_max;
@@ -382,48 +387,48 @@ impl Driver {
         }
     }
 
-    fn refuse(&self, peer: NodeId, refusal: Refusal) {
-        let (problem, error) = match refusal {
-            Refusal::Garbage => {
+    fn reject(&self, peer: NodeId, rejection: OpenError) {
+        let (problem, error) = match rejection {
+            OpenError::Garbage => {
                 self.hub.count(|counts| counts.garbage += 1);
                 return;
             }
-            Refusal::OtherVersion(version) => {
+            OpenError::OtherVersion(version) => {
                 self.hub.count(|counts| counts.other_version += 1);
                 let error = MembershipError::OtherVersion { peer, version };
                 (Problem::OtherVersion(peer), error)
             }
-            Refusal::OtherGroup => {
+            OpenError::OtherGroup => {
                 self.hub.count(|counts| counts.foreign += 1);
                 let error = MembershipError::ForeignCluster { peer };
                 (Problem::Foreign(peer), error)
             }
         };
         if self.hub.raise(problem) {
-            if refusal == Refusal::OtherGroup {
-                let fact = MembershipEvent::ForeignCluster { peer };
-                self.context.announce(&Event::Membership(fact));
+            if rejection == OpenError::OtherGroup {
+                let event = MembershipEvent::ForeignCluster { peer };
+                self.context.announce(&Event::Membership(event));
             }
             self.report(error, Severity::Warning);
         }
     }
 
-    fn grant(&mut self, wishes: &Wishes) -> Result<(), ExitReason> {
-        if wishes.leave && matches!(self.part, Part::Member(_)) {
+    fn handle_requests(&mut self, requests: &Requests) -> Result<(), ExitReason> {
+        if requests.leave && matches!(self.role, Role::Member(_)) {
             self.leave(None);
         }
-        if wishes.join.is_empty() {
+        if requests.join.is_empty() {
             return Ok(());
         }
-        if matches!(self.part, Part::Departed(_)) {
+        if matches!(self.role, Role::Departed(_)) {
             let identity = self.hub.rejoin(&self.context);
-            self.take_part(identity, Vec::new())?;
+            self.start_protocol(identity, Vec::new())?;
         }
         self.step(|protocol, now, _| {
-            wishes
+            requests
                 .join
                 .iter()
-                .for_each(|node| protocol.want(*node, now));
+                .for_each(|node| protocol.add_seed(*node, now));
             Ok(())
         })
     }
@@ -431,7 +436,7 @@ impl Driver {
     /// Starts a graceful leave. Afterwards the driver exits with `end` if set, or stays
     /// departed.
     fn leave(&mut self, end: Option<ExitReason>) {
-        let Part::Member(protocol) = &self.part else {
+        let Role::Member(protocol) = &self.role else {
             return;
         };
         let runtime = self.context.runtime();
@@ -442,17 +447,17 @@ impl Driver {
             &mut runtime.stream("membership farewell"),
             runtime.now(),
         );
-        self.part = Part::Leaving(Box::new(leaving), end);
+        self.role = Role::Leaving(Box::new(leaving), end);
     }
 
     /// Handles an exit signal, leaving the cluster first if so configured.
     fn stop(&mut self, reason: ExitReason) -> Result<Option<ExitReason>, ExitReason> {
         self.stopped = true;
         let leaves = self.hub.config.leaves_at_shutdown && !reason.is_abnormal();
-        match &mut self.part {
-            Part::Member(_) if leaves => self.leave(Some(reason)),
-            Part::Leaving(_, end) if leaves => *end = Some(reason),
-            Part::Member(_) | Part::Leaving(_, _) | Part::Departed(_) => return Ok(Some(reason)),
+        match &mut self.role {
+            Role::Member(_) if leaves => self.leave(Some(reason)),
+            Role::Leaving(_, end) if leaves => *end = Some(reason),
+            Role::Member(_) | Role::Leaving(_, _) | Role::Departed(_) => return Ok(Some(reason)),
         }
         Ok(self.finish_leave())
     }
@@ -460,16 +465,16 @@ impl Driver {
     /// Completes the leave once enough members have acknowledged it. Returns the exit
     /// reason if the driver must stop.
     fn finish_leave(&mut self) -> Option<ExitReason> {
-        let Part::Leaving(leaving, end) = &mut self.part else {
+        let Role::Leaving(leaving, end) = &mut self.role else {
             return None;
         };
-        if leaving.due().is_some() {
+        if leaving.next_deadline().is_some() {
             return None;
         }
-        let (departing, answered) = (leaving.identity(), leaving.is_answered());
+        let (departing, acknowledged) = (leaving.identity(), leaving.is_acknowledged());
         let end = end.take();
-        self.part = Part::Departed(departing);
-        self.hub.depart(&self.context, answered);
+        self.role = Role::Departed(departing);
+        self.hub.depart(&self.context, acknowledged);
         end
     }
 
@@ -485,7 +490,7 @@ impl Driver {
         let sent = self
             .outbox
             .send(&self.context, &self.hub, now, (to, packet))?;
-        if let (Sent::Unreachable, Part::Leaving(leaving, _)) = (sent, &mut self.part) {
+        if let (Sent::Unreachable, Role::Leaving(leaving, _)) = (sent, &mut self.role) {
             leaving.give_up(to);
         }
         if let (Sent::Accepted, Some(unanswered)) = (sent, &mut self.unanswered) {
@@ -505,14 +510,14 @@ impl Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        self.hub.end(self.stopped);
+        self.hub.driver_exited(self.stopped);
     }
 }
 
 /// Returns the greatest identity in a packet that belongs to this node and outranks `own`,
 /// and whether it is reported as running.
-fn other_start(own: Identity, content: &Packet) -> Option<(Identity, bool)> {
-    let members = content.members.iter();
+fn outranking_identity(own: Identity, decoded: &Packet) -> Option<(Identity, bool)> {
+    let members = decoded.members.iter();
     let others = members.filter(|it| it.id().node == own.node && it.id().rank() > own.rank());
     let latest = others.max_by_key(|member| *member.id())?;
     Some((*latest.id(), latest.state() != State::Down))

@@ -130,7 +130,7 @@ impl<R: Runtime> Membership<R> {
     ///
     /// Returns [`JoinError`] if too many join requests are pending.
     pub fn join(&self, node: NodeId) -> Result<(), JoinError> {
-        self.0.wish_to_join(node)
+        self.0.request_join(node)
     }
 
     /// Leaves the cluster gracefully. Notifies some members, which gossip the departure,

@@ -35,7 +35,7 @@ enum Stage {
 
 /// User requests that the driver has not yet processed.
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+pub(super) struct Requests {
     pub(super) leave: bool,
     pub(super) join: BTreeSet<NodeId>,
 }
@@ -45,13 +45,13 @@ struct State {
     stage: Stage,
     /// The last generation that was used.
     generation: Option<u32>,
-    wishes: Wishes,
+    requests: Requests,
     driver: Option<Waker>,
     /// Whether a leave is in progress on a running driver.
     leaving: bool,
     /// The result of the last leave, for callers that poll after the node has rejoined.
-    left: Result<(), LeaveError>,
-    leavers: Vec<Waker>,
+    leave_result: Result<(), LeaveError>,
+    leave_waiters: Vec<Waker>,
     queues: BTreeMap<u64, Queue>,
     subscriptions: u64,
     reports: ReportOnce,
@@ -72,11 +72,11 @@ impl Hub {
             roster: Roster::new(runtime.node()),
             stage: Stage::Absent,
             generation: None,
-            wishes: Wishes::default(),
+            requests: Requests::default(),
             driver: None,
             leaving: false,
-            left: Err(LeaveError::NotRunning),
-            leavers: Vec::new(),
+            leave_result: Err(LeaveError::NotRunning),
+            leave_waiters: Vec::new(),
             queues: BTreeMap::new(),
             subscriptions: 0,
             reports: ReportOnce::default(),
@@ -106,9 +106,9 @@ impl Hub {
     }
 
     /// Returns the later incarnation that supersedes `identity`, if any. See
-    /// [`Roster::later_than`].
-    pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
-        self.state.lock().roster.later_than(identity)
+    /// [`Roster::superseding`].
+    pub(super) fn superseding(&self, identity: Identity) -> Option<foca::Member<Identity>> {
+        self.state.lock().roster.superseding(identity)
     }
 
     pub(super) fn identities(&self) -> Vec<Identity> {
@@ -129,12 +129,12 @@ impl Hub {
 
     /// Records a problem. Returns `true` if it is new and should be reported.
     pub(super) fn raise(&self, problem: Problem) -> bool {
-        self.state.lock().reports.is_new(problem)
+        self.state.lock().reports.raise(problem)
     }
 
     /// Clears a problem, so that its next occurrence is reported.
     pub(super) fn resolve(&self, problem: Problem) {
-        self.state.lock().reports.is_over(problem);
+        self.state.lock().reports.resolve(problem);
     }
 
     pub(super) fn with_reports<T>(&self, change: impl FnOnce(&mut ReportOnce) -> T) -> T {
@@ -143,7 +143,7 @@ impl Hub {
 
     /// Registers a starting driver. Returns its identity and the previous member table, or
     /// `Err` with the last identity if the node has left.
-    pub(super) fn begin(
+    pub(super) fn driver_started(
         &self,
         context: &Context,
     ) -> Result<(Identity, Vec<foca::Member<Identity>>), Identity> {
@@ -167,7 +167,7 @@ impl Hub {
     /// and to subscriptions.
     pub(super) fn publish(&self, context: &Context, table: &[&foca::Member<Identity>]) {
         let mut readers = Vec::new();
-        let stepped_back;
+        let regressions;
         {
             let mut state = self.state.lock();
             let State { roster, queues, .. } = &mut *state;
@@ -175,35 +175,35 @@ impl Hub {
             if changes.is_empty() {
                 return;
             }
-            for fact in changes.iter().filter_map(fact) {
+            for event in changes.iter().filter_map(event_of) {
                 // Emit under the lock, so that events are ordered like roster updates.
-                context.announce(&Event::Membership(fact));
+                context.announce(&Event::Membership(event));
             }
             for queue in queues.values_mut() {
                 readers.extend(queue.push(&changes, || roster.peers()));
             }
-            stepped_back = roster.take_stepped_back();
+            regressions = roster.take_regressions();
         }
         readers.into_iter().for_each(Waker::wake);
-        for (member, before) in stepped_back {
+        for (member, before) in regressions {
             let error = MembershipError::SteppedBack { member, before };
             context.node().failure(error).report(Severity::Warning);
         }
     }
 
     /// Records that the node has left, and clears the member list.
-    pub(super) fn depart(&self, context: &Context, answered: bool) {
+    pub(super) fn depart(&self, context: &Context, acknowledged: bool) {
         let mut wakers = Vec::new();
         {
             let mut state = self.state.lock();
             state.stage = Stage::Departed;
-            state.left = answered.then_some(()).ok_or(LeaveError::Unanswered);
-            state.wishes.leave = false;
+            state.leave_result = acknowledged.then_some(()).ok_or(LeaveError::Unanswered);
+            state.requests.leave = false;
             state.leaving = false;
             state.roster.clear();
             let member = self.own();
             context.announce(&Event::Membership(MembershipEvent::Departed { member }));
-            wakers.append(&mut state.leavers);
+            wakers.append(&mut state.leave_waiters);
             for queue in state.queues.values_mut() {
                 wakers.extend(queue.restart(Vec::new()));
             }
@@ -220,26 +220,26 @@ impl Hub {
 
     /// Records the driver's exit. A departed node stays departed when the driver restarts,
     /// unless the driver was stopped by an exit signal.
-    pub(super) fn end(&self, stopped: bool) {
-        let leavers = {
+    pub(super) fn driver_exited(&self, stopped: bool) {
+        let leave_waiters = {
             let mut state = self.state.lock();
             if stopped || state.stage == Stage::Running {
                 state.stage = Stage::Absent;
             }
             state.driver = None;
             // Complete pending leave calls even if another driver starts before they poll.
-            state.wishes.leave = false;
+            state.requests.leave = false;
             state.leaving = false;
-            std::mem::take(&mut state.leavers)
+            std::mem::take(&mut state.leave_waiters)
         };
-        leavers.into_iter().for_each(Waker::wake);
+        leave_waiters.into_iter().for_each(Waker::wake);
     }
 
     /// Requests that the driver join through a node.
-    pub(super) fn wish_to_join(&self, node: NodeId) -> Result<(), JoinError> {
+    pub(super) fn request_join(&self, node: NodeId) -> Result<(), JoinError> {
         let driver = {
             let mut state = self.state.lock();
-            let join = &mut state.wishes.join;
+            let join = &mut state.requests.join;
             if join.len() >= MembershipConfig::SEEDS_MAX && !join.contains(&node) {
                 return Err(JoinError::TooManyPending);
             }
@@ -251,18 +251,18 @@ impl Hub {
     }
 
     /// Requests that the driver leave.
-    fn wish_to_leave(&self) {
+    fn request_leave(&self) {
         let driver = {
             let mut state = self.state.lock();
             if state.stage != Stage::Absent {
-                state.wishes.join.clear();
+                state.requests.join.clear();
             }
             if state.stage != Stage::Running {
                 return;
             }
-            state.wishes.leave = true;
+            state.requests.leave = true;
             state.leaving = true;
-            state.left = Err(LeaveError::NotRunning);
+            state.leave_result = Err(LeaveError::NotRunning);
             state.driver.take()
         };
         driver.into_iter().for_each(Waker::wake);
@@ -271,7 +271,7 @@ impl Hub {
     /// Requests that the driver leave, and waits for completion.
     pub(super) fn leave(&self, limit: Duration) -> BoxFuture<'_, Result<(), LeaveError>> {
         Box::pin(async move {
-            self.wish_to_leave();
+            self.request_leave();
             let departed = std::future::poll_fn(|context| self.poll_departed(context.waker()));
             timeout(&self.runtime, limit, departed)
                 .await
@@ -284,10 +284,10 @@ impl Hub {
         let mut state = self.state.lock();
         match state.stage {
             Stage::Absent => Poll::Ready(Err(LeaveError::NotRunning)),
-            Stage::Departed => Poll::Ready(state.left),
-            Stage::Running if !state.leaving => Poll::Ready(state.left),
+            Stage::Departed => Poll::Ready(state.leave_result),
+            Stage::Running if !state.leaving => Poll::Ready(state.leave_result),
             Stage::Running => {
-                let waiters = &mut state.leavers;
+                let waiters = &mut state.leave_waiters;
                 if !waiters.iter().any(|known| known.will_wake(waker)) {
                     waiters.push(waker.clone());
                 }
@@ -297,17 +297,17 @@ impl Hub {
     }
 
     /// Polls for pending user requests.
-    pub(super) fn poll_wishes(&self, waker: &Waker) -> Poll<Wishes> {
+    pub(super) fn poll_requests(&self, waker: &Waker) -> Poll<Requests> {
         let mut state = self.state.lock();
-        if std::mem::take(&mut state.wishes.leave) {
-            return Poll::Ready(Wishes {
+        if std::mem::take(&mut state.requests.leave) {
+            return Poll::Ready(Requests {
                 leave: true,
                 join: BTreeSet::new(),
             });
         }
         // A join waits until the leave has completed.
-        if !state.leaving && !state.wishes.join.is_empty() {
-            return Poll::Ready(std::mem::take(&mut state.wishes));
+        if !state.leaving && !state.requests.join.is_empty() {
+            return Poll::Ready(std::mem::take(&mut state.requests));
         }
         match &state.driver {
             Some(known) if known.will_wake(waker) => {}
@@ -324,23 +324,19 @@ impl Hub {
             resync: false,
         };
         state.subscriptions += 1;
-        let number = state.subscriptions;
-        state.queues.insert(number, Queue::new(capacity, snapshot));
-        number
+        let id = state.subscriptions;
+        state.queues.insert(id, Queue::new(capacity, snapshot));
+        id
     }
 
-    pub(super) fn unsubscribe(&self, number: u64) {
+    pub(super) fn unsubscribe(&self, id: u64) {
         // Dropped after the lock is released: it may hold a waker.
-        let queue = self.state.lock().queues.remove(&number);
+        let queue = self.state.lock().queues.remove(&id);
         drop(queue);
     }
 
-    pub(super) fn with_queue<T>(
-        &self,
-        number: u64,
-        ask: impl FnOnce(&mut Queue) -> T,
-    ) -> Option<T> {
-        self.state.lock().queues.get_mut(&number).map(ask)
+    pub(super) fn with_queue<T>(&self, id: u64, f: impl FnOnce(&mut Queue) -> T) -> Option<T> {
+        self.state.lock().queues.get_mut(&id).map(f)
     }
 
     /// Allocates the first identity, or the next generation.
@@ -367,7 +363,7 @@ fn announce_renewal(context: &Context, member: Member, generation: u32) {
 }
 
 /// Returns the event for a change, if it has one.
-const fn fact(change: &MemberChange) -> Option<MembershipEvent> {
+const fn event_of(change: &MemberChange) -> Option<MembershipEvent> {
     Some(match *change {
         MemberChange::Snapshot { .. } => return None,
         MemberChange::Up(member) => MembershipEvent::MemberUp { member },

@@ -72,7 +72,7 @@ pub use handle::Membership;
 pub use hub::MembershipCounts;
 pub use roster::{Peer, PeerState};
 pub use subscription::{MemberChange, Subscription as MembershipSubscription};
-pub(crate) use wire::{ENVELOPE_LEN, Envelope, Refusal};
+pub(crate) use wire::{ENVELOPE_LEN, Envelope, OpenError};
 
 /// Renamed to [`MembershipSubscription`].
 #[deprecated(note = "renamed to `MembershipSubscription`")]

@@ -3,7 +3,7 @@
 use super::error::MembershipError;
 use super::hub::Hub;
 use super::report_once::Problem;
-use super::wire::{Packet, Urgency};
+use super::wire::{Packet, Priority};
 use crate::failure::{Failure, Severity};
 use crate::process::{Context, ExitReason};
 use crate::runtime::{NodeId, SendError, Timestamp};
@@ -14,7 +14,7 @@ pub(super) enum Sent {
     /// The network accepted the packet.
     Accepted,
     /// The packet was dropped locally or temporarily rejected.
-    Withheld,
+    Dropped,
     /// The network reported the peer as unreachable.
     Unreachable,
 }
@@ -46,16 +46,16 @@ impl Outbox {
     ) -> Result<Sent, ExitReason> {
         if to == hub.own().node {
             // The protocol lists earlier identities of this node as dead members.
-            return Ok(Sent::Withheld);
+            return Ok(Sent::Dropped);
         }
-        if !self.limiter.take(now, Packet::urgency(packet)) {
+        if !self.limiter.take(now, Packet::priority(packet)) {
             hub.count(|counts| counts.over_ration += 1);
             if hub.raise(Problem::RateLimited) {
                 let per_second = hub.config.sends_per_second_max;
                 let error = MembershipError::RationExceeded { per_second };
                 context.node().failure(error).report(Severity::Warning);
             }
-            return Ok(Sent::Withheld);
+            return Ok(Sent::Dropped);
         }
         if self.limiter.is_full() {
             hub.resolve(Problem::RateLimited);
@@ -63,14 +63,14 @@ impl Outbox {
         let sealed = hub.envelope.seal(packet);
         match context.send(to, hub.config.port, sealed) {
             Ok(()) => Ok(Sent::Accepted),
-            Err(failure) => settle(hub, to, now, failure),
+            Err(failure) => handle_send_failure(hub, to, now, failure),
         }
     }
 }
 
 /// Reports the first send failure to a peer as an incident. Later ones are only counted,
 /// until a message from the peer arrives and it is reachable again.
-fn settle(
+fn handle_send_failure(
     hub: &Hub,
     to: NodeId,
     now: Timestamp,
@@ -78,12 +78,12 @@ fn settle(
 ) -> Result<Sent, ExitReason> {
     let (severity, sent) = match failure.error() {
         SendError::Unreachable { .. } => (Severity::Warning, Sent::Unreachable),
-        SendError::QueueFull { .. } => (Severity::Warning, Sent::Withheld),
-        SendError::TooLong { .. } => (Severity::Error, Sent::Withheld),
+        SendError::QueueFull { .. } => (Severity::Warning, Sent::Dropped),
+        SendError::TooLong { .. } => (Severity::Error, Sent::Dropped),
         SendError::Closed { .. } => return Err(failure.escalate()),
     };
     hub.count(|counts| counts.refused += 1);
-    if hub.with_reports(|reports| reports.refuse(to, now)) {
+    if hub.with_reports(|reports| reports.record_send_failure(to, now)) {
         failure.report(severity);
     } else {
         failure.into_error();
@@ -98,8 +98,8 @@ const SECOND: u64 = 1_000_000_000;
 #[derive(Debug)]
 struct RateLimiter {
     per_second: u64,
-    content: u64,
-    filled: Timestamp,
+    tokens: u64,
+    refilled_at: Timestamp,
 }
 
 impl RateLimiter {
@@ -108,31 +108,31 @@ impl RateLimiter {
         let per_second = u64::from(per_second);
         Self {
             per_second,
-            content: per_second * SECOND,
-            filled: now,
+            tokens: per_second * SECOND,
+            refilled_at: now,
         }
     }
 
     /// Returns `true` if the bucket is within two sends of full.
     const fn is_full(&self) -> bool {
-        self.content + 2 * SECOND >= self.per_second * SECOND
+        self.tokens + 2 * SECOND >= self.per_second * SECOND
     }
 
     /// Takes one token. Returns `false` if none is left, or if a low-priority packet would
     /// use the half reserved for vital packets.
-    fn take(&mut self, now: Timestamp, urgency: Urgency) -> bool {
-        let since = u64::try_from(now.since(self.filled).as_nanos()).unwrap_or(u64::MAX);
-        self.filled = self.filled.max(now);
+    fn take(&mut self, now: Timestamp, priority: Priority) -> bool {
+        let since = u64::try_from(now.since(self.refilled_at).as_nanos()).unwrap_or(u64::MAX);
+        self.refilled_at = self.refilled_at.max(now);
         let size = self.per_second * SECOND;
         let gained = since.min(SECOND) * self.per_second;
-        self.content = size.min(self.content + gained);
-        let kept = match urgency {
-            Urgency::Vital => 0,
-            Urgency::Spare => size / 2,
+        self.tokens = size.min(self.tokens + gained);
+        let reserved = match priority {
+            Priority::High => 0,
+            Priority::Low => size / 2,
         };
-        let taken = self.content >= kept + SECOND;
+        let taken = self.tokens >= reserved + SECOND;
         if taken {
-            self.content -= SECOND;
+            self.tokens -= SECOND;
         }
         taken
     }
@@ -142,9 +142,9 @@ impl RateLimiter {
 mod tests {
     use super::*;
 
-    fn takes(limiter: &mut RateLimiter, now: u64, urgency: Urgency) -> u32 {
+    fn drain(limiter: &mut RateLimiter, now: u64, priority: Priority) -> u32 {
         let mut taken = 0;
-        while limiter.take(Timestamp(now), urgency) {
+        while limiter.take(Timestamp(now), priority) {
             taken += 1;
         }
         taken
@@ -153,16 +153,16 @@ mod tests {
     #[test]
     fn a_burst_is_one_seconds_worth_and_half_of_it_is_for_what_is_vital() {
         let mut limiter = RateLimiter::new(10, Timestamp::ZERO);
-        assert_eq!(takes(&mut limiter, 0, Urgency::Spare), 5);
-        assert_eq!(takes(&mut limiter, 0, Urgency::Vital), 5);
+        assert_eq!(drain(&mut limiter, 0, Priority::Low), 5);
+        assert_eq!(drain(&mut limiter, 0, Priority::High), 5);
     }
 
     #[test]
     fn sends_come_back_evenly_and_do_not_pile_up() {
         let mut limiter = RateLimiter::new(10, Timestamp::ZERO);
-        assert_eq!(takes(&mut limiter, 0, Urgency::Vital), 10);
-        assert_eq!(takes(&mut limiter, SECOND / 10 - 1, Urgency::Vital), 0);
-        assert_eq!(takes(&mut limiter, SECOND / 10, Urgency::Vital), 1);
-        assert_eq!(takes(&mut limiter, 100 * SECOND, Urgency::Vital), 10);
+        assert_eq!(drain(&mut limiter, 0, Priority::High), 10);
+        assert_eq!(drain(&mut limiter, SECOND / 10 - 1, Priority::High), 0);
+        assert_eq!(drain(&mut limiter, SECOND / 10, Priority::High), 1);
+        assert_eq!(drain(&mut limiter, 100 * SECOND, Priority::High), 10);
     }
 }

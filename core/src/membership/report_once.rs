@@ -25,7 +25,7 @@ pub(super) enum Problem {
 pub(super) struct ReportOnce {
     reported: BTreeSet<Problem>,
     /// The time of the last send failure, per peer.
-    refused: BTreeMap<NodeId, Timestamp>,
+    send_failures: BTreeMap<NodeId, Timestamp>,
 }
 
 impl ReportOnce {
@@ -34,40 +34,45 @@ impl ReportOnce {
     const REPORTED_MAX: usize = 4_096;
 
     /// Records a problem. Returns `true` if it is new and should be reported.
-    pub(super) fn is_new(&mut self, problem: Problem) -> bool {
+    pub(super) fn raise(&mut self, problem: Problem) -> bool {
         self.reported.len() < Self::REPORTED_MAX && self.reported.insert(problem)
     }
 
     /// Records a send failure to a peer. Returns `true` if it is new and should be
     /// reported.
-    pub(super) fn refuse(&mut self, peer: NodeId, now: Timestamp) -> bool {
-        if let Some(last) = self.refused.get_mut(&peer) {
+    pub(super) fn record_send_failure(&mut self, peer: NodeId, now: Timestamp) -> bool {
+        if let Some(last) = self.send_failures.get_mut(&peer) {
             *last = now;
             return false;
         }
-        let is_new = self.refused.len() < Self::REPORTED_MAX;
+        let is_new = self.send_failures.len() < Self::REPORTED_MAX;
         if is_new {
-            self.refused.insert(peer, now);
+            self.send_failures.insert(peer, now);
         }
         is_new
     }
 
     /// Clears a problem, so that its next occurrence is reported.
-    pub(super) fn is_over(&mut self, problem: Problem) {
+    pub(super) fn resolve(&mut self, problem: Problem) {
         self.reported.remove(&problem);
     }
 
     /// Records a valid message from the peer. Returns `true` if the peer is also reachable,
-    /// meaning that no send has failed for `rest`. In an asymmetric partition, messages
+    /// meaning that no send has failed for `quiet_period`. In an asymmetric partition, messages
     /// arrive from unreachable peers.
-    pub(super) fn heard_from(&mut self, peer: NodeId, now: Timestamp, rest: Duration) -> bool {
+    pub(super) fn record_message(
+        &mut self,
+        peer: NodeId,
+        now: Timestamp,
+        quiet_period: Duration,
+    ) -> bool {
         if !self.reported.is_empty() {
-            self.is_over(Problem::Foreign(peer));
-            self.is_over(Problem::OtherVersion(peer));
+            self.resolve(Problem::Foreign(peer));
+            self.resolve(Problem::OtherVersion(peer));
         }
-        match self.refused.get(&peer) {
-            Some(last) if now.since(*last) < rest => false,
-            Some(_) => self.refused.remove(&peer).is_some(),
+        match self.send_failures.get(&peer) {
+            Some(last) if now.since(*last) < quiet_period => false,
+            Some(_) => self.send_failures.remove(&peer).is_some(),
             None => true,
         }
     }
@@ -81,32 +86,32 @@ mod tests {
     fn a_problem_is_reported_once_until_the_peer_is_heard_from() {
         let mut reports = ReportOnce::default();
         let (two, three) = (NodeId(2), NodeId(3));
-        assert!(reports.is_new(Problem::Foreign(two)));
-        assert!(!reports.is_new(Problem::Foreign(two)));
-        assert!(reports.is_new(Problem::Foreign(three)));
-        assert!(reports.heard_from(two, Timestamp::ZERO, Duration::ZERO));
-        assert!(reports.is_new(Problem::Foreign(two)));
-        assert!(!reports.is_new(Problem::Foreign(three)));
+        assert!(reports.raise(Problem::Foreign(two)));
+        assert!(!reports.raise(Problem::Foreign(two)));
+        assert!(reports.raise(Problem::Foreign(three)));
+        assert!(reports.record_message(two, Timestamp::ZERO, Duration::ZERO));
+        assert!(reports.raise(Problem::Foreign(two)));
+        assert!(!reports.raise(Problem::Foreign(three)));
     }
 
     #[test]
     fn a_peer_that_is_heard_of_may_not_be_reachable() {
         let mut reports = ReportOnce::default();
-        let (peer, rest) = (NodeId(2), Duration::from_nanos(10));
-        assert!(reports.refuse(peer, Timestamp(1)));
+        let (peer, quiet_period) = (NodeId(2), Duration::from_nanos(10));
+        assert!(reports.record_send_failure(peer, Timestamp(1)));
         for now in (2..50).map(Timestamp) {
-            assert!(!reports.heard_from(peer, now, rest));
-            assert!(!reports.refuse(peer, now));
+            assert!(!reports.record_message(peer, now, quiet_period));
+            assert!(!reports.record_send_failure(peer, now));
         }
-        assert!(!reports.heard_from(peer, Timestamp(58), rest));
-        assert!(reports.heard_from(peer, Timestamp(59), rest));
-        assert!(reports.refuse(peer, Timestamp(60)));
+        assert!(!reports.record_message(peer, Timestamp(58), quiet_period));
+        assert!(reports.record_message(peer, Timestamp(59), quiet_period));
+        assert!(reports.record_send_failure(peer, Timestamp(60)));
     }
 
     #[test]
     fn reports_have_a_bound() {
         let mut reports = ReportOnce::default();
-        let raised = (0..10_000).filter(|node| reports.is_new(Problem::Foreign(NodeId(*node))));
+        let raised = (0..10_000).filter(|node| reports.raise(Problem::Foreign(NodeId(*node))));
         assert_eq!(raised.count(), ReportOnce::REPORTED_MAX);
     }
 }

@@ -71,11 +71,11 @@ impl Entry {
 
     fn peer(&self) -> Option<Peer> {
         let member = self.identity.member();
-        self.seen().map(|state| Peer { member, state })
+        self.visible_state().map(|state| Peer { member, state })
     }
 
     /// Returns the user-visible state, or `None` if the member is down.
-    const fn seen(&self) -> Option<PeerState> {
+    const fn visible_state(&self) -> Option<PeerState> {
         match self.state {
             State::Alive => Some(PeerState::Alive),
             State::Suspect => Some(PeerState::Suspect),
@@ -92,7 +92,7 @@ pub(super) struct Roster {
     /// The highest rank of each node that was ever seen up.
     latest: BTreeMap<NodeId, Rank>,
     /// Incarnations with a lower number than their predecessor, paired with it.
-    stepped_back: Vec<(Member, Member)>,
+    regressions: Vec<(Member, Member)>,
 }
 
 impl Roster {
@@ -101,7 +101,7 @@ impl Roster {
             own,
             entries: BTreeMap::new(),
             latest: BTreeMap::new(),
-            stepped_back: Vec::new(),
+            regressions: Vec::new(),
         }
     }
 
@@ -122,11 +122,11 @@ impl Roster {
         for (node, before) in &self.entries {
             // The protocol forgets only dead members.
             if !table.contains_key(node) {
-                compare(Some(before), None, &mut changes);
+                diff(Some(before), None, &mut changes);
             }
         }
         for (node, after) in &table {
-            compare(self.entries.get(node), Some(after), &mut changes);
+            diff(self.entries.get(node), Some(after), &mut changes);
         }
         for (node, entry) in table.iter().filter(|(_, entry)| entry.is_up()) {
             let rank = entry.identity.rank();
@@ -136,7 +136,7 @@ impl Roster {
             }
             if rank.incarnation < latest.incarnation {
                 let before = latest.identity(*node).member();
-                self.stepped_back.push((entry.identity.member(), before));
+                self.regressions.push((entry.identity.member(), before));
             }
             *latest = rank;
         }
@@ -151,13 +151,13 @@ impl Roster {
 
     /// Takes the incarnations that came up with a lower number than their predecessor,
     /// paired with it.
-    pub(super) fn take_stepped_back(&mut self) -> Vec<(Member, Member)> {
-        std::mem::take(&mut self.stepped_back)
+    pub(super) fn take_regressions(&mut self) -> Vec<(Member, Member)> {
+        std::mem::take(&mut self.regressions)
     }
 
     /// Returns the current state of a later incarnation of the node, if one was seen up.
     /// All updates about `identity` are then stale.
-    pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
+    pub(super) fn superseding(&self, identity: Identity) -> Option<foca::Member<Identity>> {
         let node = identity.node;
         let latest = self.latest.get(&node).copied();
         let latest = latest.filter(|latest| identity.rank() < *latest)?;
@@ -189,8 +189,8 @@ impl Roster {
 }
 
 /// Appends the changes between two versions of a node's entry.
-fn compare(before: Option<&Entry>, after: Option<&Entry>, changes: &mut Vec<MemberChange>) {
-    let visible = |entry: &Entry| Some((entry.identity.member(), entry.seen()?));
+fn diff(before: Option<&Entry>, after: Option<&Entry>, changes: &mut Vec<MemberChange>) {
+    let visible = |entry: &Entry| Some((entry.identity.member(), entry.visible_state()?));
     match (before.and_then(visible), after.and_then(visible)) {
         (None, None) => {}
         (None, Some((member, state))) => up(member, state, changes),
@@ -241,7 +241,7 @@ mod tests {
     }
 
     /// Applies the tables in order and returns the changes of each.
-    fn story(tables: &[&[foca::Member<Identity>]]) -> Vec<Vec<MemberChange>> {
+    fn changes_of(tables: &[&[foca::Member<Identity>]]) -> Vec<Vec<MemberChange>> {
         let mut roster = Roster::new(OWN);
         let changes = tables
             .iter()
@@ -252,7 +252,7 @@ mod tests {
     #[test]
     fn suspicion_and_its_refutation_are_told_although_the_protocol_keeps_silent() {
         let two = identity(2, 1, 0);
-        let changes = story(&[
+        let changes = changes_of(&[
             &[row(two, State::Alive)],
             &[row(two, State::Suspect)],
             &[row(two, State::Suspect)],
@@ -274,7 +274,7 @@ mod tests {
 
     #[test]
     fn a_restart_takes_the_place_of_the_old_at_once() {
-        let changes = story(&[
+        let changes = changes_of(&[
             &[row(identity(2, 1, 3), State::Suspect)],
             &[row(identity(2, 2, 0), State::Alive)],
         ]);
@@ -288,19 +288,19 @@ mod tests {
     #[test]
     fn a_renewal_is_seen_only_by_those_who_had_taken_the_member_for_dead() {
         let renewed = row(identity(2, 1, 1), State::Alive);
-        let alive = story(&[
+        let alive = changes_of(&[
             &[row(identity(2, 1, 0), State::Alive)],
             std::slice::from_ref(&renewed),
         ]);
         assert_eq!(alive[1], vec![]);
-        let down = story(&[&[row(identity(2, 1, 0), State::Down)], &[renewed]]);
+        let down = changes_of(&[&[row(identity(2, 1, 0), State::Down)], &[renewed]]);
         assert_eq!(down[1], vec![MemberChange::Up(member(2, 1))]);
     }
 
     #[test]
     fn a_departure_is_not_a_death() {
         let two = identity(2, 1, 0);
-        let changes = story(&[
+        let changes = changes_of(&[
             &[row(two, State::Alive)],
             &[row(two.departing(), State::Down)],
         ]);
@@ -311,7 +311,7 @@ mod tests {
     fn who_was_never_up_does_not_go_down() {
         let two = identity(2, 1, 0);
         assert_eq!(
-            story(&[&[row(two, State::Down)], &[]]),
+            changes_of(&[&[row(two, State::Down)], &[]]),
             vec![vec![], vec![]]
         );
     }
@@ -319,7 +319,7 @@ mod tests {
     #[test]
     fn the_own_node_is_not_its_own_peer() {
         let own = Identity::new(OWN, Incarnation(1), 0);
-        assert_eq!(story(&[&[row(own, State::Down)]]), vec![vec![]]);
+        assert_eq!(changes_of(&[&[row(own, State::Down)]]), vec![vec![]]);
     }
 
     #[test]
@@ -327,7 +327,7 @@ mod tests {
         let mut roster = Roster::new(OWN);
         roster.update(&[&row(identity(2, 3, 5), State::Suspect)]);
         let later = |roster: &Roster, node, incarnation| {
-            let later = roster.later_than(identity(node, incarnation, 7));
+            let later = roster.superseding(identity(node, incarnation, 7));
             later.map(|later| (later.id().member(), later.state()))
         };
         assert_eq!(later(&roster, 2, 2), Some((member(2, 3), State::Suspect)));
@@ -343,15 +343,15 @@ mod tests {
         let (early, late) = (identity(2, 3, 0), identity(2, 9, 4));
         roster.update(&[&row(late, State::Alive)]);
         roster.update(&[&row(late, State::Down)]);
-        assert!(roster.later_than(early).is_some());
+        assert!(roster.superseding(early).is_some());
         let early = early.outrank(late).unwrap();
         let changes = roster.update(&[&row(early, State::Alive)]);
         assert_eq!(changes, [MemberChange::Up(member(2, 3))]);
-        assert!(roster.later_than(early).is_none());
-        assert!(roster.later_than(late).is_some());
-        let told = [(member(2, 3), member(2, 9))];
-        assert_eq!(roster.take_stepped_back(), told);
-        assert_eq!(roster.take_stepped_back(), []);
+        assert!(roster.superseding(early).is_none());
+        assert!(roster.superseding(late).is_some());
+        let expected = [(member(2, 3), member(2, 9))];
+        assert_eq!(roster.take_regressions(), expected);
+        assert_eq!(roster.take_regressions(), []);
     }
 
     #[test]

@@ -14,7 +14,7 @@
 //!   them and force each of those members to renew too. It contacts those members like
 //!   seeds. Likewise, a node that has lost all peers does not gossip its verdicts.
 //! - **Pause compensation.** Time during which the node was paused does not count against
-//!   its peers; see [`Alarms::forgive`].
+//!   its peers; see [`TimerQueue::compensate_pause`].
 //! - **Lower incarnation numbers.** A node that announces an earlier incarnation than one
 //!   seen up receives the later incarnation's state in response. Once the later one is
 //!   gone, the earlier one replaces it under an identity of the next
@@ -30,10 +30,10 @@ use std::convert::Infallible;
 use std::num::{NonZeroU8, NonZeroUsize};
 use std::time::Duration;
 
-use foca::{Config, Foca, Message, NoCustomBroadcast, Notification, PeriodicParams, State, Timer};
+use foca::{Config, Foca, Message, NoCustomBroadcast, Notification, PeriodicParams, State};
 use rand_chacha::rand_core::TryRng;
 
-use super::timers::{Alarm, Alarms};
+use super::timers::{Timer, TimerQueue};
 use crate::membership::config::MembershipConfig;
 use crate::membership::wire::{ENVELOPE_LEN, FixedCodec, Identity, Packet};
 use crate::runtime::{EntropyStream, NodeId, Timestamp};
@@ -46,12 +46,12 @@ pub(crate) struct Effects {
     /// The new identity, if it was renewed.
     pub(crate) renewed: Option<Identity>,
     /// Whether the node was found to have been paused.
-    pub(crate) stood_still: bool,
+    pub(crate) was_paused: bool,
     /// Whether this node was declared dead.
     defunct: bool,
     /// Whether no active peer remains.
     idle: bool,
-    timers: Vec<(Timer<Identity>, Duration)>,
+    requested_timers: Vec<(foca::Timer<Identity>, Duration)>,
 }
 
 impl foca::Runtime<Identity> for Effects {
@@ -73,27 +73,27 @@ impl foca::Runtime<Identity> for Effects {
         self.sends.push((to.node, data.to_vec()));
     }
 
-    fn submit_after(&mut self, event: Timer<Identity>, after: Duration) {
-        self.timers.push((event, after));
+    fn submit_after(&mut self, event: foca::Timer<Identity>, after: Duration) {
+        self.requested_timers.push((event, after));
     }
 }
 
 /// One node's protocol state across its successive identities.
 pub(crate) struct Protocol {
     foca: Foca<Identity, FixedCodec, Rng, NoCustomBroadcast>,
-    alarms: Alarms,
+    timers: TimerQueue,
     config: MembershipConfig,
     packet_len_max: usize,
     /// Nodes to contact in addition to known dead members, each with an expiry time.
-    wanted: BTreeMap<NodeId, Timestamp>,
+    targets: BTreeMap<NodeId, Timestamp>,
     /// Remaining extra member list requests after joining.
-    questions: u8,
-    chance: EntropyStream,
+    list_requests: u8,
+    entropy: EntropyStream,
 }
 
 /// Number of extra member list requests that a new node sends. Gossip can miss a node,
 /// especially while many join at once.
-const QUESTIONS: u8 = 8;
+const LIST_REQUESTS: u8 = 8;
 
 impl Protocol {
     /// Creates the protocol state for `identity`. `message_len_max` is the network's limit.
@@ -101,19 +101,19 @@ impl Protocol {
         identity: Identity,
         config: &MembershipConfig,
         message_len_max: usize,
-        mut chance: EntropyStream,
+        mut entropy: EntropyStream,
     ) -> Self {
         let packet_len_max = config.message_len_max.min(message_len_max) - ENVELOPE_LEN;
         let settings = settings(config, packet_len_max);
         let seeds = config.seeds.iter().map(|seed| (*seed, Timestamp::MAX));
         Self {
-            foca: Foca::new(identity, settings, rng(&mut chance), FixedCodec),
-            alarms: Alarms::default(),
+            foca: Foca::new(identity, settings, rng(&mut entropy), FixedCodec),
+            timers: TimerQueue::default(),
             config: config.clone(),
             packet_len_max,
-            wanted: seeds.filter(|(node, _)| *node != identity.node).collect(),
-            questions: QUESTIONS,
-            chance,
+            targets: seeds.filter(|(node, _)| *node != identity.node).collect(),
+            list_requests: LIST_REQUESTS,
+            entropy,
         }
     }
 
@@ -122,15 +122,15 @@ impl Protocol {
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(crate) fn begin(
+    pub(crate) fn start(
         &mut self,
         table: Vec<foca::Member<Identity>>,
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        self.alarms.set(now, Alarm::Seek);
-        let result = self.introduce(table, effects);
-        self.settle(now, effects);
+        self.timers.set(now, Timer::Seek);
+        let result = self.restore(table, effects);
+        self.schedule_timers(now, effects);
         result
     }
 
@@ -138,7 +138,7 @@ impl Protocol {
     ///
     /// Suspects are reset to alive. No local timer would resolve their suspicion, so it
     /// would persist until the member happened to receive it.
-    fn introduce(
+    fn restore(
         &mut self,
         table: Vec<foca::Member<Identity>>,
         effects: &mut Effects,
@@ -159,18 +159,18 @@ impl Protocol {
         table: Vec<foca::Member<Identity>>,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        let rng = rng(&mut self.chance);
+        let rng = rng(&mut self.entropy);
         let settings = settings(&self.config, self.packet_len_max);
         self.foca = Foca::new(identity, settings, rng, FixedCodec);
-        self.alarms.clear_protocol();
-        effects.timers.clear();
-        self.introduce(table, effects)
+        self.timers.clear_protocol();
+        effects.requested_timers.clear();
+        self.restore(table, effects)
     }
 
     /// Rejoins under a new identity after being declared dead. `identity` is `None` once
     /// about four billion generations are exhausted; the node then cannot rejoin until it
     /// restarts.
-    fn come_back(
+    fn rejoin(
         &mut self,
         identity: Option<Identity>,
         now: Timestamp,
@@ -180,7 +180,7 @@ impl Protocol {
             return Ok(());
         };
         effects.renewed = Some(identity);
-        self.questions = QUESTIONS;
+        self.list_requests = LIST_REQUESTS;
         let is_dead = |member: &&foca::Member<Identity>| member.state() == State::Down;
         let own = identity.node;
         let dead = self.table().filter(is_dead).map(|member| *member.id());
@@ -188,7 +188,7 @@ impl Protocol {
         let missing: Vec<NodeId> = missing.map(|identity| identity.node).collect();
         for node in missing {
             let until = now + self.config.forget_after;
-            self.wanted.entry(node).or_insert(until);
+            self.targets.entry(node).or_insert(until);
         }
         let table = self.table().filter(|member| !is_dead(member)).cloned();
         let table = table.collect();
@@ -205,16 +205,16 @@ impl Protocol {
         self.foca.iter_membership_state()
     }
 
-    /// Returns when [`wake`](Self::wake) must be called next.
-    pub(crate) fn due(&self) -> Option<Timestamp> {
-        self.alarms.next()
+    /// Returns when [`handle_timeout`](Self::handle_timeout) must be called next.
+    pub(crate) fn next_deadline(&self) -> Option<Timestamp> {
+        self.timers.next()
     }
 
     /// Adds a node to contact as a seed.
-    pub(crate) fn want(&mut self, node: NodeId, now: Timestamp) {
+    pub(crate) fn add_seed(&mut self, node: NodeId, now: Timestamp) {
         if node != self.identity().node {
-            self.wanted.insert(node, Timestamp::MAX);
-            self.alarms.set(now, Alarm::Seek);
+            self.targets.insert(node, Timestamp::MAX);
+            self.timers.set(now, Timer::Seek);
         }
     }
 
@@ -223,7 +223,7 @@ impl Protocol {
     pub(crate) fn admit(&self, packet: &mut Packet) -> Option<NodeId> {
         let mut known: BTreeSet<NodeId> = self.table().map(|member| member.id().node).collect();
         known.insert(self.identity().node);
-        let mut refused = None;
+        let mut rejected = None;
         let members_max = self.config.members_max as usize;
         packet.members.retain(|member| {
             let node = member.id().node;
@@ -232,11 +232,11 @@ impl Protocol {
             if admitted {
                 known.insert(node);
             } else {
-                refused = refused.or(Some(node));
+                rejected = rejected.or(Some(node));
             }
             admitted
         });
-        refused
+        rejected
     }
 
     /// Returns `true` if the node is known or the member limit is not reached.
@@ -262,16 +262,16 @@ impl Protocol {
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
         let result = self.foca.handle_data(packet, &mut *effects);
-        let result = result.and(self.follow(now, effects));
-        let result = result.and(self.return_to(from, effects));
-        self.settle(now, effects);
+        let result = result.and(self.restart_if_needed(now, effects));
+        let result = result.and(self.announce_renewal(from, effects));
+        self.schedule_timers(now, effects);
         result
     }
 
     /// If the identity was renewed, announces it to the peer that reported this node dead.
-    fn return_to(&mut self, from: NodeId, effects: &mut Effects) -> Result<(), foca::Error> {
+    fn announce_renewal(&mut self, from: NodeId, effects: &mut Effects) -> Result<(), foca::Error> {
         match effects.renewed {
-            Some(_) => self.foca.announce(Identity::whoever(from), &mut *effects),
+            Some(_) => self.foca.announce(Identity::wildcard(from), &mut *effects),
             None => Ok(()),
         }
     }
@@ -288,9 +288,9 @@ impl Protocol {
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        let result = self.come_back(self.identity().outrank(other), now, effects);
-        let result = result.and(self.return_to(from, effects));
-        self.settle(now, effects);
+        let result = self.rejoin(self.identity().outrank(other), now, effects);
+        let result = result.and(self.announce_renewal(from, effects));
+        self.schedule_timers(now, effects);
         result
     }
 
@@ -300,7 +300,7 @@ impl Protocol {
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(crate) fn stand_aside(
+    pub(crate) fn yield_to_newer(
         &mut self,
         now: Timestamp,
         effects: &mut Effects,
@@ -312,19 +312,23 @@ impl Protocol {
         }
         for node in members {
             let until = now + self.config.forget_after;
-            self.wanted.entry(node).or_insert(until);
+            self.targets.entry(node).or_insert(until);
         }
         let result = self.restart(self.identity(), Vec::new(), effects);
-        self.alarms.set(now + self.config.probe_period, Alarm::Seek);
-        self.settle(now, effects);
+        self.timers.set(now + self.config.probe_period, Timer::Seek);
+        self.schedule_timers(now, effects);
         result
     }
 
     /// Restarts the protocol if this node was declared dead or has lost all peers.
-    fn follow(&mut self, now: Timestamp, effects: &mut Effects) -> Result<(), foca::Error> {
+    fn restart_if_needed(
+        &mut self,
+        now: Timestamp,
+        effects: &mut Effects,
+    ) -> Result<(), foca::Error> {
         if std::mem::take(&mut effects.defunct) {
             effects.idle = false;
-            return self.come_back(self.identity().renewed(), now, effects);
+            return self.rejoin(self.identity().renewed(), now, effects);
         }
         if std::mem::take(&mut effects.idle) {
             let table = self.table().cloned().collect();
@@ -333,90 +337,95 @@ impl Protocol {
         Ok(())
     }
 
-    /// Fires the alarms that are due.
+    /// Fires the timers that are due.
     ///
     /// # Errors
     ///
     /// Same as [`receive`](Self::receive).
-    pub(crate) fn wake(
+    pub(crate) fn handle_timeout(
         &mut self,
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        effects.stood_still = self.alarms.forgive(now, self.config.probe_timeout);
+        effects.was_paused = self.timers.compensate_pause(now, self.config.probe_timeout);
         let mut result = Ok(());
-        while let Some(alarm) = self.alarms.take(now) {
-            let done = match alarm {
-                Alarm::Protocol(timer) => self.foca.handle_timer(timer, &mut *effects),
-                Alarm::Challenge => {
+        while let Some(timer) = self.timers.take(now) {
+            let done = match timer {
+                Timer::Protocol(swim) => self.foca.handle_timer(swim, &mut *effects),
+                Timer::Challenge => {
                     self.challenge(now, effects);
                     Ok(())
                 }
-                Alarm::Seek => {
-                    self.doubt(effects);
+                Timer::Seek => {
+                    self.challenge_foreign_suspect(effects);
                     self.seek(now, effects)
                 }
             };
-            result = result.and(done).and(self.follow(now, effects));
-            self.settle(now, effects);
+            result = result.and(done).and(self.restart_if_needed(now, effects));
+            self.schedule_timers(now, effects);
         }
         result
     }
 
     /// Schedules the timers that the protocol requested.
-    fn settle(&mut self, now: Timestamp, effects: &mut Effects) {
-        for (timer, after) in effects.timers.drain(..) {
-            let is_accusation = matches!(timer, Timer::ChangeSuspectToDown { .. });
-            self.alarms.set(now + after, Alarm::Protocol(timer));
-            if is_accusation {
-                self.alarms.set(now, Alarm::Challenge);
+    fn schedule_timers(&mut self, now: Timestamp, effects: &mut Effects) {
+        for (swim, after) in effects.requested_timers.drain(..) {
+            let is_suspicion = matches!(swim, foca::Timer::ChangeSuspectToDown { .. });
+            self.timers.set(now + after, Timer::Protocol(swim));
+            if is_suspicion {
+                self.timers.set(now, Timer::Challenge);
             }
         }
     }
 
     /// Challenges the members that this node suspects.
     fn challenge(&mut self, now: Timestamp, effects: &mut Effects) {
-        let is_open = |accused: &(Identity, u16)| {
+        let is_open = |suspected: &(Identity, u16)| {
             self.table().any(|member| {
-                (*member.id(), member.incarnation()) == *accused && member.state() == State::Suspect
+                (*member.id(), member.incarnation()) == *suspected
+                    && member.state() == State::Suspect
             })
         };
-        let accused: Vec<(Identity, u16)> = self.alarms.verdicts().filter(is_open).collect();
-        for (identity, refutations) in &accused {
-            effects.sends.push(self.question(*identity, *refutations));
+        let suspected: Vec<(Identity, u16)> = self.timers.suspicions().filter(is_open).collect();
+        for (identity, refutations) in &suspected {
+            effects
+                .sends
+                .push(self.challenge_packet(*identity, *refutations));
         }
-        if !accused.is_empty() {
+        if !suspected.is_empty() {
             let next = now + self.config.probe_timeout;
-            self.alarms.set(next, Alarm::Challenge);
+            self.timers.set(next, Timer::Challenge);
         }
     }
 
     /// Challenges one member suspected by another node. That node may have failed or
     /// withdrawn the suspicion since, and this node may have missed the update.
-    fn doubt(&mut self, effects: &mut Effects) {
-        let judged: BTreeSet<(Identity, u16)> = self.alarms.verdicts().collect();
+    fn challenge_foreign_suspect(&mut self, effects: &mut Effects) {
+        let own_suspicions: BTreeSet<(Identity, u16)> = self.timers.suspicions().collect();
         let suspects = self
             .table()
             .filter(|member| member.state() == State::Suspect);
         let suspects = suspects.map(|member| (*member.id(), member.incarnation()));
         let suspects: Vec<_> = suspects
-            .filter(|suspect| !judged.contains(suspect))
+            .filter(|suspect| !own_suspicions.contains(suspect))
             .collect();
         if suspects.is_empty() {
             return;
         }
-        let chosen = self.chance.below(suspects.len() as u64) as usize;
+        let chosen = self.entropy.below(suspects.len() as u64) as usize;
         let (identity, refutations) = suspects[chosen];
-        effects.sends.push(self.question(identity, refutations));
+        effects
+            .sends
+            .push(self.challenge_packet(identity, refutations));
     }
 
     /// Builds a probe that carries the suspicion, so that the suspect refutes it.
-    fn question(&self, accused: Identity, refutations: u16) -> (NodeId, Vec<u8>) {
-        let suspicion = foca::Member::new(accused, refutations, State::Suspect);
-        let question = Packet::new(self.identity(), accused, Message::Ping(0)).with(suspicion);
-        let question = question.encode(self.packet_len_max);
-        let question = question.expect("the shortest packet has room for one member");
-        (accused.node, question)
+    fn challenge_packet(&self, suspected: Identity, refutations: u16) -> (NodeId, Vec<u8>) {
+        let suspicion = foca::Member::new(suspected, refutations, State::Suspect);
+        let packet = Packet::new(self.identity(), suspected, Message::Ping(0)).with(suspicion);
+        let packet = packet.encode(self.packet_len_max);
+        let packet = packet.expect("the shortest packet has room for one member");
+        (suspected.node, packet)
     }
 
     /// Announces this node to some of the missing seeds and members.
@@ -425,7 +434,7 @@ impl Protocol {
         now: Timestamp,
         effects: &mut Effects,
     ) -> Result<(), foca::Error> {
-        self.wanted.retain(|_, until| *until > now);
+        self.targets.retain(|_, until| *until > now);
         let active: BTreeSet<NodeId> = self
             .foca
             .iter_members()
@@ -438,43 +447,43 @@ impl Protocol {
         });
         let known = dead.map(|identity| identity.node);
         let mut missing: Vec<NodeId> = known
-            .chain(self.wanted.keys().copied())
+            .chain(self.targets.keys().copied())
             .filter(|node| !active.contains(node))
             .collect::<BTreeSet<_>>()
             .into_iter()
             .collect();
         let fanout = f64::from(self.config.seek_fanout);
-        let chance = fanout / (active.len() as f64 + 1.0);
-        self.chance.shuffle(&mut missing);
-        missing.retain(|_| self.chance.chance(chance));
+        let probability = fanout / (active.len() as f64 + 1.0);
+        self.entropy.shuffle(&mut missing);
+        missing.retain(|_| self.entropy.chance(probability));
         missing.truncate(usize::from(self.config.seek_fanout));
         let period = if active.is_empty() {
             self.config.probe_period
         } else {
             self.config.seek_period
         };
-        self.alarms.set(now + period, Alarm::Seek);
-        if let Some(left) = self.questions.checked_sub(1)
+        self.timers.set(now + period, Timer::Seek);
+        if let Some(left) = self.list_requests.checked_sub(1)
             && !active.is_empty()
         {
-            self.questions = left;
-            let chosen = self.chance.below(active.len() as u64) as usize;
+            self.list_requests = left;
+            let chosen = self.entropy.below(active.len() as u64) as usize;
             missing.extend(active.iter().nth(chosen));
         }
         let mut result = Ok(());
         for node in missing {
-            let introduced = self.foca.announce(Identity::whoever(node), &mut *effects);
-            result = result.and(introduced);
+            let announced = self.foca.announce(Identity::wildcard(node), &mut *effects);
+            result = result.and(announced);
         }
         result
     }
 }
 
-/// Returns an independent generator seeded from `chance`.
-fn rng(chance: &mut EntropyStream) -> Rng {
+/// Returns an independent generator seeded from `entropy`.
+fn rng(entropy: &mut EntropyStream) -> Rng {
     let mut seed = [0; 32];
     for word in seed.chunks_exact_mut(8) {
-        word.copy_from_slice(&chance.next_u64().to_le_bytes());
+        word.copy_from_slice(&entropy.next_u64().to_le_bytes());
     }
     Rng(EntropyStream::from_seed(seed))
 }

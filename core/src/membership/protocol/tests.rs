@@ -21,19 +21,19 @@ fn member(node: u32, state: State) -> foca::Member<Identity> {
 }
 
 /// A single node, `n1`, and its outgoing packets.
-struct Bench {
+struct Fixture {
     protocol: Protocol,
     now: Timestamp,
     config: MembershipConfig,
 }
 
-impl Bench {
+impl Fixture {
     fn new(config: MembershipConfig, table: Vec<foca::Member<Identity>>) -> Self {
-        let chance = EntropyStream::from_seed([3; 32]);
-        let mut protocol = Protocol::new(identity(1), &config, LEN_MAX, chance);
+        let entropy = EntropyStream::from_seed([3; 32]);
+        let mut protocol = Protocol::new(identity(1), &config, LEN_MAX, entropy);
         let now = Timestamp::ZERO;
-        let begun = protocol.begin(table, now, &mut Effects::default());
-        assert!(begun.is_ok());
+        let started = protocol.start(table, now, &mut Effects::default());
+        assert!(started.is_ok());
         Self {
             protocol,
             now,
@@ -48,19 +48,23 @@ impl Bench {
     }
 
     /// Advances to the next deadline and returns the packets sent.
-    fn wake(&mut self) -> Vec<Packet> {
-        self.now = self.protocol.due().expect("something is due");
+    fn handle_timeout(&mut self) -> Vec<Packet> {
+        self.now = self.protocol.next_deadline().expect("something is due");
         let mut effects = Effects::default();
-        let woken = self.protocol.wake(self.now, &mut effects);
-        assert!(woken.is_ok(), "{woken:?}");
+        let result = self.protocol.handle_timeout(self.now, &mut effects);
+        assert!(result.is_ok(), "{result:?}");
         packets(&effects)
     }
 
     /// Returns the packets sent until `until`, with their timestamps.
-    fn wake_until(&mut self, until: Timestamp) -> Vec<(Timestamp, Packet)> {
+    fn run_until(&mut self, until: Timestamp) -> Vec<(Timestamp, Packet)> {
         let mut sent = Vec::new();
-        while self.protocol.due().is_some_and(|due| due <= until) {
-            let packets = self.wake();
+        while self
+            .protocol
+            .next_deadline()
+            .is_some_and(|due| due <= until)
+        {
+            let packets = self.handle_timeout();
             sent.extend(packets.into_iter().map(|packet| (self.now, packet)));
         }
         self.now = until;
@@ -78,7 +82,7 @@ impl Bench {
 
     /// Runs the first probe period, and returns the time, target and number of its probe.
     fn first_probe(&mut self) -> (Timestamp, Identity, u8) {
-        let sent = self.wake_until(Timestamp::ZERO + self.config.probe_period);
+        let sent = self.run_until(Timestamp::ZERO + self.config.probe_period);
         let probe = sent.iter().find_map(|(at, packet)| {
             let Message::Ping(number) = packet.header.message else {
                 return None;
@@ -110,10 +114,10 @@ fn packets(effects: &Effects) -> Vec<Packet> {
 
 #[test]
 fn h01_others_are_asked_to_probe_before_anyone_is_suspected() {
-    let mut bench = Bench::among(8);
-    let period = bench.config.probe_period;
-    let (asked, target, number) = bench.first_probe();
-    let sent = bench.wake_until(asked + bench.config.probe_timeout);
+    let mut fixture = Fixture::among(8);
+    let period = fixture.config.probe_period;
+    let (probed_at, target, number) = fixture.first_probe();
+    let sent = fixture.run_until(probed_at + fixture.config.probe_timeout);
     let requests = sent.iter().filter_map(|(at, packet)| {
         let request = Message::PingReq {
             target,
@@ -122,60 +126,63 @@ fn h01_others_are_asked_to_probe_before_anyone_is_suspected() {
         (packet.header.message == request).then_some((*at, packet.header.dst.node))
     });
     let (times, helpers): (BTreeSet<_>, BTreeSet<_>) = requests.unzip();
-    assert_eq!(times, BTreeSet::from([asked + bench.config.probe_timeout]));
-    assert_eq!(helpers.len(), usize::from(bench.config.indirect_probes));
+    assert_eq!(
+        times,
+        BTreeSet::from([probed_at + fixture.config.probe_timeout])
+    );
+    assert_eq!(helpers.len(), usize::from(fixture.config.indirect_probes));
     assert!(!helpers.contains(&target.node));
-    bench.wake_until(asked + period - Duration::from_nanos(1));
-    assert_eq!(bench.state_of(target.node.0), Some(State::Alive));
-    bench.wake_until(asked + period);
-    assert_eq!(bench.state_of(target.node.0), Some(State::Suspect));
+    fixture.run_until(probed_at + period - Duration::from_nanos(1));
+    assert_eq!(fixture.state_of(target.node.0), Some(State::Alive));
+    fixture.run_until(probed_at + period);
+    assert_eq!(fixture.state_of(target.node.0), Some(State::Suspect));
 }
 
 #[test]
 fn h01_an_answer_through_another_saves_from_suspicion() {
-    let mut bench = Bench::among(8);
-    let period = bench.config.probe_period;
-    let (asked, target, probe_number) = bench.first_probe();
-    let sent = bench.wake_until(asked + bench.config.probe_timeout);
+    let mut fixture = Fixture::among(8);
+    let period = fixture.config.probe_period;
+    let (probed_at, target, probe_number) = fixture.first_probe();
+    let sent = fixture.run_until(probed_at + fixture.config.probe_timeout);
     let helper = sent.iter().find_map(|(_, packet)| {
         matches!(packet.header.message, Message::PingReq { .. }).then_some(packet.header.dst)
     });
-    let answer = Message::ForwardedAck {
+    let ack = Message::ForwardedAck {
         origin: target,
         probe_number,
     };
-    let own = bench.own();
-    bench.receive(&Packet::new(helper.unwrap(), own, answer));
-    bench.wake_until(asked + period);
-    assert_eq!(bench.state_of(target.node.0), Some(State::Alive));
+    let own = fixture.own();
+    fixture.receive(&Packet::new(helper.unwrap(), own, ack));
+    fixture.run_until(probed_at + period);
+    assert_eq!(fixture.state_of(target.node.0), Some(State::Alive));
 }
 
 #[test]
 fn h02_a_suspicion_is_refuted_once_and_an_old_one_not_again() {
-    let mut bench = Bench::among(4);
-    let own = bench.own();
+    let mut fixture = Fixture::among(4);
+    let own = fixture.own();
     let suspected = |refutations| {
         let suspicion = foca::Member::new(own, refutations, State::Suspect);
         Packet::new(identity(2), own, Message::Ping(9)).with(suspicion)
     };
-    let answered = |sent: Vec<Packet>| {
+    let acked_refutations = |sent: Vec<Packet>| {
         let mut acks = sent
             .iter()
             .filter(|packet| packet.header.message == Message::Ack(9));
         acks.next().map(|packet| packet.header.src_incarnation)
     };
-    assert_eq!(answered(bench.receive(&suspected(0)).0), Some(1));
-    assert_eq!(answered(bench.receive(&suspected(0)).0), Some(1));
-    assert_eq!(answered(bench.receive(&suspected(1)).0), Some(2));
+    assert_eq!(acked_refutations(fixture.receive(&suspected(0)).0), Some(1));
+    assert_eq!(acked_refutations(fixture.receive(&suspected(0)).0), Some(1));
+    assert_eq!(acked_refutations(fixture.receive(&suspected(1)).0), Some(2));
 }
 
 #[test]
 fn an_accused_member_is_asked_again_until_the_verdict() {
-    let mut bench = Bench::among(3);
-    let period = bench.config.probe_period;
-    let (asked, target, _) = bench.first_probe();
-    let accused = asked + period;
-    let sent = bench.wake_until(accused + bench.config.suspicion);
+    let mut fixture = Fixture::among(3);
+    let period = fixture.config.probe_period;
+    let (probed_at, target, _) = fixture.first_probe();
+    let suspected_at = probed_at + period;
+    let sent = fixture.run_until(suspected_at + fixture.config.suspicion);
     let is_challenge = |packet: &&(Timestamp, Packet)| {
         let suspicion = foca::Member::new(target, 0, State::Suspect);
         packet.1.header.dst == target
@@ -188,61 +195,61 @@ fn an_accused_member_is_asked_again_until_the_verdict() {
         .map(|(at, _)| *at)
         .collect();
     let expected: Vec<_> = (0..10)
-        .map(|step| accused + bench.config.probe_timeout * step)
+        .map(|step| suspected_at + fixture.config.probe_timeout * step)
         .collect();
     assert_eq!(times, expected);
-    assert_eq!(bench.state_of(target.node.0), Some(State::Down));
+    assert_eq!(fixture.state_of(target.node.0), Some(State::Down));
 }
 
 #[test]
 fn one_answer_to_a_challenge_clears_the_accused() {
-    let mut bench = Bench::among(3);
-    let period = bench.config.probe_period;
-    let (asked, target, _) = bench.first_probe();
-    bench.wake_until(asked + period);
-    assert_eq!(bench.state_of(target.node.0), Some(State::Suspect));
-    let mut answer = Packet::new(target, bench.own(), Message::Ack(0));
-    answer.header.src_incarnation = 1;
-    bench.receive(&answer);
-    assert_eq!(bench.state_of(target.node.0), Some(State::Alive));
+    let mut fixture = Fixture::among(3);
+    let period = fixture.config.probe_period;
+    let (probed_at, target, _) = fixture.first_probe();
+    fixture.run_until(probed_at + period);
+    assert_eq!(fixture.state_of(target.node.0), Some(State::Suspect));
+    let mut ack = Packet::new(target, fixture.own(), Message::Ack(0));
+    ack.header.src_incarnation = 1;
+    fixture.receive(&ack);
+    assert_eq!(fixture.state_of(target.node.0), Some(State::Alive));
 }
 
 #[test]
 fn who_begins_anew_suspects_nobody_it_would_not_judge() {
     let table = vec![member(2, State::Suspect), member(3, State::Down)];
-    let bench = Bench::new(MembershipConfig::fast("test"), table);
-    assert_eq!(bench.state_of(2), Some(State::Alive));
-    assert_eq!(bench.state_of(3), Some(State::Down));
+    let fixture = Fixture::new(MembershipConfig::fast("test"), table);
+    assert_eq!(fixture.state_of(2), Some(State::Alive));
+    assert_eq!(fixture.state_of(3), Some(State::Down));
 }
 
 #[test]
 fn who_is_suspected_by_others_is_asked_now_and_then() {
-    let mut bench = Bench::among(3);
-    let accusation = member(3, State::Suspect);
-    bench.receive(&Packet::new(identity(2), bench.own(), Message::Gossip).with(accusation));
-    assert_eq!(bench.state_of(3), Some(State::Suspect));
-    let sent = bench.wake_until(bench.now + bench.config.seek_period);
-    let is_question = |packet: &&(Timestamp, Packet)| {
+    let mut fixture = Fixture::among(3);
+    let suspicion = member(3, State::Suspect);
+    fixture.receive(&Packet::new(identity(2), fixture.own(), Message::Gossip).with(suspicion));
+    assert_eq!(fixture.state_of(3), Some(State::Suspect));
+    let sent = fixture.run_until(fixture.now + fixture.config.seek_period);
+    let is_challenge = |packet: &&(Timestamp, Packet)| {
         let to_it = packet.1.header.dst == identity(3);
         to_it && packet.1.members.contains(&member(3, State::Suspect))
     };
-    assert!(sent.iter().any(|packet| is_question(&packet)), "{sent:#?}");
+    assert!(sent.iter().any(|packet| is_challenge(&packet)), "{sent:#?}");
 }
 
 #[test]
 fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
     let mut table = vec![member(2, State::Alive), member(3, State::Down)];
     table.push(foca::Member::new(identity(4).departing(), 0, State::Down));
-    let mut bench = Bench::new(MembershipConfig::fast("test"), table);
-    let own = bench.own();
-    let (sent, renewed) = bench.receive(&Packet::new(identity(3), own, Message::TurnUndead));
+    let mut fixture = Fixture::new(MembershipConfig::fast("test"), table);
+    let own = fixture.own();
+    let (sent, renewed) = fixture.receive(&Packet::new(identity(3), own, Message::TurnUndead));
     assert_eq!(renewed, own.renewed());
-    assert_eq!(bench.own(), own.renewed().unwrap());
-    assert_eq!(bench.state_of(2), Some(State::Alive));
-    assert_eq!((bench.state_of(3), bench.state_of(4)), (None, None));
+    assert_eq!(fixture.own(), own.renewed().unwrap());
+    assert_eq!(fixture.state_of(2), Some(State::Alive));
+    assert_eq!((fixture.state_of(3), fixture.state_of(4)), (None, None));
     // The node announces itself directly only to the sender of the notice.
     let introduced = sent.iter().filter(|packet| {
-        packet.header.src == bench.own() && packet.header.message == Message::Announce
+        packet.header.src == fixture.own() && packet.header.message == Message::Announce
     });
     let introduced: Vec<_> = introduced.map(|packet| packet.header.dst.node).collect();
     assert_eq!(introduced, [NodeId(3)]);
@@ -252,7 +259,7 @@ fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
         "{sent:#?}"
     );
     // Missing members are still probed; members that left are not.
-    let sought = bench.wake_until(bench.now + Duration::from_secs(60));
+    let sought = fixture.run_until(fixture.now + Duration::from_secs(60));
     let sought = sought.iter().filter_map(|(_, packet)| {
         (packet.header.message == Message::Announce).then_some(packet.header.dst.node)
     });
@@ -265,13 +272,13 @@ fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
 
 #[test]
 fn h05_old_news_does_not_mark_a_restarted_member() {
-    let mut bench = Bench::among(3);
-    let own = bench.own();
+    let mut fixture = Fixture::among(3);
+    let own = fixture.own();
     let new = Identity::new(NodeId(3), Incarnation(2), 0);
-    bench.receive(&Packet::new(new, own, Message::Gossip));
+    fixture.receive(&Packet::new(new, own, Message::Gossip));
     let old = foca::Member::new(identity(3), 7, State::Down);
-    bench.receive(&Packet::new(identity(2), own, Message::Gossip).with(old));
-    assert_eq!(bench.state_of(3), Some(State::Alive));
+    fixture.receive(&Packet::new(identity(2), own, Message::Gossip).with(old));
+    assert_eq!(fixture.state_of(3), Some(State::Alive));
 }
 
 #[test]
@@ -281,14 +288,14 @@ fn h07_seeking_stays_within_its_fan_out_however_many_are_missing() {
         let dead = (51..51 + missing).map(|node| member(node, State::Down));
         let config = MembershipConfig::fast("test");
         let (fanout, period) = (usize::from(config.seek_fanout), config.seek_period);
-        let mut bench = Bench::new(config, alive.chain(dead).collect());
+        let mut fixture = Fixture::new(config, alive.chain(dead).collect());
         // Run many periods of probing for missing members, without the rest of the
         // protocol.
         let mut sought = 0;
         for round in 0..1_000_u32 {
-            bench.now = Timestamp::ZERO + period * round;
+            fixture.now = Timestamp::ZERO + period * round;
             let mut effects = Effects::default();
-            assert!(bench.protocol.seek(bench.now, &mut effects).is_ok());
+            assert!(fixture.protocol.seek(fixture.now, &mut effects).is_ok());
             let packets = packets(&effects);
             let is_missing = |packet: &&Packet| packet.header.dst.node > NodeId(50);
             let found = packets.iter().filter(is_missing).count();
@@ -311,22 +318,22 @@ fn h07_seeking_stays_within_its_fan_out_however_many_are_missing() {
 #[test]
 fn what_exceeds_the_limit_of_members_is_left_out() {
     let config = MembershipConfig::fast("test").members_max(3);
-    let bench = Bench::new(
+    let fixture = Fixture::new(
         config,
         vec![member(2, State::Alive), member(3, State::Alive)],
     );
-    let mut packet = Packet::new(identity(2), bench.own(), Message::Gossip);
+    let mut packet = Packet::new(identity(2), fixture.own(), Message::Gossip);
     for node in [3, 4, 5, 1] {
         packet = packet.with(member(node, State::Alive));
     }
-    assert_eq!(bench.protocol.admit(&mut packet), Some(NodeId(5)));
+    assert_eq!(fixture.protocol.admit(&mut packet), Some(NodeId(5)));
     let left: Vec<_> = packet
         .members
         .iter()
         .map(|member| member.id().node.0)
         .collect();
     assert_eq!(left, [3, 4, 1]);
-    assert!(bench.protocol.admits(NodeId(2)) && bench.protocol.admits(NodeId(9)));
+    assert!(fixture.protocol.admits(NodeId(2)) && fixture.protocol.admits(NodeId(9)));
 }
 
 #[test]
@@ -335,8 +342,8 @@ fn h12_no_packet_is_longer_than_the_limit() {
     let packet_len_max = len_max - ENVELOPE_LEN;
     let config = MembershipConfig::fast("test").message_len_max(len_max);
     let table = (2..=60).map(|node| member(node, State::Alive)).collect();
-    let mut bench = Bench::new(config, table);
-    let (sent, _) = bench.receive(&Packet::new(identity(2), bench.own(), Message::Announce));
+    let mut fixture = Fixture::new(config, table);
+    let (sent, _) = fixture.receive(&Packet::new(identity(2), fixture.own(), Message::Announce));
     let [feed] = &sent[..] else {
         panic!("{sent:#?}");
     };
@@ -344,7 +351,7 @@ fn h12_no_packet_is_longer_than_the_limit() {
     assert!(feed.encode(packet_len_max).is_ok());
     assert!(feed.encode(packet_len_max - 16).is_err());
     // Every unresponsive member causes an update, more than fit in a packet.
-    for (_, packet) in bench.wake_until(Timestamp::ZERO + Duration::from_secs(30)) {
+    for (_, packet) in fixture.run_until(Timestamp::ZERO + Duration::from_secs(30)) {
         assert!(packet.encode(packet_len_max).is_ok());
     }
 }

@@ -6,29 +6,27 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use foca::Timer;
-
 use crate::membership::wire::Identity;
 use crate::runtime::{NodeId, Timestamp};
 
 /// A scheduled action.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(crate) enum Alarm {
+pub(crate) enum Timer {
     /// A timer of the SWIM protocol.
-    Protocol(Timer<Identity>),
+    Protocol(foca::Timer<Identity>),
     /// Challenge the members that this node suspects.
     Challenge,
     /// Contact missing seeds and members.
     Seek,
 }
 
-/// The deduplication key of an alarm. Only one alarm per slot is kept.
+/// The deduplication key of a timer. Only one timer per slot is kept.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Slot {
     Probe,
     IndirectProbe,
     /// The timeout of one suspicion.
-    Verdict(Identity, u16),
+    SuspicionTimeout(Identity, u16),
     Announce,
     AnnounceDown,
     Gossip,
@@ -38,44 +36,49 @@ enum Slot {
 }
 
 impl Slot {
-    fn of(alarm: &Alarm) -> Self {
-        match alarm {
-            Alarm::Protocol(Timer::ProbeRandomMember(_)) => Self::Probe,
-            Alarm::Protocol(Timer::SendIndirectProbe { .. }) => Self::IndirectProbe,
-            Alarm::Protocol(Timer::ChangeSuspectToDown {
+    fn of(timer: &Timer) -> Self {
+        let swim = match timer {
+            Timer::Protocol(swim) => swim,
+            Timer::Challenge => return Self::Challenge,
+            Timer::Seek => return Self::Seek,
+        };
+        match swim {
+            foca::Timer::ProbeRandomMember(_) => Self::Probe,
+            foca::Timer::SendIndirectProbe { .. } => Self::IndirectProbe,
+            foca::Timer::ChangeSuspectToDown {
                 member_id,
                 incarnation,
                 ..
-            }) => Self::Verdict(*member_id, *incarnation),
-            Alarm::Protocol(Timer::PeriodicAnnounce(_)) => Self::Announce,
-            Alarm::Protocol(Timer::PeriodicAnnounceDown(_)) => Self::AnnounceDown,
-            Alarm::Protocol(Timer::PeriodicGossip(_)) => Self::Gossip,
-            Alarm::Protocol(Timer::RemoveDown(identity)) => Self::Forget(identity.node),
-            Alarm::Challenge => Self::Challenge,
-            Alarm::Seek => Self::Seek,
+            } => Self::SuspicionTimeout(*member_id, *incarnation),
+            foca::Timer::PeriodicAnnounce(_) => Self::Announce,
+            foca::Timer::PeriodicAnnounceDown(_) => Self::AnnounceDown,
+            foca::Timer::PeriodicGossip(_) => Self::Gossip,
+            foca::Timer::RemoveDown(identity) => Self::Forget(identity.node),
         }
     }
 }
 
-/// The pending alarms. Alarms with the same deadline fire in the order they were set.
+/// The pending timers. Timers with the same deadline fire in the order they were set.
 #[derive(Debug, Default)]
-pub(crate) struct Alarms {
-    due: BTreeMap<(Timestamp, u64), Alarm>,
+pub(crate) struct TimerQueue {
+    due: BTreeMap<(Timestamp, u64), Timer>,
     slots: BTreeMap<Slot, (Timestamp, u64)>,
     set: u64,
 }
 
-impl Alarms {
-    /// Sets an alarm, replacing any alarm in its slot, which belongs to an obsolete
+impl TimerQueue {
+    /// Sets a timer, replacing any timer in its slot, which belongs to an obsolete
     /// protocol state. The first timeout of a suspicion is kept instead, so that repeated
     /// accusations do not postpone it.
-    pub(crate) fn set(&mut self, at: Timestamp, alarm: Alarm) {
-        let slot = Slot::of(&alarm);
+    pub(crate) fn set(&mut self, at: Timestamp, timer: Timer) {
+        let slot = Slot::of(&timer);
         if let Some(present) = self.slots.get(&slot).copied() {
-            let is_current = match (&alarm, self.due.get(&present)) {
+            let is_current = match (&timer, self.due.get(&present)) {
                 (
-                    Alarm::Protocol(Timer::ChangeSuspectToDown { token, .. }),
-                    Some(Alarm::Protocol(Timer::ChangeSuspectToDown { token: known, .. })),
+                    Timer::Protocol(foca::Timer::ChangeSuspectToDown { token, .. }),
+                    Some(Timer::Protocol(foca::Timer::ChangeSuspectToDown {
+                        token: known, ..
+                    })),
                 ) => token == known,
                 _ => false,
             };
@@ -86,16 +89,16 @@ impl Alarms {
         }
         self.set += 1;
         let key = (at, self.set);
-        self.due.insert(key, alarm);
+        self.due.insert(key, timer);
         self.slots.insert(slot, key);
     }
 
     /// Cancels all protocol timers.
     pub(crate) fn clear_protocol(&mut self) {
         self.due
-            .retain(|_, alarm| !matches!(alarm, Alarm::Protocol(_)));
+            .retain(|_, timer| !matches!(timer, Timer::Protocol(_)));
         let due = self.due.iter();
-        self.slots = due.map(|(key, alarm)| (Slot::of(alarm), *key)).collect();
+        self.slots = due.map(|(key, timer)| (Slot::of(timer), *key)).collect();
     }
 
     /// Returns the earliest deadline.
@@ -103,42 +106,42 @@ impl Alarms {
         self.due.first_key_value().map(|((at, _), _)| *at)
     }
 
-    /// Removes and returns the next alarm that is due.
-    pub(crate) fn take(&mut self, now: Timestamp) -> Option<Alarm> {
+    /// Removes and returns the next timer that is due.
+    pub(crate) fn take(&mut self, now: Timestamp) -> Option<Timer> {
         self.next().filter(|at| *at <= now)?;
-        let (_, alarm) = self.due.pop_first()?;
-        self.slots.remove(&Slot::of(&alarm));
-        Some(alarm)
+        let (_, timer) = self.due.pop_first()?;
+        self.slots.remove(&Slot::of(&timer));
+        Some(timer)
     }
 
     /// Returns the suspicions that this node is timing, as the suspect and its refutation
     /// count.
-    pub(crate) fn verdicts(&self) -> impl Iterator<Item = (Identity, u16)> + '_ {
+    pub(crate) fn suspicions(&self) -> impl Iterator<Item = (Identity, u16)> + '_ {
         self.slots.keys().filter_map(|slot| {
-            let Slot::Verdict(identity, refutations) = *slot else {
+            let Slot::SuspicionTimeout(identity, refutations) = *slot else {
                 return None;
             };
             Some((identity, refutations))
         })
     }
 
-    /// If the next alarm is more than `tolerance` overdue, postpones all alarms by that
+    /// If the next timer is more than `tolerance` overdue, postpones all timers by that
     /// delay and returns `true`.
     ///
     /// A paused node cannot receive responses, so the time it was paused must not count
     /// against its peers.
-    pub(crate) fn forgive(&mut self, now: Timestamp, tolerance: Duration) -> bool {
+    pub(crate) fn compensate_pause(&mut self, now: Timestamp, tolerance: Duration) -> bool {
         let Some(late) = self.next().map(|at| now.since(at)) else {
             return false;
         };
         if late <= tolerance {
             return false;
         }
-        let late_alarms = std::mem::take(&mut self.due);
-        for ((at, order), alarm) in late_alarms {
+        let overdue = std::mem::take(&mut self.due);
+        for ((at, order), timer) in overdue {
             let key = (at + late, order);
-            self.slots.insert(Slot::of(&alarm), key);
-            self.due.insert(key, alarm);
+            self.slots.insert(Slot::of(&timer), key);
+            self.due.insert(key, timer);
         }
         true
     }
@@ -159,82 +162,88 @@ mod tests {
         Identity::new(NodeId(node), Incarnation(1), 0)
     }
 
-    fn verdict(node: u32, incarnation: u16, token: u8) -> Alarm {
-        Alarm::Protocol(Timer::ChangeSuspectToDown {
+    fn suspicion_timeout(node: u32, incarnation: u16, token: u8) -> Timer {
+        Timer::Protocol(foca::Timer::ChangeSuspectToDown {
             member_id: peer(node),
             incarnation,
             token,
         })
     }
 
-    fn drain(alarms: &mut Alarms) -> Vec<(Timestamp, Alarm)> {
+    fn drain(timers: &mut TimerQueue) -> Vec<(Timestamp, Timer)> {
         std::iter::from_fn(|| {
-            let due = alarms.next()?;
-            alarms.take(Timestamp::MAX).map(|alarm| (due, alarm))
+            let due = timers.next()?;
+            timers.take(Timestamp::MAX).map(|timer| (due, timer))
         })
         .collect()
     }
 
     #[test]
-    fn alarms_come_in_order_and_not_before_their_time() {
-        let mut alarms = Alarms::default();
-        alarms.set(at(2), Alarm::Seek);
-        alarms.set(at(1), Alarm::Challenge);
-        assert_eq!(alarms.take(Timestamp(SECOND - 1)), None);
-        assert_eq!(alarms.take(at(1)), Some(Alarm::Challenge));
-        assert_eq!(alarms.take(at(1)), None);
-        assert_eq!(alarms.next(), Some(at(2)));
+    fn timers_come_in_order_and_not_before_their_time() {
+        let mut timers = TimerQueue::default();
+        timers.set(at(2), Timer::Seek);
+        timers.set(at(1), Timer::Challenge);
+        assert_eq!(timers.take(Timestamp(SECOND - 1)), None);
+        assert_eq!(timers.take(at(1)), Some(Timer::Challenge));
+        assert_eq!(timers.take(at(1)), None);
+        assert_eq!(timers.next(), Some(at(2)));
     }
 
     #[test]
     fn one_of_each_kind_is_kept_the_latest() {
-        let mut alarms = Alarms::default();
+        let mut timers = TimerQueue::default();
         for token in 0..50 {
-            let probe = Alarm::Protocol(Timer::ProbeRandomMember(token));
-            alarms.set(at(1 + u64::from(token)), probe);
-            let forget = Alarm::Protocol(Timer::RemoveDown(peer(u32::from(token % 2))));
-            alarms.set(at(100 + u64::from(token)), forget);
+            let probe = Timer::Protocol(foca::Timer::ProbeRandomMember(token));
+            timers.set(at(1 + u64::from(token)), probe);
+            let forget = Timer::Protocol(foca::Timer::RemoveDown(peer(u32::from(token % 2))));
+            timers.set(at(100 + u64::from(token)), forget);
         }
         assert_eq!(
-            drain(&mut alarms),
+            drain(&mut timers),
             vec![
-                (at(50), Alarm::Protocol(Timer::ProbeRandomMember(49))),
-                (at(148), Alarm::Protocol(Timer::RemoveDown(peer(0)))),
-                (at(149), Alarm::Protocol(Timer::RemoveDown(peer(1)))),
+                (at(50), Timer::Protocol(foca::Timer::ProbeRandomMember(49))),
+                (at(148), Timer::Protocol(foca::Timer::RemoveDown(peer(0)))),
+                (at(149), Timer::Protocol(foca::Timer::RemoveDown(peer(1)))),
             ]
         );
     }
 
     #[test]
     fn another_accusation_does_not_put_a_verdict_off() {
-        let mut alarms = Alarms::default();
-        alarms.set(at(4), verdict(2, 0, 7));
-        alarms.set(at(6), verdict(2, 0, 7));
-        alarms.set(at(5), verdict(2, 1, 7));
+        let mut timers = TimerQueue::default();
+        timers.set(at(4), suspicion_timeout(2, 0, 7));
+        timers.set(at(6), suspicion_timeout(2, 0, 7));
+        timers.set(at(5), suspicion_timeout(2, 1, 7));
         assert_eq!(
-            alarms.verdicts().collect::<Vec<_>>(),
+            timers.suspicions().collect::<Vec<_>>(),
             vec![(peer(2), 0), (peer(2), 1)]
         );
-        let expected = vec![(at(4), verdict(2, 0, 7)), (at(5), verdict(2, 1, 7))];
-        assert_eq!(drain(&mut alarms), expected);
+        let expected = vec![
+            (at(4), suspicion_timeout(2, 0, 7)),
+            (at(5), suspicion_timeout(2, 1, 7)),
+        ];
+        assert_eq!(drain(&mut timers), expected);
     }
 
     #[test]
     fn a_verdict_of_a_state_that_has_passed_gives_way() {
-        let mut alarms = Alarms::default();
-        alarms.set(at(4), verdict(2, 0, 7));
-        alarms.set(at(6), verdict(2, 0, 8));
-        assert_eq!(drain(&mut alarms), vec![(at(6), verdict(2, 0, 8))]);
+        let mut timers = TimerQueue::default();
+        timers.set(at(4), suspicion_timeout(2, 0, 7));
+        timers.set(at(6), suspicion_timeout(2, 0, 8));
+        assert_eq!(
+            drain(&mut timers),
+            vec![(at(6), suspicion_timeout(2, 0, 8))]
+        );
     }
 
     #[test]
     fn time_in_which_the_node_did_not_run_does_not_count() {
-        let mut alarms = Alarms::default();
-        alarms.set(at(1), Alarm::Seek);
-        alarms.set(at(4), verdict(2, 0, 7));
-        assert!(!alarms.forgive(at(2), Duration::from_secs(1)));
-        assert!(alarms.forgive(at(11), Duration::from_secs(1)));
-        let expected = vec![(at(11), Alarm::Seek), (at(14), verdict(2, 0, 7))];
-        assert_eq!(drain(&mut alarms), expected);
+        let mut timers = TimerQueue::default();
+        timers.set(at(1), Timer::Seek);
+        timers.set(at(4), suspicion_timeout(2, 0, 7));
+        assert!(!timers.compensate_pause(at(2), Duration::from_secs(1)));
+        assert!(timers.compensate_pause(at(11), Duration::from_secs(1)));
+        let expected = vec![(at(11), Timer::Seek), (at(14), suspicion_timeout(2, 0, 7))];
+        assert_eq!(drain(&mut timers), expected);
     }
 }

@@ -31,7 +31,7 @@ pub(crate) enum CodecError {
     Truncated,
     /// A byte has an invalid value.
     #[error("byte {byte} is not a valid {what}")]
-    Meaningless {
+    InvalidByte {
         /// The byte.
         byte: u8,
         /// The field that was expected.
@@ -66,13 +66,13 @@ impl foca::Codec<Identity> for FixedCodec {
         put_identity(&mut buf, header.src);
         buf.put_u16(header.src_incarnation);
         put_identity(&mut buf, header.dst);
-        let (kind, probe, whom) = parts(&header.message);
+        let (kind, probe, subject) = parts(&header.message);
         buf.put_u8(kind);
         if let Some(probe) = probe {
             buf.put_u8(probe);
         }
-        if let Some(whom) = whom {
-            put_identity(&mut buf, whom);
+        if let Some(subject) = subject {
+            put_identity(&mut buf, subject);
         }
         Ok(())
     }
@@ -113,7 +113,7 @@ impl foca::Codec<Identity> for FixedCodec {
             2 => State::Down,
             byte => {
                 let what = "member state";
-                return Err(CodecError::Meaningless { byte, what });
+                return Err(CodecError::InvalidByte { byte, what });
             }
         };
         Ok(Member::new(identity, refutations, state))
@@ -137,7 +137,7 @@ fn identity(buf: &mut impl Buf) -> Result<Identity, CodecError> {
             1 => true,
             byte => {
                 let what = "departing flag";
-                return Err(CodecError::Meaningless { byte, what });
+                return Err(CodecError::InvalidByte { byte, what });
             }
         },
     })
@@ -173,7 +173,7 @@ const fn parts(message: &Message<Identity>) -> (u8, Option<u8>, Option<Identity>
 }
 
 /// Returns `true` for message kinds that are not part of failure detection.
-pub(crate) const fn is_news(kind: u8) -> bool {
+pub(crate) const fn is_gossip(kind: u8) -> bool {
     // Announce, feed, gossip and broadcast.
     matches!(kind, 6..=9)
 }
@@ -205,7 +205,7 @@ fn message(buf: &mut impl Buf) -> Result<Message<Identity>, CodecError> {
         10 => Message::TurnUndead,
         byte => {
             let what = "message kind";
-            return Err(CodecError::Meaningless { byte, what });
+            return Err(CodecError::InvalidByte { byte, what });
         }
     })
 }

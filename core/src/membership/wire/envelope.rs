@@ -25,7 +25,7 @@ pub(crate) struct Envelope {
 
 /// The reason an envelope is rejected.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Refusal {
+pub(crate) enum OpenError {
     /// The message is corrupt or belongs to another protocol.
     Garbage,
     /// The message has another protocol version.
@@ -59,23 +59,23 @@ impl Envelope {
     ///
     /// # Errors
     ///
-    /// Returns [`Refusal`] if the message is corrupt, or has another version or group.
-    pub(crate) fn open(self, message: &[u8]) -> Result<&[u8], Refusal> {
+    /// Returns [`OpenError`] if the message is corrupt, or has another version or group.
+    pub(crate) fn open(self, message: &[u8]) -> Result<&[u8], OpenError> {
         let (header, packet) = message
             .split_first_chunk::<ENVELOPE_LEN>()
-            .ok_or(Refusal::Garbage)?;
+            .ok_or(OpenError::Garbage)?;
         let [version, group @ .., c0, c1, c2, c3] = *header;
         if version != self.version {
-            return Err(Refusal::OtherVersion(version));
+            return Err(OpenError::OtherVersion(version));
         }
         let group = u64::from_be_bytes(group);
         // Verify the checksum first, so that a corrupt hash is not reported as another
         // group.
         if checksum(group, packet) != u32::from_be_bytes([c0, c1, c2, c3]) {
-            return Err(Refusal::Garbage);
+            return Err(OpenError::Garbage);
         }
         if group != self.group {
-            return Err(Refusal::OtherGroup);
+            return Err(OpenError::OtherGroup);
         }
         Ok(packet)
     }
@@ -123,14 +123,14 @@ mod tests {
     fn each_refusal_says_why() {
         let (ours, theirs) = (Envelope::new(1, "ours"), Envelope::new(1, "theirs"));
         let mut message = theirs.seal(b"packet");
-        assert_eq!(ours.open(&message), Err(Refusal::OtherGroup));
+        assert_eq!(ours.open(&message), Err(OpenError::OtherGroup));
         message[ENVELOPE_LEN] ^= 1;
-        assert_eq!(ours.open(&message), Err(Refusal::Garbage));
+        assert_eq!(ours.open(&message), Err(OpenError::Garbage));
         assert_eq!(
             ours.open(&message[..ENVELOPE_LEN - 1]),
-            Err(Refusal::Garbage)
+            Err(OpenError::Garbage)
         );
         message[0] = 9;
-        assert_eq!(ours.open(&message), Err(Refusal::OtherVersion(9)));
+        assert_eq!(ours.open(&message), Err(OpenError::OtherVersion(9)));
     }
 }

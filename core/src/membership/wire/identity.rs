@@ -36,7 +36,7 @@ impl Identity {
     }
 
     /// Returns a wildcard identity of `node`, used as the destination of an announce.
-    pub(crate) const fn whoever(node: NodeId) -> Self {
+    pub(crate) const fn wildcard(node: NodeId) -> Self {
         Self::new(node, Incarnation(0), 0)
     }
 

@@ -12,9 +12,9 @@ mod identity;
 mod packet;
 
 pub(super) use codec::FixedCodec;
-pub(crate) use envelope::{ENVELOPE_LEN, Envelope, Refusal};
+pub(crate) use envelope::{ENVELOPE_LEN, Envelope, OpenError};
 pub(super) use identity::{Identity, Rank};
-pub(super) use packet::{Packet, Urgency};
+pub(super) use packet::{Packet, Priority};
 
 /// The version of this wire format.
 pub(super) const VERSION: u8 = 1;

@@ -3,7 +3,7 @@
 use bytes::{Buf, BufMut};
 use foca::{Codec, Header, Member, Message};
 
-use super::codec::{CodecError, FixedCodec, HEADER_LEN_MAX, KIND_AT, MEMBER_LEN, is_news};
+use super::codec::{CodecError, FixedCodec, HEADER_LEN_MAX, KIND_AT, MEMBER_LEN, is_gossip};
 use super::identity::Identity;
 
 /// A decoded packet. Incoming packets are decoded first, so that the protocol receives only
@@ -17,11 +17,11 @@ pub(crate) struct Packet {
 
 /// The priority of a packet under the rate limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Urgency {
+pub(crate) enum Priority {
     /// Gossip and announcements, which are repeated anyway.
-    Spare,
+    Low,
     /// Probes and acknowledgements, whose loss causes false suspicions.
-    Vital,
+    High,
 }
 
 impl Packet {
@@ -66,7 +66,7 @@ impl Packet {
         }
         match bytes.first() {
             None => Ok(Self { header, members }),
-            Some(byte) => Err(CodecError::Meaningless {
+            Some(byte) => Err(CodecError::InvalidByte {
                 byte: *byte,
                 what: "end of a packet",
             }),
@@ -96,10 +96,10 @@ impl Packet {
     }
 
     /// Returns the priority of an encoded packet.
-    pub(crate) fn urgency(packet: &[u8]) -> Urgency {
+    pub(crate) fn priority(packet: &[u8]) -> Priority {
         match packet.get(KIND_AT) {
-            Some(kind) if is_news(*kind) => Urgency::Spare,
-            _ => Urgency::Vital,
+            Some(kind) if is_gossip(*kind) => Priority::Low,
+            _ => Priority::High,
         }
     }
 }
@@ -140,23 +140,23 @@ mod tests {
     }
 
     fn messages() -> impl Strategy<Value = Message<Identity>> {
-        (0_u8..11, any::<u8>(), identities()).prop_map(|(kind, probe_number, whom)| match kind {
+        (0_u8..11, any::<u8>(), identities()).prop_map(|(kind, probe_number, subject)| match kind {
             0 => Message::Ping(probe_number),
             1 => Message::Ack(probe_number),
             2 => Message::PingReq {
-                target: whom,
+                target: subject,
                 probe_number,
             },
             3 => Message::IndirectPing {
-                origin: whom,
+                origin: subject,
                 probe_number,
             },
             4 => Message::IndirectAck {
-                target: whom,
+                target: subject,
                 probe_number,
             },
             5 => Message::ForwardedAck {
-                origin: whom,
+                origin: subject,
                 probe_number,
             },
             6 => Message::Announce,

@@ -13,7 +13,7 @@ use super::replica::Replica;
 use super::shared_replica::Shared;
 use super::wire::PACKET_LEN;
 use crate::failure::{Failure, Severity};
-use crate::membership::Refusal;
+use crate::membership::OpenError;
 use crate::process::{Context, ExitReason, Signal};
 use crate::registry::data::{Key, Metadata};
 use crate::runtime::{
@@ -256,8 +256,8 @@ impl Driver {
     async fn receive(&mut self, message: &Message) {
         let packet = match self.shared.seal.decode(&message.payload) {
             Ok(packet) if packet.from.node == message.from => packet,
-            Ok(_) => return self.refuse(message.from, Refusal::Garbage),
-            Err(refusal) => return self.refuse(message.from, refusal),
+            Ok(_) => return self.refuse(message.from, OpenError::Garbage),
+            Err(rejection) => return self.refuse(message.from, rejection),
         };
         let now = self.now();
         self.advance(|replica| replica.receive(packet, now)).await;
@@ -280,8 +280,8 @@ impl Driver {
         }
     }
 
-    fn refuse(&self, peer: NodeId, refusal: Refusal) {
-        let error = self.shared.lock().dropped.refuse(peer, refusal);
+    fn refuse(&self, peer: NodeId, rejection: OpenError) {
+        let error = self.shared.lock().dropped.refuse(peer, rejection);
         if let Some(error) = error {
             self.context.node().failure(error).report(Severity::Warning);
         }

@@ -6,7 +6,7 @@ use std::collections::BTreeSet;
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
-use crate::membership::Refusal;
+use crate::membership::OpenError;
 use crate::process::ends_a_process;
 use crate::runtime::NodeId;
 
@@ -81,19 +81,23 @@ pub(super) struct Dropped {
 
 impl Dropped {
     /// Counts a rejected message. Returns the error to report, once per peer.
-    pub(super) fn refuse(&mut self, peer: NodeId, refusal: Refusal) -> Option<ReplicationError> {
+    pub(super) fn refuse(
+        &mut self,
+        peer: NodeId,
+        rejection: OpenError,
+    ) -> Option<ReplicationError> {
         let counts = &mut self.counts;
-        match refusal {
-            Refusal::Garbage => {
+        match rejection {
+            OpenError::Garbage => {
                 counts.garbage += 1;
                 None
             }
-            Refusal::OtherVersion(version) => {
+            OpenError::OtherVersion(version) => {
                 counts.other_version += 1;
                 let is_new = self.other_version.insert(peer);
                 is_new.then_some(ReplicationError::VersionMismatch { peer, version })
             }
-            Refusal::OtherGroup => {
+            OpenError::OtherGroup => {
                 counts.other_registry += 1;
                 let is_new = self.other_registry.insert(peer);
                 is_new.then_some(ReplicationError::OtherRegistry { peer })

@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 use super::meta::Written;
 use super::row::{Origin, Record, Step};
 use crate::label::Label;
-use crate::membership::{ENVELOPE_LEN, Envelope, Member, Refusal};
+use crate::membership::{ENVELOPE_LEN, Envelope, Member, OpenError};
 
 const VERSION: u8 = 1;
 
@@ -91,8 +91,8 @@ impl Seal {
 
     /// Decodes a packet. Fails if the message is corrupt, or has another version or
     /// registry.
-    pub(super) fn decode(self, message: &[u8]) -> Result<Packet, Refusal> {
-        postcard::from_bytes(self.0.open(message)?).map_err(|_| Refusal::Garbage)
+    pub(super) fn decode(self, message: &[u8]) -> Result<Packet, OpenError> {
+        postcard::from_bytes(self.0.open(message)?).map_err(|_| OpenError::Garbage)
     }
 }
 
@@ -134,7 +134,7 @@ mod tests {
         let decoded = seal.decode(&seal.encode(&delta())).expect("it is ours");
         assert_eq!(format!("{decoded:?}"), format!("{:?}", delta()));
         let foreign = Seal::of("other").decode(&seal.encode(&delta()));
-        assert_eq!(foreign.err(), Some(Refusal::OtherGroup));
+        assert_eq!(foreign.err(), Some(OpenError::OtherGroup));
     }
 
     #[test]
