@@ -63,13 +63,13 @@ struct Driver {
 }
 
 /// Startup timeout of the driver.
-const START_LIMIT: Duration = Duration::from_secs(5);
+const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 pub(super) fn child_spec(id: Label, hub: Arc<Hub>) -> ChildSpec {
     ChildSpec::worker(id, move |context| run(context, hub.clone()))
         .trap_exit(true)
         .system(true)
-        .acknowledged(START_LIMIT)
+        .acknowledged(START_TIMEOUT)
 }
 
 /// Runs the driver process.

@@ -16,13 +16,13 @@
 //! use steadfast::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 //!
 //! /// A request and its reply channel.
-//! type Question = (u32, Reply<u32>);
+//! type Request = (u32, Reply<u32>);
 //!
 //! async fn double<R: Runtime>(context: Context<R>, registry: Registry<R>) {
-//!     let (address, mut questions) = context.mailbox::<Question>(16, FullPolicy::Reject);
-//!     let wanted = Registration::new("services", "doubler", context.id()).address(&address);
-//!     if registry.register(wanted).await.is_ok() {
-//!         while let Some((number, reply)) = questions.receive().await {
+//!     let (address, mut requests) = context.mailbox::<Request>(16, FullPolicy::Reject);
+//!     let request = Registration::new("services", "doubler", context.id()).address(&address);
+//!     if registry.register(request).await.is_ok() {
+//!         while let Some((number, reply)) = requests.receive().await {
 //!             reply.answer(number * 2);
 //!         }
 //!     }
@@ -43,7 +43,7 @@
 //!
 //! let limit = Duration::from_secs(5);
 //! registry.await_registered("services", "doubler", limit).await?;
-//! let via = registry.via::<Question>("services", "doubler");
+//! let via = registry.via::<Request>("services", "doubler");
 //! assert_eq!(via.call(limit, |reply| (21, reply)).await?, 42);
 //! assert!(matches!(watch.next().await, Some(Notice::Changes(_))));
 //!

@@ -28,7 +28,7 @@ impl<T> Answer<T> {
     /// Returns `self` if the result is pending or was already taken.
     pub fn now(self) -> Result<T, Self> {
         match self {
-            Self::Now(answer) => Ok(answer),
+            Self::Now(result) => Ok(result),
             later @ (Self::Later(_) | Self::Taken) => Err(later),
         }
     }
@@ -36,10 +36,10 @@ impl<T> Answer<T> {
 
 impl<T: Send + 'static> Answer<T> {
     /// Transforms the result.
-    pub fn map<U>(self, make: impl FnOnce(T) -> U + Send + 'static) -> Answer<U> {
+    pub fn map<U>(self, f: impl FnOnce(T) -> U + Send + 'static) -> Answer<U> {
         match self {
-            Self::Now(answer) => Answer::Now(make(answer)),
-            Self::Later(later) => Answer::Later(Box::pin(async move { make(later.await) })),
+            Self::Now(result) => Answer::Now(f(result)),
+            Self::Later(later) => Answer::Later(Box::pin(async move { f(later.await) })),
             Self::Taken => Answer::Taken,
         }
     }
@@ -53,9 +53,9 @@ impl<T: Unpin> Future for Answer<T> {
     /// Panics if polled again after completion.
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<T> {
         match std::mem::replace(&mut *self, Self::Taken) {
-            Self::Now(answer) => Poll::Ready(answer),
+            Self::Now(result) => Poll::Ready(result),
             Self::Later(mut later) => match later.as_mut().poll(context) {
-                Poll::Ready(answer) => Poll::Ready(answer),
+                Poll::Ready(result) => Poll::Ready(result),
                 Poll::Pending => {
                     *self = Self::Later(later);
                     Poll::Pending

@@ -16,7 +16,7 @@ mod traits;
 
 pub use answer::Answer;
 pub use report::{BackendHealth, BackendStats, PartitionStats, ScopeStats};
+pub(super) use spec::BackendParts;
 pub use spec::BackendSpec;
-pub(super) use spec::Fitted;
 pub use takeover::{BackendSnapshot, NameConflict, PrepareTakeover, TransferEntry};
 pub use traits::{Backend, Host, SharedHost};

@@ -10,27 +10,27 @@ use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::ChildSpec;
 
 /// A constructed backend and its driver, if any.
-pub(crate) struct Fitted {
+pub(crate) struct BackendParts {
     pub(crate) backend: Arc<dyn Backend>,
     pub(crate) driver: Option<ChildSpec>,
 }
 
 /// Constructs a backend for a host.
-type Make = Box<dyn FnOnce(&Node, SharedHost) -> Fitted + Send>;
+type Constructor = Box<dyn FnOnce(&Node, SharedHost) -> BackendParts + Send>;
 
 /// A constructor for a backend and its optional driver: a child process that, for example,
 /// communicates with other nodes.
 ///
 /// The driver runs under the registry's supervisor and does not own the registrations. If
 /// it crashes, it is restarted without data loss.
-pub struct BackendSpec<R: Runtime = AnyRuntime>(Make, PhantomData<fn() -> R>);
+pub struct BackendSpec<R: Runtime = AnyRuntime>(Constructor, PhantomData<fn() -> R>);
 
 impl<R: Runtime> BackendSpec<R> {
     /// Creates a spec for a backend without a driver.
     pub fn new<B: Backend + 'static>(
         make: impl FnOnce(&Node<R>, SharedHost) -> B + Send + 'static,
     ) -> Self {
-        let make = |node: &Node, host| Fitted {
+        let make = |node: &Node, host| BackendParts {
             backend: Arc::new(make(&node.cast(), host)),
             driver: None,
         };
@@ -44,7 +44,7 @@ impl<R: Runtime> BackendSpec<R> {
     ) -> Self {
         let make = |node: &Node, host| {
             let (backend, driver) = make(&node.cast(), host);
-            Fitted {
+            BackendParts {
                 backend,
                 driver: Some(driver.cast()),
             }
@@ -57,7 +57,7 @@ impl<R: Runtime> BackendSpec<R> {
         BackendSpec(self.0, PhantomData)
     }
 
-    pub(crate) fn make(self, node: &Node, host: SharedHost) -> Fitted {
+    pub(crate) fn make(self, node: &Node, host: SharedHost) -> BackendParts {
         (self.0)(node, host)
     }
 }

@@ -45,9 +45,9 @@ pub struct BackendSnapshot {
 /// [`Backend::retire`](crate::registry::Backend::retire), which releases all reservations.
 /// A registry's initial backend is active from the start.
 pub trait PrepareTakeover: Send + Sync {
-    /// Puts the backend on standby while a backend of kind `in_charge` is active. It must
+    /// Puts the backend on standby while a backend of kind `active_kind` is active. It must
     /// not notify the host until [`take_charge`](Self::take_charge).
-    fn stand_by(&self, in_charge: &str);
+    fn stand_by(&self, active_kind: &str);
 
     /// Reserves the names of the active backend. Returns the names that it could not
     /// reserve because they are held elsewhere.
@@ -55,7 +55,7 @@ pub trait PrepareTakeover: Send + Sync {
     /// # Errors
     ///
     /// Returns `Unavailable` or `LimitReached`. Some names may already have been reserved.
-    fn claim(&self, transfer: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>>;
+    fn claim(&self, snapshot: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>>;
 
     /// Activates the backend, which reports the visible remote registrations and all
     /// subsequent changes. Returns the processes that have lost a name since the import, to

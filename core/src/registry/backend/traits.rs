@@ -109,7 +109,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     ///
     /// Returns `UnknownScope`, `AlreadyRegistered`, `NoProcess`, `NotLocal`, `NotOwner` (in
     /// owner-only mode), `LimitReached` or `Unavailable`.
-    fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>>;
+    fn register(&self, request: Registration) -> Answer<Result<Registered, RegistryError>>;
 
     /// Applies [`register`](Self::register) to each request in order, atomically: either
     /// all succeed or none takes effect.
@@ -120,7 +120,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// that fails.
     fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>>;
 
     /// Removes the registration of a name, or one membership in a group. Returns the
@@ -195,19 +195,19 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// Returns `UnknownScope` if the scope is not open.
     fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError>;
 
-    /// Calls `act` once while changes to registrations that could match the query are
+    /// Calls `f` once while changes to registrations that could match the query are
     /// blocked, and returns the result of [`select`](Self::select) at that point. A
-    /// subscription started inside `act` therefore receives every later change exactly
-    /// once. `act` must not use the backend.
+    /// subscription started inside `f` therefore receives every later change exactly
+    /// once. `f` must not use the backend.
     ///
     /// # Errors
     ///
-    /// Returns `UnknownScope`, without calling `act`, if the scope is not open.
+    /// Returns `UnknownScope`, without calling `f`, if the scope is not open.
     fn frozen(
         &self,
         scope: &str,
         query: &Query,
-        act: &mut dyn FnMut(),
+        f: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError>;
 
     /// Returns the names that a process is registered under, sorted and deduplicated.
@@ -283,7 +283,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// # Errors
     ///
     /// Returns `Unavailable` or `LimitReached`. The backend is then not used.
-    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError>;
+    fn import(&self, snapshot: BackendSnapshot) -> Result<(), RegistryError>;
 
     /// Stops the backend permanently and releases its external resources. The host receives
     /// no notifications after this returns. Reads still return the last state, because some

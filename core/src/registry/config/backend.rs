@@ -20,7 +20,7 @@ pub enum BackendConfig {
     /// writers.
     Partitioned {
         /// Number of partitions, from 1 to [`Local::PARTITIONS_MAX`]. Defaults to 8.
-        #[serde(default = "partitions")]
+        #[serde(default = "default_partitions")]
         partitions: usize,
     },
     /// Replicated across the nodes of a cluster, and available on every side of a network
@@ -58,7 +58,7 @@ pub enum StoreConfig {
     Local,
 }
 
-const fn partitions() -> usize {
+const fn default_partitions() -> usize {
     8
 }
 
@@ -105,16 +105,16 @@ impl BackendConfig {
         }
     }
 
-    /// Validates the configuration. `at` is its field path, used in errors.
-    pub(crate) fn validate(&self, at: &str) -> Result<(), ConfigError> {
+    /// Validates the configuration. `path` is its field path, used in errors.
+    pub(crate) fn validate(&self, path: &str) -> Result<(), ConfigError> {
         match self {
             Self::Memory {} => Ok(()),
             Self::Partitioned { partitions: 0 } => Err(ConfigError::Zero {
-                field: format!("{at}.partitions").into(),
+                field: format!("{path}.partitions").into(),
             }),
             Self::Partitioned { partitions } if *partitions > Local::PARTITIONS_MAX => {
                 Err(ConfigError::TooLarge {
-                    field: format!("{at}.partitions").into(),
+                    field: format!("{path}.partitions").into(),
                     value: *partitions,
                     most: Local::PARTITIONS_MAX,
                 })
@@ -123,38 +123,38 @@ impl BackendConfig {
             Self::Replicated {
                 membership,
                 replication,
-            } => replicated(at, membership, replication),
+            } => validate_replicated(path, membership, replication),
             Self::Consistent { session, .. } => {
                 session
                     .validate()
                     .map_err(|ConsistentConfigError::Zero { field }| ConfigError::Zero {
-                        field: format!("{at}.session.{field}").into(),
+                        field: format!("{path}.session.{field}").into(),
                     })
             }
         }
     }
 }
 
-fn replicated(
-    at: &str,
+fn validate_replicated(
+    path: &str,
     membership: &MembershipConfig,
     replication: &ReplicatedConfig,
 ) -> Result<(), ConfigError> {
     membership
         .validate()
         .map_err(|source| ConfigError::Membership {
-            field: format!("{at}.membership").into(),
+            field: format!("{path}.membership").into(),
             source,
         })?;
     replication
         .validate()
         .map_err(|ReplicatedConfigError::Zero { field }| ConfigError::Zero {
-            field: format!("{at}.replication.{field}").into(),
+            field: format!("{path}.replication.{field}").into(),
         })?;
     if membership.port == replication.port {
         return Err(ConfigError::SamePort {
-            one: format!("{at}.membership.port").into(),
-            other: format!("{at}.replication.port").into(),
+            one: format!("{path}.membership.port").into(),
+            other: format!("{path}.replication.port").into(),
             port: replication.port,
         });
     }

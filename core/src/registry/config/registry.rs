@@ -222,12 +222,12 @@ impl RegistryConfig {
                 source,
             })?;
         }
-        let numbers = [
+        let checks = [
             ("entries_max", self.entries_max == 0),
             ("watch_capacity", self.watch_capacity == 0),
             ("deadline_ms", self.deadline_ms == 0),
         ];
-        if let Some((field, _)) = numbers.into_iter().find(|(_, zero)| *zero) {
+        if let Some((field, _)) = checks.into_iter().find(|(_, zero)| *zero) {
             let field = field.into();
             return Err(ConfigError::Zero { field });
         }

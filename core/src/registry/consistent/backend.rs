@@ -3,7 +3,7 @@
 use super::config::OnLoss;
 use super::job::{Job, Reply};
 use super::shared_view::Consistent;
-use super::view::{Outcome, Role, View};
+use super::view::{Effects, Role, View};
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::label::Label;
 use crate::process::reply::reply;
@@ -17,24 +17,24 @@ use crate::registry::data::{
     Updated, Value,
 };
 use crate::registry::local::LocalOptions;
-use crate::registry::tables::{keys, keys_held, table_reads, unknown_scope};
+use crate::registry::tables::{keys, sorted_keys, table_reads, unknown_scope};
 
-type Asked<T> = Answer<Result<T, RegistryError>>;
+type Response<T> = Answer<Result<T, RegistryError>>;
 
 impl Consistent {
     /// Enqueues a change for the driver.
-    fn ask<T: Send + 'static>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Asked<T> {
+    fn submit<T: Send + 'static>(&self, job: impl FnOnce(Reply<T>) -> Job) -> Response<T> {
         let (sender, receiver) = reply();
         if let Err(error) = self.enqueue(job(sender)) {
             return Answer::Now(Err(error));
         }
         Answer::Later(Box::pin(async move {
-            receiver.await.unwrap_or_else(|| Err(forsaken()))
+            receiver.await.unwrap_or_else(|| Err(reply_dropped()))
         }))
     }
 
-    fn write_field(&self, field: Label, value: Option<Value>) -> Asked<Option<Value>> {
-        self.ask(|reply| Job::Field {
+    fn write_field(&self, field: Label, value: Option<Value>) -> Response<Option<Value>> {
+        self.submit(|reply| Job::Field {
             field,
             value,
             reply,
@@ -43,7 +43,7 @@ impl Consistent {
 
     fn enqueue(&self, job: Job) -> Result<(), RegistryError> {
         self.shared.update(|view| {
-            view.serves()?;
+            view.check_available()?;
             let most = view.config.queue_max;
             if view.queue.len() >= most {
                 let why = format!("nothing has changed: the queue is full with {most} changes");
@@ -56,7 +56,7 @@ impl Consistent {
 }
 
 /// Returns the error for a change whose reply was dropped.
-fn forsaken() -> RegistryError {
+fn reply_dropped() -> RegistryError {
     let why = "it may have happened: the session ended before the store responded";
     RegistryError::unavailable(why)
 }
@@ -70,36 +70,39 @@ impl Backend for Consistent {
         true
     }
 
-    fn open_scope(&self, scope: &Label, keys: Keys) -> Asked<()> {
+    fn open_scope(&self, scope: &Label, keys: Keys) -> Response<()> {
         let (registry, scope) = (self.shared.host.registry().clone(), scope.clone());
         Answer::Now(self.shared.step(|view| {
-            if let Some(known) = view.table.scope(&scope).map(|known| known.keys) {
-                let opened = match known == keys {
+            if let Some(existing) = view.table.scope(&scope).map(|scope| scope.keys) {
+                let opened = match existing == keys {
                     true => Ok(()),
-                    false => Err(RegistryError::ScopeExists { scope, keys: known }),
+                    false => Err(RegistryError::ScopeExists {
+                        scope,
+                        keys: existing,
+                    }),
                 };
-                return (opened, Outcome::default());
+                return (opened, Effects::default());
             }
             self.shared.readers.open(&mut view.table, &scope, keys);
-            let mut outcome = view.scope_opened(&scope);
-            outcome.before = Some(RegistryEvent::ScopeOpened {
+            let mut effects = view.scope_opened(&scope);
+            effects.before = Some(RegistryEvent::ScopeOpened {
                 registry,
                 scope,
                 keys,
             });
-            (Ok(()), outcome)
+            (Ok(()), effects)
         }))
     }
 
-    fn close_scope(&self, scope: &Label) -> Asked<usize> {
+    fn close_scope(&self, scope: &Label) -> Response<usize> {
         let (registry, scope) = (self.shared.host.registry().clone(), scope.clone());
         Answer::Now(self.shared.step(|view| {
-            let Some((count, mut outcome)) = view.close_scope(&scope) else {
-                return (Err(unknown_scope(&scope)), Outcome::default());
+            let Some((count, mut effects)) = view.close_scope(&scope) else {
+                return (Err(unknown_scope(&scope)), Effects::default());
             };
             self.shared.readers.close(&mut view.table, &scope);
-            outcome.after = Some(RegistryEvent::ScopeClosed { registry, scope });
-            (Ok(count), outcome)
+            effects.after = Some(RegistryEvent::ScopeClosed { registry, scope });
+            (Ok(count), effects)
         }))
     }
 
@@ -107,10 +110,10 @@ impl Backend for Consistent {
         self.shared.lock().table.scopes().collect()
     }
 
-    fn register(&self, wanted: Registration) -> Asked<Registered> {
-        self.register_all(vec![wanted]).map(|batch| {
-            let mut given = batch.map_err(|(_, error)| error)?;
-            Ok(given.pop().expect("a batch of one has one result"))
+    fn register(&self, request: Registration) -> Response<Registered> {
+        self.register_all(vec![request]).map(|batch| {
+            let mut registered = batch.map_err(|(_, error)| error)?;
+            Ok(registered.pop().expect("a batch of one has one result"))
         })
     }
 
@@ -119,8 +122,8 @@ impl Backend for Consistent {
         rows: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
         let admits = |process| self.shared.host.admits(process);
-        if let Some(refused) = self.shared.lock().first_refused(&rows, &admits) {
-            return Answer::Now(Err(refused));
+        if let Some(rejected) = self.shared.lock().first_rejected(&rows, &admits) {
+            return Answer::Now(Err(rejected));
         }
         let (sender, receiver) = reply();
         let job = Job::Register {
@@ -131,12 +134,12 @@ impl Backend for Consistent {
             return Answer::Now(Err((0, error)));
         }
         Answer::Later(Box::pin(async move {
-            receiver.await.unwrap_or_else(|| Err((0, forsaken())))
+            receiver.await.unwrap_or_else(|| Err((0, reply_dropped())))
         }))
     }
 
-    fn unregister(&self, removal: Removal) -> Asked<Entry> {
-        self.ask(|reply| Job::Unregister { removal, reply })
+    fn unregister(&self, removal: Removal) -> Response<Entry> {
+        self.submit(|reply| Job::Unregister { removal, reply })
     }
 
     fn unregister_matching(
@@ -144,37 +147,40 @@ impl Backend for Consistent {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Asked<Vec<Entry>> {
+    ) -> Response<Vec<Entry>> {
         Answer::Now(self.shared.step(|view| {
             if let Err(error) = keys(&view.table, scope) {
-                return (Err(error), Outcome::default());
+                return (Err(error), Effects::default());
             }
             let held = view.held.get(&owner).into_iter().flatten();
-            let found = held.filter_map(|place| Some((place, view.rows.get(place)?.entry()?)));
+            let found =
+                held.filter_map(|store_key| Some((store_key, view.rows.get(store_key)?.entry()?)));
             let found = found.filter(|(_, entry)| entry.key.scope == *scope);
             let found = found.filter(|(_, entry)| query.matches(entry));
-            let mut found: Vec<_> = found.map(|(place, entry)| (place.clone(), entry)).collect();
+            let mut found: Vec<_> = found
+                .map(|(store_key, entry)| (store_key.clone(), entry))
+                .collect();
             found.sort_by(|(_, one), (_, other)| {
                 (&one.key, one.revision).cmp(&(&other.key, other.revision))
             });
             found.truncate(query.most().unwrap_or(usize::MAX));
-            let mut outcome = Outcome::default();
-            for (place, _) in &found {
-                view.hide(place, Cause::Unregistered, &mut outcome);
-                view.delete_later(place);
+            let mut effects = Effects::default();
+            for (store_key, _) in &found {
+                view.hide(store_key, Cause::Unregistered, &mut effects);
+                view.delete_later(store_key);
             }
             let entries = found.into_iter().map(|(_, entry)| entry).collect();
-            (Ok(entries), outcome)
+            (Ok(entries), effects)
         }))
     }
 
-    fn update(&self, update: Update) -> Asked<Updated> {
-        self.ask(|reply| Job::Update { update, reply })
+    fn update(&self, update: Update) -> Response<Updated> {
+        self.submit(|reply| Job::Update { update, reply })
     }
 
     table_reads!();
 
-    fn put_meta(&self, field: Label, value: Value) -> Asked<Option<Value>> {
+    fn put_meta(&self, field: Label, value: Value) -> Response<Option<Value>> {
         let limit = LocalOptions::META_MAX;
         {
             let view = self.shared.lock();
@@ -190,17 +196,17 @@ impl Backend for Consistent {
         self.shared.lock().fields.get(field).cloned()
     }
 
-    fn delete_meta(&self, field: &str) -> Asked<Option<Value>> {
+    fn delete_meta(&self, field: &str) -> Response<Option<Value>> {
         self.write_field(field.into(), None)
     }
 
-    fn hand_over(&self) -> Asked<usize> {
-        Answer::Now(self.shared.step(|view| match view.serves() {
+    fn hand_over(&self) -> Response<usize> {
+        Answer::Now(self.shared.step(|view| match view.check_available() {
             Ok(()) => {
-                let (count, outcome) = view.drain();
-                (Ok(count), outcome)
+                let (count, effects) = view.drain();
+                (Ok(count), effects)
             }
-            Err(why) => (Err(why), Outcome::default()),
+            Err(why) => (Err(why), Effects::default()),
         }))
     }
 
@@ -210,13 +216,13 @@ impl Backend for Consistent {
 
     fn health(&self) -> BackendHealth {
         let view = self.shared.lock();
-        let entries = view.shown();
-        match view.serves() {
+        let entries = view.visible_count();
+        match view.check_available() {
             Err(why) => BackendHealth::new(HealthStatus::Unhealthy, why.to_string(), entries),
             Ok(()) => {
-                let (waiting, leaving) = (view.queue.len(), view.deletions.len());
+                let (waiting, removing) = (view.queue.len(), view.deletions.len());
                 let detail = format!(
-                    "{entries} registrations, {waiting} queued changes, {leaving} pending deletions"
+                    "{entries} registrations, {waiting} queued changes, {removing} pending deletions"
                 );
                 BackendHealth::new(HealthStatus::Healthy, detail, entries)
             }
@@ -235,7 +241,7 @@ impl Backend for Consistent {
             }
         });
         let partition = PartitionStats {
-            entries: view.shown(),
+            entries: view.visible_count(),
             processes: view.table.counts().1,
             ..view.counts
         };
@@ -247,17 +253,17 @@ impl Backend for Consistent {
         let lives = |process| self.shared.host.lives(process);
         let view = self.shared.lock();
         let mut problems = view.audit(&lives);
-        problems.extend(self.shared.readers.agree(&view.table).err());
+        problems.extend(self.shared.readers.check_len(&view.table).err());
         problems
     }
 
     fn export(&self) -> Result<BackendSnapshot, RegistryError> {
         let view = self.shared.lock();
         let own = view.held.values().flatten();
-        let own = own.filter_map(|place| view.rows.get(place));
-        let own = own.filter_map(|known| {
+        let own = own.filter_map(|store_key| view.rows.get(store_key));
+        let own = own.filter_map(|stored| {
             Some(TransferEntry {
-                entry: known.entry()?,
+                entry: stored.entry()?,
                 claimed: None,
             })
         });
@@ -266,7 +272,7 @@ impl Backend for Consistent {
         Ok(BackendSnapshot {
             scopes: view.table.scopes().collect(),
             revision: view.revision,
-            remote_entries: view.shown() - entries.len(),
+            remote_entries: view.visible_count() - entries.len(),
             entries,
             meta: view.fields.clone(),
         })
@@ -276,68 +282,66 @@ impl Backend for Consistent {
         Some(self)
     }
 
-    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
+    fn import(&self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
         // Suppressed notifications are dropped after the lock is released.
-        let (taken_over, _untold) = {
+        let (taken_over, _deferred) = {
             let mut view = self.shared.lock();
-            for (scope, keys) in &transfer.scopes {
+            for (scope, keys) in &snapshot.scopes {
                 self.shared.readers.open(&mut view.table, scope, *keys);
             }
             let mut closed: Vec<_> = view.table.scopes().collect();
-            closed.retain(|scope| !transfer.scopes.contains(scope));
-            let taken_over = view.take_over(transfer);
+            closed.retain(|scope| !snapshot.scopes.contains(scope));
+            let taken_over = view.take_over(snapshot);
             for (scope, _) in &closed {
                 self.shared.readers.close(&mut view.table, scope);
             }
-            (taken_over, std::mem::take(&mut view.untold))
+            (taken_over, std::mem::take(&mut view.deferred))
         };
         taken_over
     }
 
     fn retire(&self) {
-        let untold = self.shared.update(|view| {
+        let deferred = self.shared.update(|view| {
             view.role = Role::Retired;
             // Dropping the jobs fails their callers' requests.
             view.queue.clear();
-            std::mem::take(&mut view.untold)
+            std::mem::take(&mut view.deferred)
         });
-        drop(untold);
+        drop(deferred);
     }
 
     fn forget(&self) {
-        let gone = {
+        let removed = {
             let mut view = self.shared.lock();
             let handles = self.shared.readers.clear(&mut view.table);
             (handles, view.clear())
         };
         // User-supplied values are dropped after the lock is released.
-        drop(gone);
+        drop(removed);
     }
 }
 
 /// Number of names claimed per transaction. Their combined metadata is at most half of the
 /// store's request size limit.
-const CLAIMED_AT_ONCE: usize = 32;
+const CLAIM_BATCH: usize = 32;
 
 impl PrepareTakeover for Consistent {
-    fn stand_by(&self, in_charge: &str) {
-        let beside_another_store = in_charge == self.kind();
-        self.shared.lock().role = Role::Candidate {
-            beside_another_store,
-        };
+    fn stand_by(&self, active_kind: &str) {
+        let replaces_store = active_kind == self.kind();
+        self.shared.lock().role = Role::Candidate { replaces_store };
     }
 
-    fn claim(&self, transfer: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>> {
+    fn claim(&self, snapshot: BackendSnapshot) -> Answer<Result<Vec<NameConflict>, RegistryError>> {
         {
             let mut view = self.shared.lock();
-            view.revision = view.revision.max(transfer.revision);
-            for (scope, keys) in &transfer.scopes {
+            view.revision = view.revision.max(snapshot.revision);
+            for (scope, keys) in &snapshot.scopes {
                 self.shared.readers.open(&mut view.table, scope, *keys);
             }
         }
         let backend = self.clone();
         Answer::Later(Box::pin(async move {
-            backend.claim_all(transfer.entries).await
+            backend.claim_all(snapshot.entries).await
         }))
     }
 
@@ -355,7 +359,7 @@ impl Consistent {
         entries: Vec<TransferEntry>,
     ) -> Result<Vec<NameConflict>, RegistryError> {
         let mut left = entries.into_iter().map(registration);
-        let mut batch: Vec<_> = left.by_ref().take(CLAIMED_AT_ONCE).collect();
+        let mut batch: Vec<_> = left.by_ref().take(CLAIM_BATCH).collect();
         let mut taken = Vec::new();
         while !batch.is_empty() {
             match self.register_all(batch.clone()).await {
@@ -372,7 +376,7 @@ impl Consistent {
                 Err((row, RegistryError::NoProcess { .. })) => drop(batch.remove(row)),
                 Err((_, error)) => return Err(error),
             }
-            let room = CLAIMED_AT_ONCE - batch.len();
+            let room = CLAIM_BATCH - batch.len();
             batch.extend(left.by_ref().take(room));
         }
         Ok(taken)

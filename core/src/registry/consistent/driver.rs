@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use super::encoding::encoded;
 use super::job::Pending;
-use super::plan::awaited;
+use super::plan::required_revision;
 use super::shared_view::Shared;
 use super::view::Role;
 use crate::failure::Severity;
@@ -24,13 +24,13 @@ use crate::store::{
 use crate::sync::{Either, either};
 
 /// Startup timeout of the driver.
-pub(super) const START_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Timeout for closing the session.
-const CLOSE_LIMIT: Duration = Duration::from_secs(1);
+const CLOSE_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Maximum number of deletions per transaction.
-const DELETED_AT_ONCE: usize = 64;
+const DELETE_BATCH: usize = 64;
 
 /// The next request to the store.
 enum Work {
@@ -58,8 +58,8 @@ pub(super) async fn run(context: Context, shared: Arc<Shared>, store: Store) -> 
     };
     let reason = {
         let retired = shared.until(|view| view.role == Role::Retired);
-        let asked = context.exit_requested();
-        match either(either(asked, retired), driver.serve()).await {
+        let exit_requested = context.exit_requested();
+        match either(either(exit_requested, retired), driver.serve()).await {
             Either::Left(Either::Left(reason)) => Some(reason),
             Either::Left(Either::Right(())) => None,
             Either::Right(never) => match never {},
@@ -80,14 +80,14 @@ impl Driver<'_> {
     /// Serves requests, opening a new session whenever one ends.
     async fn serve(&self) -> Infallible {
         loop {
-            let keep = self.session().await;
-            let work = either(self.follow(), self.perform());
-            let end = match either(keep.run(), work).await {
+            let keep_alive = self.session().await;
+            let work = either(self.watch_store(), self.execute_work());
+            let end = match either(keep_alive.run(), work).await {
                 Either::Left(end) => end,
                 Either::Right(Either::Left(never) | Either::Right(never)) => match never {},
             };
             let lost = self.shared.step(|view| {
-                let entries = view.own();
+                let entries = view.own_count();
                 let lost = (view.role == Role::Active).then_some(entries);
                 // Changes queued under an expired session cannot succeed.
                 view.queue.clear();
@@ -108,24 +108,24 @@ impl Driver<'_> {
     /// Resumes the session of a crashed predecessor, or opens a new one.
     async fn session(&self) -> KeepAlive<AnyRuntime> {
         let clock = || self.context.runtime().clone();
-        let before = self.shared.lock().renewed.clone();
-        let keep = match before {
+        let before = self.shared.lock().lease_handle.clone();
+        let keep_alive = match before {
             Some(before) => before.resume(clock()),
             None => loop {
                 let ttl = self.shared.config.ttl;
                 match KeepAlive::grant(&self.store, clock(), ttl).await {
-                    Ok(keep) => break keep,
-                    Err(error) => self.report_silence(error.to_string()),
+                    Ok(keep_alive) => break keep_alive,
+                    Err(error) => self.report_outage(error.to_string()),
                 }
-                self.pause().await;
+                self.wait_to_retry().await;
             },
         };
-        let handle = keep.handle();
+        let handle = keep_alive.handle();
         self.shared.update(|view| {
             view.session = Some(handle.lease());
-            view.renewed = Some(handle);
+            view.lease_handle = Some(handle);
         });
-        keep
+        keep_alive
     }
 
     /// Closes the session, which releases all names of this node.
@@ -134,46 +134,46 @@ impl Driver<'_> {
             view.driven = false;
             view.queue.clear();
             let session = view.session;
-            let mut outcome = view.session_lost();
+            let mut effects = view.session_lost();
             // This is a requested shutdown: the caller that stops the registry decides what
             // happens to the holders.
-            outcome.exits.clear();
-            (session, outcome)
+            effects.exits.clear();
+            (session, effects)
         });
         if let Some(lease) = session {
             // If revocation fails, the lease expires on its own.
-            drop(self.store.within(CLOSE_LIMIT).revoke(lease).await);
+            drop(self.store.within(CLOSE_TIMEOUT).revoke(lease).await);
         }
     }
 
     /// Watches all keys of the registry, and resynchronizes whenever the watch ends.
-    async fn follow(&self) -> Infallible {
+    async fn watch_store(&self) -> Infallible {
         loop {
             let why = match self.read_all().await {
                 Ok(mut watch) => {
                     self.context.ready();
                     loop {
                         match watch.next().await {
-                            Ok(changes) => self.take(&changes),
+                            Ok(changes) => self.apply(&changes),
                             Err(error) => break error.to_string(),
                         }
                     }
                 }
                 Err(why) => why,
             };
-            self.report_silence(why);
-            self.pause().await;
+            self.report_outage(why);
+            self.wait_to_retry().await;
         }
     }
 
-    fn take(&self, changes: &store::Changes) {
+    fn apply(&self, changes: &store::Changes) {
         let admits = |process| self.shared.host.admits(process);
         self.shared.step(|view| ((), view.apply(changes, &admits)));
     }
 
     /// Reads all keys at one revision and starts a watch from there.
     async fn read_all(&self) -> Result<Watch, String> {
-        let range = self.shared.lock().naming.all();
+        let range = self.shared.lock().layout.all();
         let page = self.store.limits().read_len_max;
         let read = Read::new(range.clone()).limit(page);
         let mut reading = self.store.read(read).await.map_err(|e| e.to_string())?;
@@ -197,36 +197,36 @@ impl Driver<'_> {
         let watch = watch.map_err(|e| e.to_string())?;
         let admits = |process| self.shared.host.admits(process);
         self.shared.step(|view| {
-            let outcome = view.resync(&all, revision, &admits);
+            let effects = view.resync(&all, revision, &admits);
             view.driven = true;
-            view.silent = None;
-            ((), outcome)
+            view.outage = None;
+            ((), effects)
         });
         Ok(watch)
     }
 
     /// Executes pending work sequentially.
-    async fn perform(&self) -> Infallible {
+    async fn execute_work(&self) -> Infallible {
         loop {
             match poll_fn(|task| self.poll_work(task.waker())).await {
                 Work::Delete(deletions) => self.delete(deletions).await,
                 Work::Inherit(field, transaction) => {
-                    let answer = self.store.transact(transaction).await;
-                    if answer.is_err() {
-                        self.pause().await;
+                    let result = self.store.transact(transaction).await;
+                    if result.is_err() {
+                        self.wait_to_retry().await;
                         continue;
                     }
-                    self.reached(awaited(&answer)).await;
+                    self.wait_for_revision(required_revision(&result)).await;
                     self.shared.update(|view| {
                         view.inherited.remove(&field);
                     });
                 }
                 Work::Change(transaction, pending) => {
-                    let answer = self.store.transact(transaction).await;
-                    self.reached(awaited(&answer)).await;
+                    let result = self.store.transact(transaction).await;
+                    self.wait_for_revision(required_revision(&result)).await;
                     let registry = self.shared.host.registry().clone();
                     self.shared
-                        .step(|view| ((), view.conclude(&registry, pending, answer)));
+                        .step(|view| ((), view.complete(&registry, pending, result)));
                 }
             }
         }
@@ -239,16 +239,16 @@ impl Driver<'_> {
         let mut view = self.shared.lock();
         if view.driven {
             if !view.deletions.is_empty() {
-                let deletions = view.deletions.iter().take(DELETED_AT_ONCE);
-                let deletions = deletions.map(|(place, create)| (place.clone(), *create));
+                let deletions = view.deletions.iter().take(DELETE_BATCH);
+                let deletions = deletions.map(|(store_key, create)| (store_key.clone(), *create));
                 return Poll::Ready(Work::Delete(deletions.collect()));
             }
             if view.role == Role::Active
                 && let Some((field, value)) = view.inherited.first_key_value()
             {
-                let place = view.naming.field(field);
-                let put = Operation::put(place.clone(), encoded(value));
-                let transaction = Transaction::when([Compare::missing(place)]).then([put]);
+                let store_key = view.layout.field(field);
+                let put = Operation::put(store_key.clone(), encoded(value));
+                let transaction = Transaction::when([Compare::missing(store_key)]).then([put]);
                 return Poll::Ready(Work::Inherit(field.clone(), transaction));
             }
             let admits = |process| self.shared.host.admits(process);
@@ -269,30 +269,30 @@ impl Driver<'_> {
     /// are, otherwise individually.
     async fn delete(&self, deletions: Vec<(store::Key, Revision)>) {
         let mut all = vec![deletions];
-        while let Some(some) = all.pop() {
-            let compares = some.iter();
-            let compares =
-                compares.map(|(place, create)| Compare::create_revision(place.clone(), *create));
-            let deletes = some.iter();
-            let deletes = deletes.map(|(place, _)| Operation::delete(place.clone()));
+        while let Some(batch) = all.pop() {
+            let compares = batch.iter();
+            let compares = compares
+                .map(|(store_key, create)| Compare::create_revision(store_key.clone(), *create));
+            let deletes = batch.iter();
+            let deletes = deletes.map(|(store_key, _)| Operation::delete(store_key.clone()));
             let transaction = Transaction::when(compares).then(deletes);
-            let answer = self.store.transact(transaction).await;
-            match &answer {
+            let result = self.store.transact(transaction).await;
+            match &result {
                 // The deletions stay queued and are retried.
-                Err(_) => self.pause().await,
-                Ok(done) if done.succeeded => self.reached(done.revision).await,
+                Err(_) => self.wait_to_retry().await,
+                Ok(done) if done.succeeded => self.wait_for_revision(done.revision).await,
                 Ok(_) => {
-                    if some.len() > 1 {
-                        all.extend(some.into_iter().map(|one| vec![one]));
+                    if batch.len() > 1 {
+                        all.extend(batch.into_iter().map(|one| vec![one]));
                         continue;
                     }
                 }
             }
-            if answer.is_ok() {
+            if result.is_ok() {
                 self.shared.update(|view| {
-                    for (place, create) in &some {
-                        if view.deletions.get(place) == Some(create) {
-                            view.deletions.remove(place);
+                    for (store_key, create) in &batch {
+                        if view.deletions.get(store_key) == Some(create) {
+                            view.deletions.remove(store_key);
                         }
                     }
                 });
@@ -301,21 +301,21 @@ impl Driver<'_> {
     }
 
     /// Waits until the view has applied the store's changes up to `revision`.
-    async fn reached(&self, revision: Revision) {
+    async fn wait_for_revision(&self, revision: Revision) {
         self.shared.until(|view| view.applied >= revision).await;
     }
 
-    async fn pause(&self) {
+    async fn wait_to_retry(&self) {
         let pause = self.shared.config.retry;
         self.context.runtime().sleep(pause).await;
     }
 
     /// Reports that the store is unavailable, once per outage.
-    fn report_silence(&self, why: String) {
+    fn report_outage(&self, why: String) {
         let why = Label::from(why);
         let first = self
             .shared
-            .update(|view| view.silent.replace(why.clone()).is_none());
+            .update(|view| view.outage.replace(why.clone()).is_none());
         if first {
             let registry = self.shared.host.registry().clone();
             self.report(ConsistencyError::StoreSilent { registry, why });

@@ -10,7 +10,7 @@ use crate::store::{self, KeyRange};
 
 /// A decoded store key.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Place {
+pub(super) enum DecodedKey {
     /// A unique name, or one membership in a group.
     Registration(Key, Keys),
     /// A registry-wide value.
@@ -20,7 +20,7 @@ pub(super) enum Place {
 /// The key layout of one registry. Every component but the last is length-prefixed, so that
 /// one name cannot be mistaken for a prefix of another.
 #[derive(Debug)]
-pub(super) struct Naming {
+pub(super) struct KeyLayout {
     prefix: Vec<u8>,
 }
 
@@ -28,10 +28,10 @@ const NAME: u8 = b'n';
 const MEMBER: u8 = b'g';
 const FIELD: u8 = b'm';
 
-impl Naming {
+impl KeyLayout {
     pub(super) fn new(registry: &Label) -> Self {
         let mut prefix = b"steadfast/registry/".to_vec();
-        part(&mut prefix, registry);
+        put_part(&mut prefix, registry);
         Self { prefix }
     }
 
@@ -41,8 +41,8 @@ impl Naming {
     }
 
     pub(super) fn name(&self, key: &Key) -> store::Key {
-        let mut bytes = self.begin(NAME);
-        part(&mut bytes, &key.scope);
+        let mut bytes = self.start_key(NAME);
+        put_part(&mut bytes, &key.scope);
         bytes.extend_from_slice(key.name.as_bytes());
         bytes.into()
     }
@@ -57,9 +57,9 @@ impl Naming {
         life: u64,
         number: u64,
     ) -> store::Key {
-        let mut bytes = self.begin(MEMBER);
-        part(&mut bytes, &key.scope);
-        part(&mut bytes, &key.name);
+        let mut bytes = self.start_key(MEMBER);
+        put_part(&mut bytes, &key.scope);
+        put_part(&mut bytes, &key.name);
         bytes.extend_from_slice(&node.0.to_be_bytes());
         bytes.extend_from_slice(&incarnation.0.to_be_bytes());
         bytes.extend_from_slice(&life.to_be_bytes());
@@ -68,33 +68,33 @@ impl Naming {
     }
 
     pub(super) fn field(&self, field: &str) -> store::Key {
-        let mut bytes = self.begin(FIELD);
+        let mut bytes = self.start_key(FIELD);
         bytes.extend_from_slice(field.as_bytes());
         bytes.into()
     }
 
     /// Decodes a key. Returns `None` if it does not follow this layout.
-    pub(super) fn read(&self, key: &store::Key) -> Option<Place> {
+    pub(super) fn decode(&self, key: &store::Key) -> Option<DecodedKey> {
         let rest = key.as_bytes().strip_prefix(self.prefix.as_slice())?;
         let (kind, rest) = rest.split_first()?;
         match *kind {
             NAME => {
-                let (scope, name) = take(rest)?;
+                let (scope, name) = take_part(rest)?;
                 let key = Key::new(scope, text(name)?);
-                Some(Place::Registration(key, Keys::Unique))
+                Some(DecodedKey::Registration(key, Keys::Unique))
             }
             MEMBER => {
-                let (scope, rest) = take(rest)?;
-                let (name, _) = take(rest)?;
+                let (scope, rest) = take_part(rest)?;
+                let (name, _) = take_part(rest)?;
                 let key = Key::new(scope, name);
-                Some(Place::Registration(key, Keys::Duplicate))
+                Some(DecodedKey::Registration(key, Keys::Duplicate))
             }
-            FIELD => Some(Place::Field(text(rest)?)),
+            FIELD => Some(DecodedKey::Field(text(rest)?)),
             _ => None,
         }
     }
 
-    fn begin(&self, kind: u8) -> Vec<u8> {
+    fn start_key(&self, kind: u8) -> Vec<u8> {
         let mut bytes = self.prefix.clone();
         bytes.push(kind);
         bytes
@@ -103,13 +103,13 @@ impl Naming {
 
 /// Appends a length-prefixed component. Names are validated earlier and never exceed 65 535
 /// bytes.
-fn part(bytes: &mut Vec<u8>, text: &str) {
+fn put_part(bytes: &mut Vec<u8>, text: &str) {
     let len = u16::try_from(text.len()).unwrap_or(u16::MAX);
     bytes.extend_from_slice(&len.to_be_bytes());
     bytes.extend_from_slice(text.as_bytes());
 }
 
-fn take(bytes: &[u8]) -> Option<(Label, &[u8])> {
+fn take_part(bytes: &[u8]) -> Option<(Label, &[u8])> {
     let (len, rest) = bytes.split_first_chunk::<2>()?;
     let (part, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))?;
     Some((text(part)?, rest))
@@ -146,23 +146,26 @@ mod tests {
 
     #[test]
     fn every_key_is_read_as_what_it_was_written_for() {
-        let naming = Naming::new(&"r".into());
+        let layout = KeyLayout::new(&"r".into());
         let key = Key::new("s/x", "a/b*");
-        let registration = |keys| Some(Place::Registration(key.clone(), keys));
-        assert_eq!(naming.read(&naming.name(&key)), registration(Keys::Unique));
-        let member = naming.member(&key, NodeId(1), Incarnation(2), 3, 4);
-        assert_eq!(naming.read(&member), registration(Keys::Duplicate));
-        let field = naming.read(&naming.field("f"));
-        assert_eq!(field, Some(Place::Field("f".into())));
-        assert_eq!(naming.read(&"elsewhere".into()), None);
+        let registration = |keys| Some(DecodedKey::Registration(key.clone(), keys));
+        assert_eq!(
+            layout.decode(&layout.name(&key)),
+            registration(Keys::Unique)
+        );
+        let member = layout.member(&key, NodeId(1), Incarnation(2), 3, 4);
+        assert_eq!(layout.decode(&member), registration(Keys::Duplicate));
+        let field = layout.decode(&layout.field("f"));
+        assert_eq!(field, Some(DecodedKey::Field("f".into())));
+        assert_eq!(layout.decode(&"elsewhere".into()), None);
     }
 
     #[test]
     fn registries_of_which_one_begins_like_the_other_share_no_key() {
-        let (short, long) = (Naming::new(&"r".into()), Naming::new(&"rn".into()));
+        let (short, long) = (KeyLayout::new(&"r".into()), KeyLayout::new(&"rn".into()));
         let key = Key::new("s", "k");
         assert!(!short.all().contains(&long.name(&key)));
-        assert_eq!(short.read(&long.name(&key)), None);
+        assert_eq!(short.decode(&long.name(&key)), None);
         let (one, other) = (Key::new("ab", "c"), Key::new("a", "bc"));
         assert_ne!(short.name(&one), short.name(&other));
     }

@@ -8,7 +8,7 @@ use crate::registry::data::{
 use crate::store;
 
 /// The result of a batch of registrations: all results, or the first error.
-pub(super) type Given = Result<Vec<Registered>, (usize, RegistryError)>;
+pub(super) type BatchResult = Result<Vec<Registered>, (usize, RegistryError)>;
 
 /// The channel on which a result is sent.
 pub(super) type Reply<T> = ReplySender<Result<T, RegistryError>>;
@@ -17,7 +17,7 @@ pub(super) type Reply<T> = ReplySender<Result<T, RegistryError>>;
 pub(super) enum Job {
     Register {
         rows: Vec<Registration>,
-        reply: ReplySender<Given>,
+        reply: ReplySender<BatchResult>,
     },
     Unregister {
         removal: Removal,
@@ -51,16 +51,16 @@ pub(super) enum Pending {
     Register {
         rows: Vec<Registration>,
         /// The store key of each row, and whether the registration is new.
-        places: Vec<(store::Key, bool)>,
-        reply: ReplySender<Given>,
+        store_keys: Vec<(store::Key, bool)>,
+        reply: ReplySender<BatchResult>,
     },
     Unregister {
-        place: store::Key,
+        store_key: store::Key,
         entry: Entry,
         reply: Reply<Entry>,
     },
     Update {
-        place: store::Key,
+        store_key: store::Key,
         before: Metadata,
         reply: Reply<Updated>,
     },

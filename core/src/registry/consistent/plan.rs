@@ -4,13 +4,14 @@
 use std::collections::BTreeMap;
 
 use super::encoding::{Row, decoded, encoded};
-use super::job::{Given, Job, Pending, Reply};
-use super::view::{Known, Outcome, Role, View};
+use super::job::{BatchResult, Job, Pending, Reply};
+use super::view::{Effects, Role, StoredRow, View};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{
-    Entry, Key, Keys, Registered, Registration, RegistryError, Removal, Update, Updated, revised,
+    Entry, Key, Keys, Registered, Registration, RegistryError, Removal, Update, Updated,
+    apply_update,
 };
 use crate::registry::tables::{Admits, Batch, NameClaim, already_registered, keys};
 use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted, Transaction};
@@ -18,59 +19,59 @@ use crate::store::{self, Compare, Operation, Revision, TransactError, Transacted
 /// The transaction of a change, and the state needed to reply to its caller.
 pub(super) type Planned = (Transaction, Pending);
 
-type Places = Vec<(store::Key, bool)>;
+type StoreKeys = Vec<(store::Key, bool)>;
 
 impl View {
     /// Returns the transaction for a job, or `None` if the job was completed without one.
     pub(super) fn plan(&mut self, job: Job, admits: Admits<'_>) -> Option<Planned> {
         match job {
-            Job::Register { rows, reply } => match self.registering(&rows, admits) {
-                Ok((transaction, places)) => {
-                    for ((place, _), row) in places.iter().zip(&rows) {
+            Job::Register { rows, reply } => match self.plan_register(&rows, admits) {
+                Ok((transaction, store_keys)) => {
+                    for ((store_key, _), row) in store_keys.iter().zip(&rows) {
                         let handle = (row.process, row.handle.clone());
-                        self.handles.insert(place.clone(), handle);
+                        self.handles.insert(store_key.clone(), handle);
                     }
                     let pending = Pending::Register {
                         rows,
-                        places,
+                        store_keys,
                         reply,
                     };
                     Some((transaction, pending))
                 }
-                Err(refused) => {
+                Err(rejected) => {
                     // The caller may have stopped waiting.
-                    drop(reply.send(Err(refused)));
+                    drop(reply.send(Err(rejected)));
                     None
                 }
             },
             Job::Unregister { removal, reply } => {
-                let planned = self.leaving_one(&removal);
-                let (reply, (place, entry)) = answered(planned, reply)?;
-                self.leaving.insert(place.clone());
-                let create = self.rows.get(&place).map(|known| known.create);
+                let planned = self.removal_target(&removal);
+                let (reply, (store_key, entry)) = reply_on_error(planned, reply)?;
+                self.removing.insert(store_key.clone());
+                let create = self.rows.get(&store_key).map(|stored| stored.create);
                 let create = create.unwrap_or(Revision::NONE);
                 let transaction =
-                    Transaction::when([Compare::create_revision(place.clone(), create)])
-                        .then([Operation::delete(place.clone())]);
+                    Transaction::when([Compare::create_revision(store_key.clone(), create)])
+                        .then([Operation::delete(store_key.clone())]);
                 let pending = Pending::Unregister {
-                    place,
+                    store_key,
                     entry,
                     reply,
                 };
                 Some((transaction, pending))
             }
-            Job::Update { update, reply } => self.updating(update, reply),
+            Job::Update { update, reply } => self.plan_update(update, reply),
             Job::Field {
                 field,
                 value,
                 reply,
             } => {
                 let before = self.fields.get(&field).cloned();
-                let place = self.naming.field(&field);
+                let store_key = self.layout.field(&field);
                 let transaction = match value {
-                    Some(value) => Transaction::of([Operation::put(place, encoded(&value))]),
-                    None => Transaction::when([Compare::exists(place.clone())])
-                        .then([Operation::delete(place)]),
+                    Some(value) => Transaction::of([Operation::put(store_key, encoded(&value))]),
+                    None => Transaction::when([Compare::exists(store_key.clone())])
+                        .then([Operation::delete(store_key)]),
                 };
                 Some((transaction, Pending::Field { before, reply }))
             }
@@ -78,9 +79,9 @@ impl View {
     }
 
     /// Checks that this node accepts changes.
-    pub(super) fn serves(&self) -> Result<(), RegistryError> {
+    pub(super) fn check_available(&self) -> Result<(), RegistryError> {
         let retired = self.role == Role::Retired;
-        let why = match (retired, &self.silent, self.driven) {
+        let why = match (retired, &self.outage, self.driven) {
             (true, _, _) => "another backend has taken over".to_owned(),
             _ if self.drained => "this node has been drained".to_owned(),
             (false, Some(why), _) => format!("nothing has changed: {why}"),
@@ -96,17 +97,17 @@ impl View {
     ///
     /// A name held by another process in the local view may already be free in the store.
     /// It therefore fails the batch only if another check fails too.
-    pub(super) fn first_refused(
+    pub(super) fn first_rejected(
         &self,
         rows: &[Registration],
         admits: Admits<'_>,
     ) -> Option<(usize, RegistryError)> {
         let (mut held, mut batch, mut added) = (None, Batch::default(), 0);
-        for (index, wanted) in rows.iter().enumerate() {
-            let key = &wanted.key;
+        for (index, request) in rows.iter().enumerate() {
+            let key = &request.key;
             let keys = keys(&self.table, &key.scope).and_then(|keys| {
-                self.rules.may_register(wanted, admits)?;
-                self.serves()?;
+                self.rules.check_register(request, admits)?;
+                self.check_available()?;
                 Ok(keys)
             });
             let keys = match keys {
@@ -115,14 +116,14 @@ impl View {
             };
             let already = |holder| (index, already_registered(key, holder));
             let holder = || self.table.holder(self.table.probe(key));
-            match batch.claim(wanted, keys, holder) {
+            match batch.claim(request, keys, holder) {
                 NameClaim::New => {}
                 NameClaim::Own => continue,
                 NameClaim::Held(holder) => held = held.or(Some(already(holder))),
                 NameClaim::Excluded(holder) => return held.or(Some(already(holder))),
             }
             let limit = self.config.entries_max;
-            if self.own() + added >= limit {
+            if self.own_count() + added >= limit {
                 let what = "the number of registrations on this node";
                 let error = RegistryError::limit_reached(what, limit);
                 return held.or(Some((index, error)));
@@ -132,13 +133,13 @@ impl View {
         None
     }
 
-    fn registering(
+    fn plan_register(
         &mut self,
         rows: &[Registration],
         admits: Admits<'_>,
-    ) -> Result<(Transaction, Places), (usize, RegistryError)> {
-        if let Some(refused) = self.first_refused(rows, admits) {
-            return Err(refused);
+    ) -> Result<(Transaction, StoreKeys), (usize, RegistryError)> {
+        if let Some(rejected) = self.first_rejected(rows, admits) {
+            return Err(rejected);
         }
         let session = self.session.ok_or_else(|| {
             let why = "nothing has changed: there is no session with the store";
@@ -146,69 +147,71 @@ impl View {
         })?;
         let mut compares = Vec::new();
         let mut puts: BTreeMap<store::Key, Row> = BTreeMap::new();
-        let mut places = Places::new();
-        for (index, wanted) in rows.iter().enumerate() {
-            let keys = keys(&self.table, &wanted.key.scope);
+        let mut store_keys = StoreKeys::new();
+        for (index, request) in rows.iter().enumerate() {
+            let keys = keys(&self.table, &request.key.scope);
             let keys = keys.map_err(|error| (index, error))?;
             let mut row = Row {
-                process: wanted.process,
-                metadata: wanted.metadata.clone(),
-                priority: wanted.priority,
+                process: request.process,
+                metadata: request.metadata.clone(),
+                priority: request.priority,
             };
-            let place = self.place_of(&wanted.key, keys);
-            let before = puts.get(&place).or_else(|| {
-                let known = self.rows.get(&place)?;
-                known.shown?;
-                Some(&known.row)
+            let store_key = self.store_key_for(&request.key, keys);
+            let before = puts.get(&store_key).or_else(|| {
+                let stored = self.rows.get(&store_key)?;
+                stored.revision?;
+                Some(&stored.row)
             });
             let again = before.filter(|before| before.process == row.process);
             let fresh = again.is_none();
             if let Some(again) = again {
                 row.priority = again.priority;
             }
-            if keys == Keys::Unique && !puts.contains_key(&place) {
-                let create = self.rows.get(&place).filter(|_| !fresh);
-                compares.push(match create.map(|known| known.create) {
-                    Some(create) => Compare::create_revision(place.clone(), create),
-                    None => Compare::missing(place.clone()),
+            if keys == Keys::Unique && !puts.contains_key(&store_key) {
+                let create = self.rows.get(&store_key).filter(|_| !fresh);
+                compares.push(match create.map(|stored| stored.create) {
+                    Some(create) => Compare::create_revision(store_key.clone(), create),
+                    None => Compare::missing(store_key.clone()),
                 });
             }
-            puts.insert(place.clone(), row);
-            places.push((place, fresh));
+            puts.insert(store_key.clone(), row);
+            store_keys.push((store_key, fresh));
         }
         let reads: Vec<_> = compares
             .iter()
             .map(|compare| Operation::Read(store::Read::new(compare.range().clone())))
             .collect();
         let puts = puts.into_iter();
-        let puts = puts.map(|(place, row)| Operation::put_leased(place, encoded(&row), session));
+        let puts =
+            puts.map(|(store_key, row)| Operation::put_leased(store_key, encoded(&row), session));
         let transaction = Transaction::when(compares).then(puts).otherwise(reads);
-        Ok((transaction, places))
+        Ok((transaction, store_keys))
     }
 
-    fn place_of(&mut self, key: &Key, keys: Keys) -> store::Key {
+    fn store_key_for(&mut self, key: &Key, keys: Keys) -> store::Key {
         match keys {
-            Keys::Unique => self.naming.name(key),
+            Keys::Unique => self.layout.name(key),
             Keys::Duplicate => {
-                self.joins += 1;
+                self.join_count += 1;
                 let (node, incarnation, life) = self.me;
-                self.naming.member(key, node, incarnation, life, self.joins)
+                self.layout
+                    .member(key, node, incarnation, life, self.join_count)
             }
         }
     }
 
-    fn updating(&self, update: Update, reply: Reply<Updated>) -> Option<Planned> {
+    fn plan_update(&self, update: Update, reply: Reply<Updated>) -> Option<Planned> {
         let planned = keys(&self.table, &update.key.scope).and_then(|keys| {
             let named = || self.table.entry(self.table.probe(&update.key));
-            let entry = self.rules.updated(keys, &update, named)?;
-            let metadata = revised(&update.key, update.revision, &entry.metadata)?;
+            let entry = self.rules.check_update(keys, &update, named)?;
+            let metadata = apply_update(&update.key, update.revision, &entry.metadata)?;
             Ok((entry, metadata))
         });
-        let (reply, (entry, metadata)) = answered(planned, reply)?;
+        let (reply, (entry, metadata)) = reply_on_error(planned, reply)?;
         let before = entry.metadata.clone();
-        let place = self.naming.name(&entry.key);
-        let known = self.rows.get(&place);
-        let (Some(known), Some(session), true) = (known, self.session, metadata != before) else {
+        let store_key = self.layout.name(&entry.key);
+        let stored = self.rows.get(&store_key);
+        let (Some(stored), Some(session), true) = (stored, self.session, metadata != before) else {
             let updated = Updated { entry, before };
             // The update is a no-op. The caller may have stopped waiting.
             drop(reply.send(Ok(updated)));
@@ -216,12 +219,12 @@ impl View {
         };
         let row = Row {
             metadata,
-            ..known.row.clone()
+            ..stored.row.clone()
         };
-        let compare = Compare::create_revision(place.clone(), known.create);
-        let put = Operation::put_leased(place.clone(), encoded(&row), session);
+        let compare = Compare::create_revision(store_key.clone(), stored.create);
+        let put = Operation::put_leased(store_key.clone(), encoded(&row), session);
         let pending = Pending::Update {
-            place,
+            store_key,
             before,
             reply,
         };
@@ -229,33 +232,34 @@ impl View {
     }
 
     /// Returns the store key and the local registration that a removal targets.
-    fn leaving_one(&self, removal: &Removal) -> Result<(store::Key, Entry), RegistryError> {
+    fn removal_target(&self, removal: &Removal) -> Result<(store::Key, Entry), RegistryError> {
         let key = &removal.key;
         let keys = keys(&self.table, &key.scope)?;
         let probe = || self.table.probe(key);
         let named = || self.table.entry(probe());
         let joined = |process| self.table.membership(probe(), process);
-        let entry = self.rules.removed(keys, removal, named, joined)?;
+        let entry = self.rules.check_removal(keys, removal, named, joined)?;
         if keys == Keys::Unique {
-            return Ok((self.naming.name(key), entry));
+            return Ok((self.layout.name(key), entry));
         }
         let process = entry.process;
         let mut held = self.held.get(&process).into_iter().flatten();
-        let place = held.find(|place| {
-            let known = self.rows.get(*place);
-            known.is_some_and(|known| known.key == *key && known.shown == Some(entry.revision))
+        let store_key = held.find(|store_key| {
+            let stored = self.rows.get(*store_key);
+            stored
+                .is_some_and(|stored| stored.key == *key && stored.revision == Some(entry.revision))
         });
-        let place = place.ok_or(RegistryError::NotLocal { process })?;
-        Ok((place.clone(), entry))
+        let store_key = store_key.ok_or(RegistryError::NotLocal { process })?;
+        Ok((store_key.clone(), entry))
     }
 }
 
-type Answered = Result<Transacted, TransactError>;
+type TransactResult = Result<Transacted, TransactError>;
 
 /// Returns the revision that the view must reach before the reply is sent, so that the
 /// caller's subsequent reads reflect the result.
-pub(super) fn awaited(answer: &Answered) -> Revision {
-    match answer {
+pub(super) fn required_revision(result: &TransactResult) -> Revision {
+    match result {
         Ok(done) if done.succeeded => done.revision,
         Ok(done) => {
             let entries = found(done).map(|entry| entry.mod_revision);
@@ -271,49 +275,49 @@ fn found(done: &Transacted) -> impl Iterator<Item = &store::Entry> {
 
 impl View {
     /// Sends the result of a change to its caller.
-    pub(super) fn conclude(
+    pub(super) fn complete(
         &mut self,
         registry: &Label,
         pending: Pending,
-        answer: Answered,
-    ) -> Outcome {
-        let mut out = Outcome::default();
+        result: TransactResult,
+    ) -> Effects {
+        let mut out = Effects::default();
         // The caller may have stopped waiting; it can look up the outcome.
         match pending {
             Pending::Register {
                 rows,
-                places,
+                store_keys,
                 reply,
             } => {
-                let batch = self.registered(registry, &rows, &places, answer, &mut out);
+                let batch = self.registered(registry, &rows, &store_keys, result, &mut out);
                 drop(reply.send(batch));
             }
             Pending::Unregister {
-                place,
+                store_key,
                 entry,
                 reply,
             } => {
                 // An indeterminate deletion stays marked as requested, since it may still
                 // apply.
-                let may_come = matches!(&answer, Err(TransactError::Unknown(_)));
-                let gone = settled(answer, "unregister").and_then(|done| {
+                let may_apply = matches!(&result, Err(TransactError::Unknown(_)));
+                let removed = succeeded(result, "unregister").and_then(|done| {
                     let key = entry.key.clone();
                     done.then_some(entry)
                         .ok_or(RegistryError::NotRegistered { key })
                 });
-                if gone.is_err() && !may_come {
-                    self.leaving.remove(&place);
+                if removed.is_err() && !may_apply {
+                    self.removing.remove(&store_key);
                 }
-                drop(reply.send(gone));
+                drop(reply.send(removed));
             }
             Pending::Update {
-                place,
+                store_key,
                 before,
                 reply,
             } => {
-                let done = settled(answer, "update").and_then(|_| {
-                    let known = self.rows.get(&place);
-                    let entry = known.and_then(Known::entry);
+                let done = succeeded(result, "update").and_then(|_| {
+                    let stored = self.rows.get(&store_key);
+                    let entry = stored.and_then(StoredRow::entry);
                     entry.ok_or_else(|| {
                         RegistryError::unavailable("the registration was removed concurrently")
                     })
@@ -321,7 +325,7 @@ impl View {
                 drop(reply.send(done.map(|entry| Updated { entry, before })));
             }
             Pending::Field { before, reply } => {
-                let done = settled(answer, "a value of the registry");
+                let done = succeeded(result, "a value of the registry");
                 drop(reply.send(done.map(|_| before)));
             }
         }
@@ -332,25 +336,25 @@ impl View {
         &mut self,
         registry: &Label,
         rows: &[Registration],
-        places: &[(store::Key, bool)],
-        answer: Answered,
-        out: &mut Outcome,
-    ) -> Given {
-        let done = match answer {
+        store_keys: &[(store::Key, bool)],
+        result: TransactResult,
+        out: &mut Effects,
+    ) -> BatchResult {
+        let done = match result {
             Ok(done) => done,
             Err(error) => {
                 let certain = !matches!(error, TransactError::Unknown(_));
                 if certain {
-                    self.forget_handles(places);
+                    self.forget_handles(store_keys);
                 }
-                return Err((0, refusal(error, "register")));
+                return Err((0, to_registry_error(error, "register")));
             }
         };
         if done.succeeded {
-            let rows = rows.iter().zip(places).enumerate();
-            let given = rows.map(|(index, (row, (place, fresh)))| {
+            let rows = rows.iter().zip(store_keys).enumerate();
+            let registered = rows.map(|(index, (row, (store_key, fresh)))| {
                 let process = row.process;
-                let entry = self.rows.get(place).and_then(Known::entry);
+                let entry = self.rows.get(store_key).and_then(StoredRow::entry);
                 // The registration is being deleted.
                 let entry = entry.ok_or_else(|| match self.drained {
                     true => {
@@ -363,24 +367,24 @@ impl View {
                 let fresh = *fresh;
                 Ok(Registered { entry, fresh })
             });
-            return given.collect();
+            return registered.collect();
         }
-        self.forget_handles(places);
+        self.forget_handles(store_keys);
         let holders: BTreeMap<_, _> = found(&done)
             .filter_map(|entry| Some((&entry.key, decoded::<Row>(&entry.value)?.process)))
             .collect();
-        for (index, (row, (place, _))) in rows.iter().zip(places).enumerate() {
-            let holder = holders.get(place).copied();
+        for (index, (row, (store_key, _))) in rows.iter().zip(store_keys).enumerate() {
+            let holder = holders.get(store_key).copied();
             if let Some(holder) = holder.filter(|holder| *holder != row.process) {
-                self.refused(registry, row, holder, out);
+                self.record_rejection(registry, row, holder, out);
                 let key = row.key.clone();
                 return Err((index, RegistryError::AlreadyRegistered { key, holder }));
             }
         }
-        let own = rows.iter().zip(places);
+        let own = rows.iter().zip(store_keys);
         let own = own
             .enumerate()
-            .find(|(_, (_, (place, _)))| holders.contains_key(place));
+            .find(|(_, (_, (store_key, _)))| holders.contains_key(store_key));
         let (index, why) = match own {
             Some((index, (row, _))) => {
                 let why = "is or was recently held by another session of this node";
@@ -394,12 +398,12 @@ impl View {
         Err((index, RegistryError::unavailable(why)))
     }
 
-    fn refused(
+    fn record_rejection(
         &mut self,
         registry: &Label,
         row: &Registration,
         holder: ProcessId,
-        out: &mut Outcome,
+        out: &mut Effects,
     ) {
         self.counts.refused += 1;
         // The event is emitted only if the holder is visible on this node.
@@ -413,15 +417,18 @@ impl View {
         }
     }
 
-    fn forget_handles(&mut self, places: &[(store::Key, bool)]) {
-        for (place, _) in places {
-            self.handles.remove(place);
+    fn forget_handles(&mut self, store_keys: &[(store::Key, bool)]) {
+        for (store_key, _) in store_keys {
+            self.handles.remove(store_key);
         }
     }
 }
 
 /// Passes a successful plan through, or sends the error to the caller.
-fn answered<T, P>(planned: Result<P, RegistryError>, reply: Reply<T>) -> Option<(Reply<T>, P)> {
+fn reply_on_error<T, P>(
+    planned: Result<P, RegistryError>,
+    reply: Reply<T>,
+) -> Option<(Reply<T>, P)> {
     match planned {
         Ok(planned) => Some((reply, planned)),
         Err(error) => {
@@ -433,14 +440,14 @@ fn answered<T, P>(planned: Result<P, RegistryError>, reply: Reply<T>) -> Option<
 }
 
 /// Returns whether the transaction's comparisons succeeded.
-fn settled(answer: Answered, operation: &str) -> Result<bool, RegistryError> {
-    answer
+fn succeeded(result: TransactResult, operation: &str) -> Result<bool, RegistryError> {
+    result
         .map(|done| done.succeeded)
-        .map_err(|error| refusal(error, operation))
+        .map_err(|error| to_registry_error(error, operation))
 }
 
 /// Converts a transaction error into the error for the caller.
-fn refusal(error: TransactError, operation: &str) -> RegistryError {
+fn to_registry_error(error: TransactError, operation: &str) -> RegistryError {
     match error {
         TransactError::Invalid(why) => RegistryError::Unsupported {
             operation: operation.into(),

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use super::config::{ConsistentConfig, ConsistentConfigError};
 use super::driver;
-use super::view::{Outcome, Role, View};
+use super::view::{Effects, Role, View};
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId};
 use crate::registry::backend::{BackendSpec, SharedHost};
@@ -75,10 +75,10 @@ impl Consistent {
     ) -> Result<Self, ConsistentConfigError> {
         config.validate()?;
         let runtime = AnyRuntime::new(runtime.clone());
-        Ok(Self::valid(host, &runtime, config))
+        Ok(Self::build(host, &runtime, config))
     }
 
-    fn valid(host: SharedHost, runtime: &AnyRuntime, config: ConsistentConfig) -> Self {
+    fn build(host: SharedHost, runtime: &AnyRuntime, config: ConsistentConfig) -> Self {
         let config = Arc::new(config);
         let registry = host.registry().clone();
         let stream = format!("registry {registry} consistent");
@@ -109,7 +109,7 @@ impl Consistent {
         ChildSpec::worker(id, body)
             .trap_exit(true)
             .system(true)
-            .acknowledged(driver::START_LIMIT)
+            .acknowledged(driver::START_TIMEOUT)
     }
 
     /// Returns a spec of this backend on a possibly shared store, for
@@ -129,7 +129,7 @@ impl Consistent {
 
     fn driven(config: ConsistentConfig, store: Store) -> BackendSpec {
         BackendSpec::driven(move |node: &Node, host| {
-            let backend = Self::valid(host, node.runtime(), config);
+            let backend = Self::build(host, node.runtime(), config);
             let driver = backend.driver("session".into(), store);
             (Arc::new(backend), driver)
         })
@@ -138,7 +138,7 @@ impl Consistent {
     /// Like [`spec`](Self::spec), but on a private local store.
     pub(in crate::registry) fn on_local_store(config: ConsistentConfig) -> BackendSpec {
         BackendSpec::driven(move |node: &Node, host| {
-            let backend = Self::valid(host, node.runtime(), config);
+            let backend = Self::build(host, node.runtime(), config);
             let options = LocalOptions::default();
             let (served, store) = LocalStore::child_spec(node.runtime(), "store", options);
             let spec = SupervisorSpec::new(Strategy::OneForOne)
@@ -158,7 +158,7 @@ impl fmt::Debug for Consistent {
         let view = self.shared.lock();
         f.debug_struct("Consistent")
             .field("session", &view.session)
-            .field("entries", &view.shown())
+            .field("entries", &view.visible_count())
             .finish_non_exhaustive()
     }
 }
@@ -168,44 +168,44 @@ impl Shared {
         self.view.lock()
     }
 
-    /// Runs `act` on the view and applies the resulting side effects.
-    pub(super) fn step<T>(&self, act: impl FnOnce(&mut View) -> (T, Outcome)) -> T {
-        let (answer, exits) = self.step_without_exits(act);
+    /// Runs `f` on the view and applies the resulting side effects.
+    pub(super) fn step<T>(&self, f: impl FnOnce(&mut View) -> (T, Effects)) -> T {
+        let (result, exits) = self.step_without_exits(f);
         for (process, reason) in &exits {
             self.host.exit(*process, reason);
         }
-        answer
+        result
     }
 
     /// Like [`step`](Self::step), for a change without side effects on the host.
-    pub(super) fn update<T>(&self, act: impl FnOnce(&mut View) -> T) -> T {
-        self.step(|view| (act(view), Outcome::default()))
+    pub(super) fn update<T>(&self, f: impl FnOnce(&mut View) -> T) -> T {
+        self.step(|view| (f(view), Effects::default()))
     }
 
     /// Like [`step`](Self::step), but returns the exit signals instead of sending them.
     pub(super) fn step_without_exits<T>(
         &self,
-        act: impl FnOnce(&mut View) -> (T, Outcome),
+        f: impl FnOnce(&mut View) -> (T, Effects),
     ) -> (T, Vec<(ProcessId, ExitReason)>) {
         // User-supplied values are dropped after the lock is released, because their
         // destructors can run arbitrary code.
-        let (answer, outcome, waker) = {
+        let (result, effects, waker) = {
             let mut view = self.lock();
-            let (answer, mut outcome) = act(&mut view);
+            let (result, mut effects) = f(&mut view);
             match view.role {
-                Role::Active => self.tell(&outcome),
+                Role::Active => self.notify(&effects),
                 Role::Candidate { .. } => {
-                    view.untold.changes.append(&mut outcome.changes);
-                    view.untold.exits.append(&mut outcome.exits);
+                    view.deferred.changes.append(&mut effects.changes);
+                    view.deferred.exits.append(&mut effects.exits);
                 }
-                Role::Retired => outcome.exits.clear(),
+                Role::Retired => effects.exits.clear(),
             }
-            (answer, outcome, view.waker.take())
+            (result, effects, view.waker.take())
         };
         if let Some(waker) = waker {
             waker.wake();
         }
-        (answer, outcome.exits)
+        (result, effects.exits)
     }
 
     /// Waits until `condition` holds for the view. Only the driver may wait.
@@ -220,15 +220,15 @@ impl Shared {
         })
     }
 
-    fn tell(&self, outcome: &Outcome) {
-        if let Some(fact) = &outcome.before {
-            self.host.announce(fact.clone());
+    fn notify(&self, effects: &Effects) {
+        if let Some(event) = &effects.before {
+            self.host.announce(event.clone());
         }
-        if !outcome.changes.is_empty() {
-            self.host.changed(&outcome.changes);
+        if !effects.changes.is_empty() {
+            self.host.changed(&effects.changes);
         }
-        if let Some(fact) = &outcome.after {
-            self.host.announce(fact.clone());
+        if let Some(event) = &effects.after {
+            self.host.announce(event.clone());
         }
     }
 }

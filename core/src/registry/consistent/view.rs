@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::Waker;
 
 use super::config::{ConsistentConfig, OnLoss};
-use super::encoding::{Naming, Place, Row, decoded};
+use super::encoding::{DecodedKey, KeyLayout, Row, decoded};
 use super::job::Job;
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -20,24 +20,24 @@ use crate::store::{self, LeaseHandle, LeaseId, Revision};
 
 /// One registration in the store, as last delivered by the watch.
 #[derive(Debug, Clone)]
-pub(super) struct Known {
+pub(super) struct StoredRow {
     pub(super) key: Key,
     pub(super) keys: Keys,
     pub(super) row: Row,
     pub(super) create: Revision,
     /// The revision visible to readers, or `None` if the registration is hidden.
-    pub(super) shown: Option<u64>,
+    pub(super) revision: Option<u64>,
     pub(super) handle: Option<Handle>,
 }
 
-impl Known {
+impl StoredRow {
     const fn is_visible(&self) -> bool {
-        self.shown.is_some()
+        self.revision.is_some()
     }
 
     /// Returns the entry if it is visible to readers.
     pub(super) fn entry(&self) -> Option<Entry> {
-        Some(self.entry_at(self.shown?))
+        Some(self.entry_at(self.revision?))
     }
 
     /// Returns the entry with the given revision.
@@ -59,7 +59,7 @@ pub(super) enum Role {
     /// Preparing to take over: claiming the names of the active backend.
     Candidate {
         /// Whether the active backend also uses a store, possibly the same one.
-        beside_another_store: bool,
+        replaces_store: bool,
     },
     /// In use by the registry.
     Active,
@@ -69,7 +69,7 @@ pub(super) enum Role {
 
 /// The side effects of a change to the view.
 #[derive(Default)]
-pub(super) struct Outcome {
+pub(super) struct Effects {
     pub(super) changes: Vec<Change>,
     /// Exit signals to send.
     pub(super) exits: Vec<(ProcessId, ExitReason)>,
@@ -83,15 +83,15 @@ pub(super) struct View {
     pub(super) me: (NodeId, Incarnation, u64),
     pub(super) config: Arc<ConsistentConfig>,
     pub(super) rules: Rules,
-    pub(super) naming: Naming,
+    pub(super) layout: KeyLayout,
     pub(super) table: Table,
-    pub(super) rows: BTreeMap<store::Key, Known>,
+    pub(super) rows: BTreeMap<store::Key, StoredRow>,
     /// The registrations of each local process.
     pub(super) held: BTreeMap<ProcessId, BTreeSet<store::Key>>,
     /// Keys to delete from the store unless they have been recreated.
     pub(super) deletions: BTreeMap<store::Key, Revision>,
     /// Keys whose removal a caller has requested.
-    pub(super) leaving: BTreeSet<store::Key>,
+    pub(super) removing: BTreeSet<store::Key>,
     /// Handles of registrations that the watch has not yet delivered.
     pub(super) handles: BTreeMap<store::Key, (ProcessId, Option<Handle>)>,
     pub(super) fields: BTreeMap<Label, Value>,
@@ -101,19 +101,19 @@ pub(super) struct View {
     /// The store revision up to which all changes have been applied.
     pub(super) applied: Revision,
     /// Number of group joins requested.
-    pub(super) joins: u64,
+    pub(super) join_count: u64,
     pub(super) session: Option<LeaseId>,
     /// The lease renewal state, which lets a restarted driver resume the session.
-    pub(super) renewed: Option<LeaseHandle>,
+    pub(super) lease_handle: Option<LeaseHandle>,
     pub(super) queue: VecDeque<Job>,
     pub(super) driven: bool,
     /// Whether this node was drained: it has no names and rejects registrations.
     pub(super) drained: bool,
     pub(super) role: Role,
     /// Notifications deferred until the backend is active.
-    pub(super) untold: Outcome,
+    pub(super) deferred: Effects,
     /// The reason the store is unavailable, if it is.
-    pub(super) silent: Option<Label>,
+    pub(super) outage: Option<Label>,
     pub(super) waker: Option<Waker>,
     /// The counters since the backend was created. The sizes are filled in on request.
     pub(super) counts: PartitionStats,
@@ -132,26 +132,26 @@ impl View {
             me: (me.0, me.1, now.0),
             rules: Rules::of(me, config.owner_only),
             config,
-            naming: Naming::new(registry),
+            layout: KeyLayout::new(registry),
             table,
             rows: BTreeMap::new(),
             held: BTreeMap::new(),
             deletions: BTreeMap::new(),
-            leaving: BTreeSet::new(),
+            removing: BTreeSet::new(),
             handles: BTreeMap::new(),
             fields: BTreeMap::new(),
             inherited: BTreeMap::new(),
             revision: 0,
             applied: Revision::NONE,
-            joins: 0,
+            join_count: 0,
             session: None,
-            renewed: None,
+            lease_handle: None,
             queue: VecDeque::new(),
             driven: false,
             drained: false,
             role: Role::Active,
-            untold: Outcome::default(),
-            silent: None,
+            deferred: Effects::default(),
+            outage: None,
             waker: None,
             counts: PartitionStats::default(),
         }
@@ -162,52 +162,52 @@ impl View {
     }
 
     /// Returns the number of registrations of local processes.
-    pub(super) fn own(&self) -> usize {
+    pub(super) fn own_count(&self) -> usize {
         self.held.values().map(BTreeSet::len).sum()
     }
 
     /// Returns the number of visible registrations.
-    pub(super) fn shown(&self) -> usize {
+    pub(super) fn visible_count(&self) -> usize {
         self.table.counts().0
     }
 
-    fn is_visible(&self, place: &store::Key) -> bool {
-        self.rows.get(place).is_some_and(Known::is_visible)
+    fn is_visible(&self, store_key: &store::Key) -> bool {
+        self.rows.get(store_key).is_some_and(StoredRow::is_visible)
     }
 
     /// Makes a registration visible if its scope is open on this node.
-    pub(super) fn show(&mut self, place: &store::Key, out: &mut Outcome) {
+    pub(super) fn show(&mut self, store_key: &store::Key, out: &mut Effects) {
         let is_candidate = matches!(self.role, Role::Candidate { .. });
         let me = (self.me.0, self.me.1);
-        let Some(known) = self.rows.get_mut(place) else {
+        let Some(stored) = self.rows.get_mut(store_key) else {
             return;
         };
-        let process = known.row.process;
+        let process = stored.row.process;
         if is_candidate && (process.node, process.incarnation) != me {
             // It is reported and becomes visible on activation.
             return;
         }
-        let scope = self.table.scope(&known.key.scope);
-        if scope.is_none_or(|scope| scope.keys != known.keys) || known.is_visible() {
+        let scope = self.table.scope(&stored.key.scope);
+        if scope.is_none_or(|scope| scope.keys != stored.keys) || stored.is_visible() {
             return;
         }
         self.revision += 1;
-        known.shown = Some(self.revision);
-        let entry = known.entry_at(self.revision);
+        stored.revision = Some(self.revision);
+        let entry = stored.entry_at(self.revision);
         self.table.add(&entry);
         self.counts.registered += 1;
         out.changes.push(Change::Registered(entry));
     }
 
     /// Hides a registration from readers.
-    pub(super) fn hide(&mut self, place: &store::Key, cause: Cause, out: &mut Outcome) {
-        let Some(known) = self.rows.get_mut(place) else {
+    pub(super) fn hide(&mut self, store_key: &store::Key, cause: Cause, out: &mut Effects) {
+        let Some(stored) = self.rows.get_mut(store_key) else {
             return;
         };
-        let Some(revision) = known.shown.take() else {
+        let Some(revision) = stored.revision.take() else {
             return;
         };
-        let (key, process) = (&known.key, known.row.process);
+        let (key, process) = (&stored.key, stored.row.process);
         if let Some(entry) = self.table.remove(key, process, revision) {
             self.counts.removed += 1;
             out.changes.push(Change::Unregistered { entry, cause });
@@ -215,19 +215,19 @@ impl View {
     }
 
     /// Schedules a local registration for deletion from the store.
-    pub(super) fn delete_later(&mut self, place: &store::Key) {
-        let Some(known) = self.rows.get_mut(place) else {
+    pub(super) fn delete_later(&mut self, store_key: &store::Key) {
+        let Some(stored) = self.rows.get_mut(store_key) else {
             return;
         };
-        known.handle = None;
-        let (process, create) = (known.row.process, known.create);
-        self.deletions.insert(place.clone(), create);
-        self.release(process, place);
+        stored.handle = None;
+        let (process, create) = (stored.row.process, stored.create);
+        self.deletions.insert(store_key.clone(), create);
+        self.release(process, store_key);
     }
 
-    pub(super) fn release(&mut self, process: ProcessId, place: &store::Key) {
+    pub(super) fn release(&mut self, process: ProcessId, store_key: &store::Key) {
         if let Some(held) = self.held.get_mut(&process) {
-            held.remove(place);
+            held.remove(store_key);
             if held.is_empty() {
                 self.held.remove(&process);
             }
@@ -235,23 +235,23 @@ impl View {
     }
 
     /// Removes all registrations of a local process.
-    pub(super) fn process_exited(&mut self, process: ProcessId) -> Outcome {
-        let mut out = Outcome::default();
-        for place in self.held.get(&process).cloned().unwrap_or_default() {
-            self.hide(&place, Cause::Exited, &mut out);
-            self.delete_later(&place);
+    pub(super) fn process_exited(&mut self, process: ProcessId) -> Effects {
+        let mut out = Effects::default();
+        for store_key in self.held.get(&process).cloned().unwrap_or_default() {
+            self.hide(&store_key, Cause::Exited, &mut out);
+            self.delete_later(&store_key);
         }
         out
     }
 
     /// Removes the registrations of this node's processes, and rejects new ones.
-    pub(super) fn drain(&mut self) -> (usize, Outcome) {
+    pub(super) fn drain(&mut self) -> (usize, Effects) {
         self.drained = true;
-        let mut out = Outcome::default();
+        let mut out = Effects::default();
         let all: Vec<_> = self.held.values().flatten().cloned().collect();
-        for place in &all {
-            self.hide(place, Cause::NodeGone, &mut out);
-            self.delete_later(place);
+        for store_key in &all {
+            self.hide(store_key, Cause::NodeGone, &mut out);
+            self.delete_later(store_key);
         }
         (all.len(), out)
     }
@@ -265,29 +265,29 @@ impl View {
     }
 
     /// Invalidates the registrations of the session that has ended.
-    pub(super) fn session_lost(&mut self) -> Outcome {
+    pub(super) fn session_lost(&mut self) -> Effects {
         self.session = None;
-        self.renewed = None;
-        let mut out = Outcome::default();
+        self.lease_handle = None;
+        let mut out = Effects::default();
         if self.role == Role::Retired {
             // Another backend has taken over. Keep the state intact for in-flight reads.
             return out;
         }
         let all: Vec<_> = self.held.values().flatten().cloned().collect();
-        for place in all {
-            self.lose(&place, &mut out);
-            self.delete_later(&place);
+        for store_key in all {
+            self.lose(&store_key, &mut out);
+            self.delete_later(&store_key);
         }
         out
     }
 
     /// Handles the unrequested loss of a local registration.
-    pub(super) fn lose(&mut self, place: &store::Key, out: &mut Outcome) {
-        let Some(known) = self.rows.get(place) else {
+    pub(super) fn lose(&mut self, store_key: &store::Key, out: &mut Effects) {
+        let Some(stored) = self.rows.get(store_key) else {
             return;
         };
-        let (key, process) = (known.key.clone(), known.row.process);
-        self.hide(place, Cause::NodeGone, out);
+        let (key, process) = (stored.key.clone(), stored.row.process);
+        self.hide(store_key, Cause::NodeGone, out);
         if self.config.on_loss == OnLoss::Exit {
             let detail = format!("{key} was lost with the session of this node");
             let reason = ExitReason::Shutdown(Some(detail.into()));
@@ -295,19 +295,19 @@ impl View {
         }
     }
 
-    pub(super) fn close_scope(&mut self, scope: &Label) -> Option<(usize, Outcome)> {
+    pub(super) fn close_scope(&mut self, scope: &Label) -> Option<(usize, Effects)> {
         self.table.scope(scope)?;
-        let mut out = Outcome::default();
+        let mut out = Effects::default();
         let inside = self.rows.iter();
-        let inside = inside.filter(|(_, known)| known.key.scope == *scope);
+        let inside = inside.filter(|(_, stored)| stored.key.scope == *scope);
         let inside: Vec<_> = inside
-            .filter(|(_, known)| known.is_visible())
-            .map(|(place, known)| (place.clone(), known.row.process))
+            .filter(|(_, stored)| stored.is_visible())
+            .map(|(store_key, stored)| (store_key.clone(), stored.row.process))
             .collect();
-        for (place, process) in &inside {
-            self.hide(place, Cause::ScopeClosed, &mut out);
+        for (store_key, process) in &inside {
+            self.hide(store_key, Cause::ScopeClosed, &mut out);
             if self.is_own(*process) {
-                self.delete_later(place);
+                self.delete_later(store_key);
             }
         }
         self.table.close_scope(scope);
@@ -315,15 +315,15 @@ impl View {
     }
 
     /// Makes the existing registrations of a newly opened scope visible.
-    pub(super) fn scope_opened(&mut self, scope: &Label) -> Outcome {
-        let mut out = Outcome::default();
+    pub(super) fn scope_opened(&mut self, scope: &Label) -> Effects {
+        let mut out = Effects::default();
         let inside = self.rows.iter();
-        let inside = inside.filter(|(place, known)| {
-            known.key.scope == *scope && !self.deletions.contains_key(*place)
+        let inside = inside.filter(|(store_key, stored)| {
+            stored.key.scope == *scope && !self.deletions.contains_key(*store_key)
         });
-        let inside: Vec<_> = inside.map(|(place, _)| place.clone()).collect();
-        for place in inside {
-            self.show(&place, &mut out);
+        let inside: Vec<_> = inside.map(|(store_key, _)| store_key.clone()).collect();
+        for store_key in inside {
+            self.show(&store_key, &mut out);
         }
         out
     }
@@ -332,15 +332,15 @@ impl View {
     pub(super) fn audit(&self, lives: &dyn Fn(ProcessId) -> bool) -> Vec<Label> {
         let lives = |process| !self.is_own(process) || lives(process);
         let mut problems = self.table.audit(&lives);
-        let shown = self.rows.values().filter(|known| known.is_visible());
-        let (shown, seen) = (shown.count(), self.shown());
-        if shown != seen {
-            problems.push(format!("{shown} registrations, and readers see {seen}").into());
+        let visible = self.rows.values().filter(|stored| stored.is_visible());
+        let (visible, seen) = (visible.count(), self.visible_count());
+        if visible != seen {
+            problems.push(format!("{visible} registrations, and readers see {seen}").into());
         }
-        for (process, places) in &self.held {
-            for place in places {
-                let known = self.rows.get(place);
-                if known.is_none_or(|known| known.row.process != *process) {
+        for (process, store_keys) in &self.held {
+            for store_key in store_keys {
+                let stored = self.rows.get(store_key);
+                if stored.is_none_or(|stored| stored.row.process != *process) {
                     problems.push(
                         format!("{process} has a registration that is not in the store").into(),
                     );
@@ -354,8 +354,8 @@ impl View {
 /// Applying the store's watch.
 impl View {
     /// Applies the changes of one revision.
-    pub(super) fn apply(&mut self, changes: &store::Changes, admits: Admits<'_>) -> Outcome {
-        let mut out = Outcome::default();
+    pub(super) fn apply(&mut self, changes: &store::Changes, admits: Admits<'_>) -> Effects {
+        let mut out = Effects::default();
         for change in &changes.changes {
             match change {
                 store::Change::Put { entry, .. } => self.put(entry, admits, &mut out),
@@ -372,22 +372,22 @@ impl View {
         entries: &BTreeMap<store::Key, store::Entry>,
         revision: Revision,
         admits: Admits<'_>,
-    ) -> Outcome {
-        let mut out = Outcome::default();
-        let gone: Vec<_> = self
+    ) -> Effects {
+        let mut out = Effects::default();
+        let removed: Vec<_> = self
             .rows
             .keys()
-            .filter(|place| !entries.contains_key(*place))
+            .filter(|store_key| !entries.contains_key(*store_key))
             .cloned()
             .collect();
-        for place in &gone {
-            self.deleted(place, &mut out);
+        for store_key in &removed {
+            self.deleted(store_key, &mut out);
         }
         let fields: BTreeSet<_> = entries
             .keys()
-            .filter_map(|place| match self.naming.read(place) {
-                Some(Place::Field(field)) => Some(field),
-                Some(Place::Registration(..)) | None => None,
+            .filter_map(|store_key| match self.layout.decode(store_key) {
+                Some(DecodedKey::Field(field)) => Some(field),
+                Some(DecodedKey::Registration(..)) | None => None,
             })
             .collect();
         let inherited = &self.inherited;
@@ -400,15 +400,15 @@ impl View {
         out
     }
 
-    fn put(&mut self, entry: &store::Entry, admits: Admits<'_>, out: &mut Outcome) {
-        match self.naming.read(&entry.key) {
-            Some(Place::Field(field)) => {
+    fn put(&mut self, entry: &store::Entry, admits: Admits<'_>, out: &mut Effects) {
+        match self.layout.decode(&entry.key) {
+            Some(DecodedKey::Field(field)) => {
                 if let Some(value) = decoded(&entry.value) {
                     self.inherited.remove(&field);
                     self.fields.insert(field, value);
                 }
             }
-            Some(Place::Registration(key, keys)) => {
+            Some(DecodedKey::Registration(key, keys)) => {
                 if let Some(row) = decoded::<Row>(&entry.value) {
                     self.put_row(entry, (key, keys), row, admits, out);
                 }
@@ -423,99 +423,102 @@ impl View {
         (key, keys): (Key, Keys),
         row: Row,
         admits: Admits<'_>,
-        out: &mut Outcome,
+        out: &mut Effects,
     ) {
-        let (place, create) = (&entry.key, entry.create_revision);
+        let (store_key, create) = (&entry.key, entry.create_revision);
         let process = row.process;
-        let known = self.rows.get(place);
-        if known.is_some_and(|known| known.create == create && known.row.process == process) {
-            return self.put_again(entry, row, out);
+        let stored = self.rows.get(store_key);
+        if stored.is_some_and(|stored| stored.create == create && stored.row.process == process) {
+            return self.put_existing(entry, row, out);
         }
         // The key is new, was recreated while the watch was down, or has another holder.
-        self.deleted(place, out);
-        let handle = match self.handles.remove(place) {
-            Some((wanted, handle)) if wanted == process => handle,
+        self.deleted(store_key, out);
+        let handle = match self.handles.remove(store_key) {
+            Some((owner, handle)) if owner == process => handle,
             Some(_) | None => None,
         };
-        let known = Known {
+        let stored = StoredRow {
             key,
             keys,
             row,
             create,
-            shown: None,
+            revision: None,
             handle,
         };
-        self.rows.insert(place.clone(), known);
+        self.rows.insert(store_key.clone(), stored);
         if process.node == self.me.0 && !self.is_own(process) {
             // Left by an earlier incarnation of this node, whose processes are dead.
             if process.incarnation < self.me.1 {
-                self.deletions.insert(place.clone(), create);
+                self.deletions.insert(store_key.clone(), create);
                 return;
             }
         }
         if self.is_own(process) {
             let under_session = self.session.is_some() && self.session == entry.lease;
-            if !under_session && self.is_beside_another_store() {
+            if !under_session && self.is_replacing_store() {
                 return;
             }
             if !under_session || self.drained || !admits(process) {
-                return self.delete_later(place);
+                return self.delete_later(store_key);
             }
-            self.held.entry(process).or_default().insert(place.clone());
+            self.held
+                .entry(process)
+                .or_default()
+                .insert(store_key.clone());
         }
-        self.show(place, out);
+        self.show(store_key, out);
         // Registered while its scope was closed, so it would never become visible.
-        if !self.is_visible(place) && self.is_own(process) {
-            self.delete_later(place);
+        if !self.is_visible(store_key) && self.is_own(process) {
+            self.delete_later(store_key);
         }
     }
 
     /// Applies a put to an existing key, which changes its metadata, lease or handle.
-    fn put_again(&mut self, entry: &store::Entry, row: Row, out: &mut Outcome) {
-        let Some(known) = self.rows.get_mut(&entry.key) else {
+    fn put_existing(&mut self, entry: &store::Entry, row: Row, out: &mut Effects) {
+        let Some(stored) = self.rows.get_mut(&entry.key) else {
             return;
         };
-        let other = known.row.metadata != row.metadata;
-        let old = known.entry();
-        known.row = row;
+        let metadata_changed = stored.row.metadata != row.metadata;
+        let old = stored.entry();
+        stored.row = row;
         let handle = self.handles.remove(&entry.key);
-        let again = handle.is_some();
+        let has_new_handle = handle.is_some();
         if let Some((_, handle)) = handle {
-            known.handle = handle;
+            stored.handle = handle;
         }
-        let Some(old) = old.filter(|_| other || again) else {
+        let Some(old) = old.filter(|_| metadata_changed || has_new_handle) else {
             return;
         };
-        if other {
+        if metadata_changed {
             self.revision += 1;
-            known.shown = Some(self.revision);
+            stored.revision = Some(self.revision);
         }
-        let revision = known.shown.unwrap_or(self.revision);
-        let entry = known.entry_at(revision);
+        let revision = stored.revision.unwrap_or(self.revision);
+        let entry = stored.entry_at(revision);
         self.table.replace(&old, &entry);
-        if other {
+        if metadata_changed {
             let before = old.metadata.clone();
             out.changes.push(Change::Updated { entry, before });
         }
     }
 
-    fn deleted(&mut self, place: &store::Key, out: &mut Outcome) {
-        if let Some(Place::Field(field)) = self.naming.read(place) {
+    fn deleted(&mut self, store_key: &store::Key, out: &mut Effects) {
+        if let Some(DecodedKey::Field(field)) = self.layout.decode(store_key) {
             self.fields.remove(&field);
             return;
         }
-        let asked = self.leaving.remove(place);
-        let Some(process) = self.rows.get(place).map(|known| known.row.process) else {
+        let requested = self.removing.remove(store_key);
+        let Some(process) = self.rows.get(store_key).map(|stored| stored.row.process) else {
             return;
         };
-        if asked || !self.is_own(process) {
-            self.hide(place, Cause::Unregistered, out);
-        } else if self.is_visible(place) {
-            self.lose(place, out);
+        if requested || !self.is_own(process) {
+            self.hide(store_key, Cause::Unregistered, out);
+        } else if self.is_visible(store_key) {
+            self.lose(store_key, out);
         }
-        self.release(process, place);
-        self.deletions.remove(place);
-        self.rows.remove(place);
+        self.release(process, store_key);
+        self.deletions.remove(store_key);
+        self.rows.remove(store_key);
     }
 }
 
@@ -523,60 +526,67 @@ impl View {
 impl View {
     /// Returns `true` if this node's rows in the store may belong to the active backend and
     /// must not be deleted.
-    pub(super) fn is_beside_another_store(&self) -> bool {
+    pub(super) fn is_replacing_store(&self) -> bool {
         matches!(
             self.role,
             Role::Candidate {
-                beside_another_store: true
+                replaces_store: true
             }
         )
     }
 
     /// Reconciles the claimed names with the previous backend's export and continues its
     /// revision numbering. Has no effect on failure.
-    pub(super) fn take_over(&mut self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
+    pub(super) fn take_over(&mut self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
         let mut claimed: BTreeMap<(Key, ProcessId), Vec<store::Key>> = BTreeMap::new();
-        for (process, places) in &self.held {
-            for place in places {
-                if let Some(known) = self.rows.get(place).filter(|known| known.is_visible()) {
-                    let registration = (known.key.clone(), *process);
-                    claimed.entry(registration).or_default().push(place.clone());
+        for (process, store_keys) in &self.held {
+            for store_key in store_keys {
+                if let Some(stored) = self
+                    .rows
+                    .get(store_key)
+                    .filter(|stored| stored.is_visible())
+                {
+                    let registration = (stored.key.clone(), *process);
+                    claimed
+                        .entry(registration)
+                        .or_default()
+                        .push(store_key.clone());
                 }
             }
         }
-        let mut places = Vec::new();
-        for TransferEntry { entry, .. } in transfer.entries {
+        let mut store_keys = Vec::new();
+        for TransferEntry { entry, .. } in snapshot.entries {
             let claims = claimed.get_mut(&(entry.key.clone(), entry.process));
-            let place = claims.and_then(|claims| {
-                let same = |place| self.rows[place].row.metadata == entry.metadata;
+            let store_key = claims.and_then(|claims| {
+                let same = |store_key| self.rows[store_key].row.metadata == entry.metadata;
                 let index = claims.iter().position(same)?;
                 Some(claims.remove(index))
             });
             let lost = || RegistryError::Unavailable {
                 why: format!("the claim on {} was lost", entry.key).into(),
             };
-            places.push(place.ok_or_else(lost)?);
+            store_keys.push(store_key.ok_or_else(lost)?);
         }
-        let mut nobody_is_told = Outcome::default();
+        let mut suppressed = Effects::default();
         let ended: Vec<_> = claimed.into_values().flatten().collect();
-        for place in ended.iter().chain(&places) {
-            self.hide(place, Cause::Unregistered, &mut nobody_is_told);
+        for store_key in ended.iter().chain(&store_keys) {
+            self.hide(store_key, Cause::Unregistered, &mut suppressed);
         }
-        self.revision = self.revision.max(transfer.revision);
-        for place in &places {
-            self.show(place, &mut nobody_is_told);
+        self.revision = self.revision.max(snapshot.revision);
+        for store_key in &store_keys {
+            self.show(store_key, &mut suppressed);
         }
         // This includes rows left by an earlier session.
         let own = self
             .rows
             .iter()
-            .filter(|(_, known)| self.is_own(known.row.process));
-        let unseen = own.filter(|(_, known)| !known.is_visible());
-        let unseen: Vec<_> = unseen.map(|(place, _)| place.clone()).collect();
-        for place in unseen {
-            self.delete_later(&place);
+            .filter(|(_, stored)| self.is_own(stored.row.process));
+        let hidden = own.filter(|(_, stored)| !stored.is_visible());
+        let hidden: Vec<_> = hidden.map(|(store_key, _)| store_key.clone()).collect();
+        for store_key in hidden {
+            self.delete_later(&store_key);
         }
-        for (field, value) in transfer.meta {
+        for (field, value) in snapshot.meta {
             if !self.fields.contains_key(&field) {
                 self.fields.insert(field.clone(), value.clone());
                 self.inherited.insert(field, value);
@@ -587,9 +597,9 @@ impl View {
     }
 
     /// Activates the backend and makes remote registrations visible.
-    pub(super) fn activate(&mut self) -> Outcome {
+    pub(super) fn activate(&mut self) -> Effects {
         self.role = Role::Active;
-        let mut out = std::mem::take(&mut self.untold);
+        let mut out = std::mem::take(&mut self.deferred);
         let scopes: Vec<_> = self.table.scopes().collect();
         for (scope, _) in scopes {
             let mut opened = self.scope_opened(&scope);

@@ -54,21 +54,21 @@ fn invalid(text: &str, why: &str) -> RegistryError {
 mod tests {
     use super::*;
 
-    fn why(scope: &str, name: &str) -> Option<String> {
+    fn error_of(scope: &str, name: &str) -> Option<String> {
         let error = Key::new(scope, name).check().err()?;
         Some(error.to_string())
     }
 
     #[test]
     fn any_text_is_a_name_unless_it_is_empty_too_long_or_ends_like_a_prefix() {
-        assert_eq!(why("s", "*"), None);
-        assert_eq!(why("s", "_ $1 %"), None);
-        assert_eq!(why("s", "a/b"), None);
-        assert_eq!(why("s", &"x".repeat(Key::LEN_MAX)), None);
-        assert!(why("s", "").is_some_and(|why| why.contains("must not be empty")));
-        assert!(why("", "a").is_some_and(|why| why.contains("a scope must not be empty")));
-        assert!(why("s", "a/").is_some_and(|why| why.contains("must not end in '/'")));
+        assert_eq!(error_of("s", "*"), None);
+        assert_eq!(error_of("s", "_ $1 %"), None);
+        assert_eq!(error_of("s", "a/b"), None);
+        assert_eq!(error_of("s", &"x".repeat(Key::LEN_MAX)), None);
+        assert!(error_of("s", "").is_some_and(|why| why.contains("must not be empty")));
+        assert!(error_of("", "a").is_some_and(|why| why.contains("a scope must not be empty")));
+        assert!(error_of("s", "a/").is_some_and(|why| why.contains("must not end in '/'")));
         let long = "x".repeat(Key::LEN_MAX + 1);
-        assert!(why("s", &long).is_some_and(|why| why.contains("not 513")));
+        assert!(error_of("s", &long).is_some_and(|why| why.contains("not 513")));
     }
 }

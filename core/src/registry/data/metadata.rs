@@ -42,29 +42,31 @@ impl Metadata {
 
 /// Returns the validated result of applying an update. Fails if the update function panics
 /// or the result exceeds a limit.
-pub(crate) fn revised(
+pub(crate) fn apply_update(
     key: &Key,
     update: MetadataUpdate,
     actual: &Metadata,
 ) -> Result<Metadata, RegistryError> {
-    let revised =
-        match update {
-            MetadataUpdate::Replace(revised) => revised,
-            MetadataUpdate::CompareAndSet(expected, revised) if expected == *actual => revised,
-            MetadataUpdate::CompareAndSet(..) => {
-                return Err(RegistryError::Changed {
-                    key: key.clone(),
-                    actual: actual.clone(),
-                });
-            }
-            // The function gets immutable metadata, so a panic cannot leave a partial
-            // update.
-            MetadataUpdate::With(revise) => catch_unwind(AssertUnwindSafe(|| revise(actual)))
-                .map_err(|payload| RegistryError::UpdatePanicked {
+    let updated = match update {
+        MetadataUpdate::Replace(updated) => updated,
+        MetadataUpdate::CompareAndSet(expected, updated) if expected == *actual => updated,
+        MetadataUpdate::CompareAndSet(..) => {
+            return Err(RegistryError::Changed {
+                key: key.clone(),
+                actual: actual.clone(),
+            });
+        }
+        // The function gets immutable metadata, so a panic cannot leave a partial
+        // update.
+        MetadataUpdate::With(f) => {
+            catch_unwind(AssertUnwindSafe(|| f(actual))).map_err(|payload| {
+                RegistryError::UpdatePanicked {
                     key: key.clone(),
                     text: panic_text(&*payload).into(),
-                })?,
-        };
-    revised.check()?;
-    Ok(revised)
+                }
+            })?
+        }
+    };
+    updated.check()?;
+    Ok(updated)
 }

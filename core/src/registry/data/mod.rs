@@ -23,7 +23,7 @@ pub use entry::{Entry, EntryParts, Handle};
 pub use error::{Caller, RegistryError};
 pub(super) use key::check_scope;
 pub use key::{Key, Keys};
-pub(super) use metadata::revised;
+pub(super) use metadata::apply_update;
 pub use metadata::{Metadata, Value};
 pub use operation::{MetadataUpdate, Registered, Registration, Removal, Update, Updated};
 pub use query::{Condition, Query};

@@ -108,8 +108,8 @@ impl Query {
             return invalid("the limit must not be zero".to_owned());
         }
         if self.conditions.len() > Self::CONDITIONS_MAX {
-            let (most, asked) = (Self::CONDITIONS_MAX, self.conditions.len());
-            return invalid(format!("{asked} conditions exceed the limit of {most}"));
+            let (most, count) = (Self::CONDITIONS_MAX, self.conditions.len());
+            return invalid(format!("{count} conditions exceed the limit of {most}"));
         }
         for (field, condition) in &self.conditions {
             if field.is_empty() {
@@ -140,16 +140,16 @@ impl Query {
     /// semantics of a query; an index must yield the same matches.
     #[must_use]
     pub fn matches(&self, entry: &Entry) -> bool {
-        self.means(&entry.key, entry.process, &entry.metadata)
+        self.matches_parts(&entry.key, entry.process, &entry.metadata)
     }
 
     /// Returns `true` if the registration would match with the given metadata.
     pub(crate) fn matches_with(&self, entry: &Entry, metadata: &Metadata) -> bool {
-        self.means(&entry.key, entry.process, metadata)
+        self.matches_parts(&entry.key, entry.process, metadata)
     }
 
     /// Returns `true` if a registration with these parts would match.
-    fn means(&self, key: &Key, holder: ProcessId, metadata: &Metadata) -> bool {
+    fn matches_parts(&self, key: &Key, holder: ProcessId, metadata: &Metadata) -> bool {
         self.covers_key(key)
             && self.process.is_none_or(|process| process == holder)
             && self
@@ -210,18 +210,18 @@ impl Condition {
             return *self == Self::Absent;
         };
         match self {
-            Self::Is(wanted) => is_or_has(actual, wanted),
+            Self::Is(expected) => equals_or_contains(actual, expected),
             Self::Present => true,
             Self::Absent => false,
             Self::Less(bound) => same_kind(actual, bound) && actual < bound,
             Self::Greater(bound) => same_kind(actual, bound) && actual > bound,
-            Self::NoneOf(values) => !values.iter().any(|value| is_or_has(actual, value)),
+            Self::NoneOf(values) => !values.iter().any(|value| equals_or_contains(actual, value)),
         }
     }
 }
 
-fn is_or_has(actual: &Value, wanted: &Value) -> bool {
-    actual == wanted || matches!(actual, Value::List(list) if list.contains(wanted))
+fn equals_or_contains(actual: &Value, expected: &Value) -> bool {
+    actual == expected || matches!(actual, Value::List(list) if list.contains(expected))
 }
 
 fn same_kind(one: &Value, other: &Value) -> bool {
@@ -239,7 +239,7 @@ mod tests {
             .with("tier", 2)
             .with("roles", vec!["a", "b"]);
         let entry = entry("workers/1", metadata);
-        let yes = [
+        let matching = [
             Query::all(),
             Query::all().prefix("workers/"),
             Query::all().name("workers/1"),
@@ -250,7 +250,7 @@ mod tests {
             Query::all().field("roles", Condition::NoneOf(vec!["c".into()])),
             Query::all().held_by(entry.process),
         ];
-        let no = [
+        let failing = [
             Query::all().prefix("worker/"),
             Query::all().name("workers/*"),
             Query::all().is("tier", 2).is("roles", "c"),
@@ -260,26 +260,26 @@ mod tests {
             Query::all().field("size", Condition::NoneOf(vec![1.into()])),
             Query::all().field("roles", Condition::NoneOf(vec!["a".into()])),
         ];
-        for query in yes {
+        for query in matching {
             assert!(query.matches(&entry), "{query:?}");
         }
-        for query in no {
+        for query in failing {
             assert!(!query.matches(&entry), "{query:?}");
         }
     }
 
     #[test]
     fn what_makes_no_sense_is_refused_by_name() {
-        let nonsense = [
+        let invalid = [
             Query::all().limit(0),
             Query::all().is("", 1),
             Query::all().field("tier", Condition::Less(Value::Null)),
             Query::all().field("tier", Condition::NoneOf(Vec::new())),
             (0..=Query::CONDITIONS_MAX).fold(Query::all(), |query, _| query.is("tier", 1)),
         ];
-        for query in nonsense {
-            let refused = matches!(query.check(), Err(RegistryError::InvalidQuery { .. }));
-            assert!(refused, "{query:?}");
+        for query in invalid {
+            let rejected = matches!(query.check(), Err(RegistryError::InvalidQuery { .. }));
+            assert!(rejected, "{query:?}");
         }
         assert_eq!(Query::all().is("tier", 1).limit(1).check(), Ok(()));
     }

@@ -17,7 +17,7 @@ pub(in crate::registry) struct ActiveBackend {
     first: Arc<dyn Backend>,
     replaced: AtomicBool,
     /// The active backend after the first has been replaced.
-    later: ArcSwapOption<Arc<dyn Backend>>,
+    replacement: ArcSwapOption<Arc<dyn Backend>>,
 }
 
 impl ActiveBackend {
@@ -25,7 +25,7 @@ impl ActiveBackend {
         Self {
             first,
             replaced: AtomicBool::new(false),
-            later: ArcSwapOption::empty(),
+            replacement: ArcSwapOption::empty(),
         }
     }
 
@@ -34,14 +34,14 @@ impl ActiveBackend {
     #[inline]
     pub(in crate::registry) fn read<T>(&self, read: impl Fn(&dyn Backend) -> T) -> T {
         if self.is_replaced() {
-            return self.later(read);
+            return self.with_replacement(read);
         }
         // A single variable avoids moving the result.
-        let mut answer = read(&*self.first);
+        let mut result = read(&*self.first);
         if self.is_replaced() {
-            answer = self.later(read);
+            result = self.with_replacement(read);
         }
-        answer
+        result
     }
 
     /// Runs a lookup on the active backend. `find` may be called twice, in which case the
@@ -56,39 +56,39 @@ impl ActiveBackend {
         find: impl Fn(&dyn Backend) -> Result<Option<T>, E>,
     ) -> Result<Option<T>, E> {
         if self.is_replaced() {
-            return self.later(find);
+            return self.with_replacement(find);
         }
         match find(&*self.first) {
             // The entry existed after the lookup began, so the result is valid even if the
             // backend has since been replaced.
             Ok(Some(found)) => Ok(Some(found)),
-            nothing => self.unless_replaced(nothing, find),
+            miss => self.unless_replaced(miss, find),
         }
     }
 
     #[inline(never)]
-    fn unless_replaced<T>(&self, answer: T, read: impl Fn(&dyn Backend) -> T) -> T {
+    fn unless_replaced<T>(&self, result: T, read: impl Fn(&dyn Backend) -> T) -> T {
         if self.is_replaced() {
-            self.later(read)
+            self.with_replacement(read)
         } else {
-            answer
+            result
         }
     }
 
-    /// Calls `act` with the active backend. The caller must hold the gate to prevent a
+    /// Calls `f` with the active backend. The caller must hold the gate to prevent a
     /// concurrent replacement.
     #[inline]
-    pub(in crate::registry) fn with<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
+    pub(in crate::registry) fn with<T>(&self, f: impl FnOnce(&dyn Backend) -> T) -> T {
         if self.is_replaced() {
-            self.later(act)
+            self.with_replacement(f)
         } else {
-            act(&*self.first)
+            f(&*self.first)
         }
     }
 
     /// Makes `next` the active backend. Must not be called concurrently.
     pub(in crate::registry) fn replace(&self, next: Arc<dyn Backend>) {
-        self.later.store(Some(Arc::new(next)));
+        self.replacement.store(Some(Arc::new(next)));
         if !self.replaced.swap(true, Ordering::AcqRel) {
             self.first.forget();
         }
@@ -100,11 +100,11 @@ impl ActiveBackend {
     }
 
     #[cold]
-    fn later<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
-        match &*self.later.load() {
-            Some(backend) => act(&***backend),
+    fn with_replacement<T>(&self, f: impl FnOnce(&dyn Backend) -> T) -> T {
+        match &*self.replacement.load() {
+            Some(backend) => f(&***backend),
             // Stored before `replaced` is set, and never removed.
-            None => act(&*self.first),
+            None => f(&*self.first),
         }
     }
 }

@@ -13,7 +13,7 @@ use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
 
 /// Timeout for a killed process to exit. Only a process that never yields to its executor
 /// exceeds it.
-const KILL_LIMIT: Duration = Duration::from_secs(5);
+const KILL_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Counts of the processes and registrations removed by clearing a scope.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -27,7 +27,7 @@ pub struct Cleared {
 }
 
 /// The contents of a scope, and the result of closing it if it was closed.
-struct Found {
+struct ScopeContents {
     holders: BTreeSet<ProcessId>,
     entries: usize,
     closed: Option<Answer<Result<usize, RegistryError>>>,
@@ -38,24 +38,24 @@ pub(super) fn clear_scope(
     shared: &Shared,
     scope: Label,
     limit: Duration,
-    answer_limit: Duration,
+    close_timeout: Duration,
 ) -> BoxFuture<'_, Result<Cleared, RegistryError>> {
     Box::pin(async move {
         let clock = shared.clock();
         let deadline = clock.now() + limit;
         let mut cleared = Cleared::default();
-        let mut ended = Ok(());
+        let mut outcome = Ok(());
         loop {
-            let close = ended.is_err() || clock.now() >= deadline;
+            let close = outcome.is_err() || clock.now() >= deadline;
             let found = find_and_close(shared, &scope, close)?;
-            let these = end_all(&shared.node, &found.holders, deadline, &mut cleared).await;
-            ended = ended.and(these);
+            let stopped = stop_all(&shared.node, &found.holders, deadline, &mut cleared).await;
+            outcome = outcome.and(stopped);
             cleared.entries += found.entries;
             if let Some(closing) = found.closed {
-                let limit = answer_limit;
-                let answer = timeout(clock, limit, closing).await;
-                answer.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }))?;
-                return ended.map(|()| cleared);
+                let limit = close_timeout;
+                let result = timeout(clock, limit, closing).await;
+                result.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }))?;
+                return outcome.map(|()| cleared);
             }
         }
     })
@@ -63,7 +63,11 @@ pub(super) fn clear_scope(
 
 /// Returns the local holders in the scope. Atomically closes the scope if there are none,
 /// or if `close` is set.
-fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, RegistryError> {
+fn find_and_close(
+    shared: &Shared,
+    scope: &Label,
+    close: bool,
+) -> Result<ScopeContents, RegistryError> {
     shared.exclusive(|backend| {
         let entries = backend.select(scope, &Query::all())?;
         let local = entries.iter().map(|entry| entry.process);
@@ -71,7 +75,7 @@ fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, 
         let close = close || local.is_empty();
         let entries = if close { entries.len() } else { local.len() };
         let holders = local.into_iter().collect();
-        Ok(Found {
+        Ok(ScopeContents {
             entries,
             closed: close.then(|| backend.close_scope(scope)),
             holders,
@@ -80,31 +84,31 @@ fn find_and_close(shared: &Shared, scope: &Label, close: bool) -> Result<Found, 
 }
 
 /// Sends a shutdown signal to the processes, and kills those still running at the deadline.
-async fn end_all(
+async fn stop_all(
     node: &Node,
     processes: &BTreeSet<ProcessId>,
     deadline: Timestamp,
     cleared: &mut Cleared,
 ) -> Result<(), RegistryError> {
-    let asked: Vec<_> = processes
+    let signaled: Vec<_> = processes
         .iter()
         .map(|process| {
-            let ended = node.watch_exit(*process);
+            let exit = node.watch_exit(*process);
             node.exit(*process, &ExitReason::SHUTDOWN);
-            (*process, ended)
+            (*process, exit)
         })
         .collect();
-    let late = wait_for(node, asked, deadline).await;
-    cleared.stopped += processes.len() - late.len();
-    cleared.killed += late.len();
-    for (process, _) in &late {
+    let running = wait_for(node, signaled, deadline).await;
+    cleared.stopped += processes.len() - running.len();
+    cleared.killed += running.len();
+    for (process, _) in &running {
         node.kill(*process);
     }
-    let killed_by = node.runtime().now() + KILL_LIMIT;
-    if wait_for(node, late, killed_by).await.is_empty() {
+    let kill_deadline = node.runtime().now() + KILL_TIMEOUT;
+    if wait_for(node, running, kill_deadline).await.is_empty() {
         Ok(())
     } else {
-        let limit = KILL_LIMIT;
+        let limit = KILL_TIMEOUT;
         Err(RegistryError::DeadlineExceeded { limit })
     }
 }
@@ -112,14 +116,14 @@ async fn end_all(
 /// Waits for the processes to exit. Returns those still running at the deadline.
 async fn wait_for(node: &Node, watched: Vec<Watched>, deadline: Timestamp) -> Vec<Watched> {
     let clock = node.runtime();
-    let mut late = Vec::new();
-    for (process, mut ended) in watched {
-        let rest = deadline.since(clock.now());
-        if timeout(clock, rest, &mut ended).await.is_err() {
-            late.push((process, ended));
+    let mut running = Vec::new();
+    for (process, mut exit) in watched {
+        let remaining = deadline.since(clock.now());
+        if timeout(clock, remaining, &mut exit).await.is_err() {
+            running.push((process, exit));
         }
     }
-    late
+    running
 }
 
 /// A process and the receiver of its exit reason.

@@ -61,17 +61,17 @@ pub(super) fn send<M: Clone + Send + 'static>(
     sent.collect()
 }
 
-/// Calls `act` with each local member.
+/// Calls `f` with each local member.
 pub(super) fn call<T>(
     shared: &Shared,
     members: Vec<Entry>,
-    mut act: impl FnMut(&Entry) -> T,
+    mut f: impl FnMut(&Entry) -> T,
 ) -> Vec<CallResult<T>> {
     let members = members.into_iter();
     let local = members.filter(|entry| shared.host.is_local(entry.process));
     let called = local.map(|entry| {
-        // A panic can only corrupt the state of `act`, and is reported to the caller.
-        let done = catch_unwind(AssertUnwindSafe(|| act(&entry)));
+        // A panic can only corrupt the state of `f`, and is reported to the caller.
+        let done = catch_unwind(AssertUnwindSafe(|| f(&entry)));
         let done = done.map_err(|panic| panic_text(&*panic).into());
         CallResult { entry, done }
     });

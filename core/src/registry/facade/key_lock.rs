@@ -17,48 +17,50 @@ struct Waiter {
 }
 
 /// The holder of one key's lock and its FIFO queue of waiters.
-struct Line {
+struct LockState {
     holder: Ticket,
     waiting: VecDeque<Waiter>,
 }
 
 #[derive(Default)]
-struct Table {
-    tickets: Ticket,
-    lines: BTreeMap<Key, Line>,
+struct State {
+    last_ticket: Ticket,
+    locked: BTreeMap<Key, LockState>,
 }
 
 /// The locks of one registry. An unlocked key uses no memory.
 #[derive(Default)]
-pub(crate) struct KeyLocks(Mutex<Table>);
+pub(crate) struct KeyLocks(Mutex<State>);
 
 impl KeyLocks {
     /// Maximum number of waiters per key.
     pub(crate) const WAITERS_MAX: usize = 1024;
 
     /// Acquires the lock if it is free, or joins the end of its queue.
-    pub(crate) fn claim(self: &Arc<Self>, key: Key) -> Result<Claim, RegistryError> {
-        let mut table = self.0.lock();
-        table.tickets += 1;
-        let ticket = table.tickets;
-        match table.lines.get_mut(&key) {
+    pub(crate) fn claim(self: &Arc<Self>, key: Key) -> Result<LockRequest, RegistryError> {
+        let mut state = self.0.lock();
+        state.last_ticket += 1;
+        let ticket = state.last_ticket;
+        match state.locked.get_mut(&key) {
             None => {
                 let waiting = VecDeque::new();
                 let holder = ticket;
-                table.lines.insert(key.clone(), Line { holder, waiting });
+                state
+                    .locked
+                    .insert(key.clone(), LockState { holder, waiting });
             }
-            Some(line) if line.waiting.len() >= Self::WAITERS_MAX => {
+            Some(lock) if lock.waiting.len() >= Self::WAITERS_MAX => {
                 return Err(RegistryError::limit_reached(
                     format!("the wait queue for the lock on {key}"),
                     Self::WAITERS_MAX,
                 ));
             }
-            Some(line) => line.waiting.push_back(Waiter {
+            Some(lock) => lock.waiting.push_back(Waiter {
                 ticket,
                 waker: None,
             }),
         }
-        Ok(Claim {
+        Ok(LockRequest {
             locks: self.clone(),
             key,
             ticket,
@@ -68,57 +70,57 @@ impl KeyLocks {
     /// Returns the number of locked keys.
     #[cfg(test)]
     pub(crate) fn len(&self) -> usize {
-        self.0.lock().lines.len()
+        self.0.lock().locked.len()
     }
 }
 
 /// A queue entry or the lock itself. Dropping it releases either, so the next waiter never
 /// waits for a process that has exited.
-pub(crate) struct Claim {
+pub(crate) struct LockRequest {
     locks: Arc<KeyLocks>,
     key: Key,
     ticket: Ticket,
 }
 
-impl Claim {
+impl LockRequest {
     /// Waits until this claim holds the lock.
     pub(crate) async fn granted(&self) {
         std::future::poll_fn(|context| {
-            let mut table = self.locks.0.lock();
-            let Some(line) = table.lines.get_mut(&self.key) else {
+            let mut state = self.locks.0.lock();
+            let Some(lock) = state.locked.get_mut(&self.key) else {
                 return Poll::Ready(());
             };
-            let mut waiting = line.waiting.iter_mut();
-            let Some(own) = waiting.find(|waiter| waiter.ticket == self.ticket) else {
+            let mut waiting = lock.waiting.iter_mut();
+            let Some(waiter) = waiting.find(|waiter| waiter.ticket == self.ticket) else {
                 return Poll::Ready(());
             };
-            own.waker = Some(context.waker().clone());
+            waiter.waker = Some(context.waker().clone());
             Poll::Pending
         })
         .await;
     }
 }
 
-impl Drop for Claim {
+impl Drop for LockRequest {
     fn drop(&mut self) {
         let next = {
-            let mut table = self.locks.0.lock();
-            let Some(line) = table.lines.get_mut(&self.key) else {
+            let mut state = self.locks.0.lock();
+            let Some(lock) = state.locked.get_mut(&self.key) else {
                 return;
             };
-            if line.holder == self.ticket {
-                match line.waiting.pop_front() {
+            if lock.holder == self.ticket {
+                match lock.waiting.pop_front() {
                     Some(next) => {
-                        line.holder = next.ticket;
+                        lock.holder = next.ticket;
                         next.waker
                     }
                     None => {
-                        table.lines.remove(&self.key);
+                        state.locked.remove(&self.key);
                         None
                     }
                 }
             } else {
-                line.waiting.retain(|waiter| waiter.ticket != self.ticket);
+                lock.waiting.retain(|waiter| waiter.ticket != self.ticket);
                 None
             }
         };
@@ -131,7 +133,7 @@ impl Drop for Claim {
 /// A guard that holds the lock on one name. Dropping it releases the lock to the next
 /// waiter.
 #[must_use = "the lock is released when the guard is dropped"]
-pub struct KeyGuard(pub(crate) Claim);
+pub struct KeyGuard(pub(crate) LockRequest);
 
 impl KeyGuard {
     /// Returns the locked key.

@@ -98,7 +98,7 @@ impl OperationStats {
 }
 
 #[derive(Default)]
-struct Meter {
+struct Counters {
     count: AtomicU64,
     refused: AtomicU64,
     failed: AtomicU64,
@@ -109,23 +109,23 @@ struct Meter {
 
 /// A meter for each operation.
 #[derive(Default)]
-pub(super) struct Meters([Meter; Operation::ALL.len()]);
+pub(super) struct Metrics([Counters; Operation::ALL.len()]);
 
-impl Meters {
+impl Metrics {
     /// Returns `true` if the next call should be timed.
-    pub(super) fn times(&self, operation: Operation) -> bool {
-        let before = self.meter(operation).count.load(Ordering::Relaxed);
+    pub(super) fn should_time(&self, operation: Operation) -> bool {
+        let before = self.counters(operation).count.load(Ordering::Relaxed);
         before.is_multiple_of(OperationStats::SAMPLED)
     }
 
     /// Records a completed call and its error, if any.
-    pub(super) fn ended(&self, operation: Operation, error: Option<&RegistryError>) {
-        let meter = self.meter(operation);
-        meter.count.fetch_add(1, Ordering::Relaxed);
+    pub(super) fn record_result(&self, operation: Operation, error: Option<&RegistryError>) {
+        let counters = self.counters(operation);
+        counters.count.fetch_add(1, Ordering::Relaxed);
         let Some(error) = error else { return };
         let counter = match error {
             RegistryError::Unavailable { .. } | RegistryError::DeadlineExceeded { .. } => {
-                &meter.failed
+                &counters.failed
             }
             RegistryError::AlreadyRegistered { .. }
             | RegistryError::NotRegistered { .. }
@@ -142,19 +142,19 @@ impl Meters {
             | RegistryError::NoHandle { .. }
             | RegistryError::Unsupported { .. }
             | RegistryError::UpdatePanicked { .. }
-            | RegistryError::LimitReached { .. } => &meter.refused,
+            | RegistryError::LimitReached { .. } => &counters.refused,
         };
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn took(&self, operation: Operation, time: Duration) {
-        let meter = self.meter(operation);
+    pub(super) fn record_duration(&self, operation: Operation, time: Duration) {
+        let counters = self.counters(operation);
         let nanoseconds = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
-        meter.timed.fetch_add(1, Ordering::Relaxed);
-        meter
+        counters.timed.fetch_add(1, Ordering::Relaxed);
+        counters
             .nanoseconds_total
             .fetch_add(nanoseconds, Ordering::Relaxed);
-        meter
+        counters
             .nanoseconds_max
             .fetch_max(nanoseconds, Ordering::Relaxed);
     }
@@ -164,24 +164,24 @@ impl Meters {
         let operations = Operation::ALL.into_iter();
         operations
             .map(|operation| {
-                let meter = self.meter(operation);
+                let counters = self.counters(operation);
                 let read = |counter: &AtomicU64| counter.load(Ordering::Relaxed);
                 // Read the errors first, so that they never exceed the total count.
-                let (refused, failed) = (read(&meter.refused), read(&meter.failed));
+                let (refused, failed) = (read(&counters.refused), read(&counters.failed));
                 OperationStats {
                     operation,
-                    count: read(&meter.count),
+                    count: read(&counters.count),
                     refused,
                     failed,
-                    timed: read(&meter.timed),
-                    time_total: Duration::from_nanos(read(&meter.nanoseconds_total)),
-                    time_max: Duration::from_nanos(read(&meter.nanoseconds_max)),
+                    timed: read(&counters.timed),
+                    time_total: Duration::from_nanos(read(&counters.nanoseconds_total)),
+                    time_max: Duration::from_nanos(read(&counters.nanoseconds_max)),
                 }
             })
             .collect()
     }
 
-    fn meter(&self, operation: Operation) -> &Meter {
+    fn counters(&self, operation: Operation) -> &Counters {
         &self.0[operation as usize]
     }
 }
@@ -192,11 +192,11 @@ mod tests {
 
     #[test]
     fn every_operation_has_a_meter_of_its_own() {
-        let meters = Meters::default();
+        let metrics = Metrics::default();
         for (index, operation) in Operation::ALL.into_iter().enumerate() {
             assert_eq!(operation as usize, index);
-            meters.ended(operation, None);
-            let stats = meters.read();
+            metrics.record_result(operation, None);
+            let stats = metrics.read();
             assert_eq!(stats[index].operation, operation);
             assert_eq!(stats[index].count, 1);
         }
@@ -204,23 +204,23 @@ mod tests {
 
     #[test]
     fn a_refusal_is_no_failure() {
-        let meters = Meters::default();
+        let metrics = Metrics::default();
         let scope = "s".into();
-        let refusal = RegistryError::UnknownScope { scope };
-        meters.ended(Operation::Register, Some(&refusal));
+        let rejection = RegistryError::UnknownScope { scope };
+        metrics.record_result(Operation::Register, Some(&rejection));
         let limit = Duration::from_secs(1);
         let failure = RegistryError::DeadlineExceeded { limit };
-        meters.ended(Operation::Register, Some(&failure));
-        let stats = meters.read()[Operation::Register as usize];
+        metrics.record_result(Operation::Register, Some(&failure));
+        let stats = metrics.read()[Operation::Register as usize];
         assert_eq!((stats.count, stats.refused, stats.failed), (2, 1, 1));
     }
 
     #[test]
     fn one_in_so_many_is_timed() {
-        let meters = Meters::default();
+        let metrics = Metrics::default();
         let timed = (0..2 * OperationStats::SAMPLED).filter(|_| {
-            let timed = meters.times(Operation::Update);
-            meters.ended(Operation::Update, None);
+            let timed = metrics.should_time(Operation::Update);
+            metrics.record_result(Operation::Update, None);
             timed
         });
         assert_eq!(timed.count(), 2);

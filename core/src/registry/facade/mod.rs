@@ -40,5 +40,5 @@ pub use writes::RegisterAllError;
 #[cfg(test)]
 pub(super) use {
     active_backend::ActiveBackend,
-    key_lock::{Claim, KeyLocks},
+    key_lock::{KeyLocks, LockRequest},
 };

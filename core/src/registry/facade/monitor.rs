@@ -17,62 +17,62 @@ use crate::runtime::{Clock, panic_text};
 
 /// Checks the backend periodically. Never returns.
 pub(super) async fn run(context: Context, registry: Registry, monitor: MonitorConfig) {
-    let mut counted = registry.operation_stats();
+    let mut previous_stats = registry.operation_stats();
     let mut kind = registry.backend_kind();
-    let mut verdict = Verdict::new(monitor.threshold);
+    let mut tracker = StatusTracker::new(monitor.threshold);
     loop {
         let interval = Duration::from_millis(monitor.interval_ms);
         context.runtime().sleep(interval).await;
         if kind != registry.backend_kind() {
             // The backend was switched, so discard the earlier measurements.
             kind = registry.backend_kind();
-            counted = registry.operation_stats();
-            verdict = Verdict::new(monitor.threshold);
+            previous_stats = registry.operation_stats();
+            tracker = StatusTracker::new(monitor.threshold);
         }
         let now = registry.operation_stats();
-        let mut window = Window::between(&counted, &now);
-        counted = now;
+        let mut window = Window::between(&previous_stats, &now);
+        previous_stats = now;
         let latency_max = Duration::from_millis(monitor.latency_max_ms);
-        let begin = context.runtime().now();
-        let asked = ask(&registry);
-        window.look = context.runtime().now().since(begin);
-        let observation = match asked {
+        let started_at = context.runtime().now();
+        let checked = check_health(&registry);
+        window.check_duration = context.runtime().now().since(started_at);
+        let observation = match checked {
             Ok(health) => observe(&health, window, latency_max),
             Err(detail) => Observation {
                 status: HealthStatus::Unhealthy,
                 detail,
             },
         };
-        if let Some(turn) = verdict.see(observation) {
-            announce(&registry, turn);
+        if let Some(transition) = tracker.update(observation) {
+            report_transition(&registry, transition);
         }
         if let Some(fail_over) = &monitor.fail_over
-            && verdict.status() == HealthStatus::Unhealthy
+            && tracker.status() == HealthStatus::Unhealthy
             && kind != fail_over.to.kind()
         {
-            replace(&context, &registry, fail_over).await;
+            try_fail_over(&context, &registry, fail_over).await;
         }
     }
 }
 
 /// Returns the backend's health. A panic in the backend is caught and returned as an error.
-fn ask(registry: &Registry) -> Result<BackendHealth, Label> {
-    let asked = catch_unwind(AssertUnwindSafe(|| registry.health()));
-    asked.map_err(|panic| format!("the check panicked: {}", panic_text(&*panic)).into())
+fn check_health(registry: &Registry) -> Result<BackendHealth, Label> {
+    let checked = catch_unwind(AssertUnwindSafe(|| registry.health()));
+    checked.map_err(|panic| format!("the check panicked: {}", panic_text(&*panic)).into())
 }
 
-fn announce(registry: &Registry, turn: Turn) {
+fn report_transition(registry: &Registry, transition: Transition) {
     registry.announce(RegistryEvent::BackendHealthChanged {
         registry: registry.name().clone(),
         backend: registry.backend_kind().into(),
-        from: turn.from,
-        to: turn.to,
-        detail: turn.detail,
+        from: transition.from,
+        to: transition.to,
+        detail: transition.detail,
     });
 }
 
 /// Attempts the failover. A failed switch is retried after the next check.
-async fn replace(context: &Context, registry: &Registry, fail_over: &FailOver) {
+async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailOver) {
     let mut options = SwitchOptions::within(fail_over.limit());
     if fail_over.gives_up_remote_entries {
         options = options.giving_up_remote_entries();
@@ -106,7 +106,7 @@ struct Window {
     slowest: Option<(Operation, Duration)>,
     /// The duration of the check. It contends for the same locks as a query and stands in
     /// for read latency, because timing reads would cost more than a lookup.
-    look: Duration,
+    check_duration: Duration,
 }
 
 impl Window {
@@ -146,9 +146,11 @@ fn observe(health: &BackendHealth, window: Window, latency_max: Duration) -> Obs
         let detail =
             format!("{operation} takes {mean:?} on average, above the limit of {latency_max:?}");
         (HealthStatus::Degraded, detail)
-    } else if window.look > latency_max {
-        let look = window.look;
-        let detail = format!("the health check takes {look:?}, above the limit of {latency_max:?}");
+    } else if window.check_duration > latency_max {
+        let check_duration = window.check_duration;
+        let detail = format!(
+            "the health check takes {check_duration:?}, above the limit of {latency_max:?}"
+        );
         (HealthStatus::Degraded, detail)
     } else {
         (HealthStatus::Healthy, String::new())
@@ -166,7 +168,7 @@ fn observe(health: &BackendHealth, window: Window, latency_max: Duration) -> Obs
 
 /// A transition of the health status.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Turn {
+struct Transition {
     from: HealthStatus,
     to: HealthStatus,
     detail: Label,
@@ -176,27 +178,27 @@ struct Turn {
 /// that are all worse or all better, and then to the observed status closest to the current
 /// one.
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Verdict {
+struct StatusTracker {
     threshold: u32,
     status: HealthStatus,
     /// The current streak of worse or better checks.
-    run: Option<Run>,
+    streak: Option<Streak>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
-struct Run {
+struct Streak {
     worse: bool,
-    looks: u32,
+    checks: u32,
     nearest: HealthStatus,
 }
 
-impl Verdict {
+impl StatusTracker {
     /// Creates the status of a newly activated backend, which starts as healthy.
     const fn new(threshold: u32) -> Self {
         Self {
             threshold,
             status: HealthStatus::Healthy,
-            run: None,
+            streak: None,
         }
     }
 
@@ -204,33 +206,33 @@ impl Verdict {
         self.status
     }
 
-    fn see(&mut self, observation: Observation) -> Option<Turn> {
+    fn update(&mut self, observation: Observation) -> Option<Transition> {
         let Observation { status, detail } = observation;
         if status == self.status {
-            self.run = None;
+            self.streak = None;
             return None;
         }
         let worse = status > self.status;
-        let run = self.run.take().filter(|run| run.worse == worse);
-        let mut run = run.unwrap_or(Run {
+        let streak = self.streak.take().filter(|streak| streak.worse == worse);
+        let mut streak = streak.unwrap_or(Streak {
             worse,
-            looks: 0,
+            checks: 0,
             nearest: status,
         });
-        run.looks += 1;
-        run.nearest = if worse {
-            run.nearest.min(status)
+        streak.checks += 1;
+        streak.nearest = if worse {
+            streak.nearest.min(status)
         } else {
-            run.nearest.max(status)
+            streak.nearest.max(status)
         };
-        if run.looks < self.threshold {
-            self.run = Some(run);
+        if streak.checks < self.threshold {
+            self.streak = Some(streak);
             return None;
         }
-        let from = std::mem::replace(&mut self.status, run.nearest);
-        Some(Turn {
+        let from = std::mem::replace(&mut self.status, streak.nearest);
+        Some(Transition {
             from,
-            to: run.nearest,
+            to: streak.nearest,
             detail,
         })
     }
@@ -240,41 +242,44 @@ impl Verdict {
 mod tests {
     use super::*;
 
-    fn verdicts(threshold: u32, looks: &str) -> String {
-        let mut verdict = Verdict::new(threshold);
-        let looks = looks.chars().map(|look| {
-            let status = match look {
+    fn statuses(threshold: u32, checks: &str) -> String {
+        let mut tracker = StatusTracker::new(threshold);
+        let checks = checks.chars().map(|check| {
+            let status = match check {
                 'h' => HealthStatus::Healthy,
                 'd' => HealthStatus::Degraded,
                 _ => HealthStatus::Unhealthy,
             };
-            let before = verdict.status();
-            let turn = verdict.see(Observation {
+            let before = tracker.status();
+            let transition = tracker.update(Observation {
                 status,
                 detail: "".into(),
             });
-            assert_eq!(turn.map_or(before, |turn| turn.to), verdict.status());
-            match verdict.status() {
+            assert_eq!(
+                transition.map_or(before, |transition| transition.to),
+                tracker.status()
+            );
+            match tracker.status() {
                 HealthStatus::Healthy => 'H',
                 HealthStatus::Degraded => 'D',
                 HealthStatus::Unhealthy => 'U',
             }
         });
-        looks.collect()
+        checks.collect()
     }
 
     #[test]
     fn a_backend_that_flaps_changes_no_verdict() {
-        assert_eq!(verdicts(3, "uhuuhuuhdd"), "HHHHHHHHHH");
-        assert_eq!(verdicts(2, "uuhuhuhu"), "HUUUUUUU");
+        assert_eq!(statuses(3, "uhuuhuuhdd"), "HHHHHHHHHH");
+        assert_eq!(statuses(2, "uuhuhuhu"), "HUUUUUUU");
     }
 
     #[test]
     fn looks_in_a_row_that_say_otherwise_change_it_to_what_all_of_them_bear_out() {
-        assert_eq!(verdicts(3, "uuuhhh"), "HHUUUH");
-        assert_eq!(verdicts(3, "uduuuu"), "HHDDDU");
-        assert_eq!(verdicts(1, "uhd"), "UHD");
-        assert_eq!(verdicts(2, "uudh"), "HUUD");
+        assert_eq!(statuses(3, "uuuhhh"), "HHUUUH");
+        assert_eq!(statuses(3, "uduuuu"), "HHDDDU");
+        assert_eq!(statuses(1, "uhd"), "UHD");
+        assert_eq!(statuses(2, "uudh"), "HUUD");
     }
 
     fn window(count: u64, failed: u64, mean_ms: u64) -> Window {
@@ -282,15 +287,15 @@ mod tests {
             count,
             failed,
             slowest: Some((Operation::Update, Duration::from_millis(mean_ms))),
-            look: Duration::ZERO,
+            check_duration: Duration::ZERO,
         }
     }
 
     #[test]
     fn the_worse_of_what_is_said_and_what_is_seen_counts() {
-        let said = |status| BackendHealth::new(status, "said", 0);
+        let reported = |status| BackendHealth::new(status, "reported", 0);
         let limit = Duration::from_millis(50);
-        let status = |health, window| observe(&said(health), window, limit).status;
+        let status = |health, window| observe(&reported(health), window, limit).status;
         use HealthStatus::{Degraded, Healthy, Unhealthy};
         assert_eq!(status(Healthy, window(10, 0, 1)), Healthy);
         assert_eq!(status(Healthy, window(10, 5, 1)), Degraded);
@@ -298,11 +303,11 @@ mod tests {
         assert_eq!(status(Healthy, window(10, 0, 51)), Degraded);
         assert_eq!(status(Unhealthy, window(10, 0, 1)), Unhealthy);
         assert_eq!(status(Healthy, Window::default()), Healthy);
-        let slow = observe(&said(Healthy), window(10, 0, 51), limit);
+        let slow = observe(&reported(Healthy), window(10, 0, 51), limit);
         assert!(slow.detail.contains("update takes 51ms"), "{}", slow.detail);
-        let look = Duration::from_millis(51);
+        let check_duration = Duration::from_millis(51);
         let slow = Window {
-            look,
+            check_duration,
             ..window(10, 0, 1)
         };
         assert_eq!(status(Healthy, slow), Degraded);

@@ -11,7 +11,7 @@ use super::metrics::OperationStats;
 use super::shared::Shared;
 use super::start::{self, StartRegistryError};
 use super::subscription::Subscription;
-use super::supervisors::{self, Tree};
+use super::supervisors::{self, SupervisionTree};
 use super::switch::{self, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
 use super::wait;
@@ -20,7 +20,7 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, Node, ProcessId};
 use crate::registry::backend::{
-    Backend, BackendHealth, BackendSpec, BackendStats, Fitted, SharedHost,
+    Backend, BackendHealth, BackendParts, BackendSpec, BackendStats, SharedHost,
 };
 use crate::registry::config::RegistryConfig;
 use crate::registry::data::{
@@ -39,7 +39,7 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) node: Node<R>,
     pub(super) shared: Arc<Shared>,
-    pub(super) tree: Arc<Tree>,
+    pub(super) tree: Arc<SupervisionTree>,
     pub(super) config: Arc<RegistryConfig>,
     /// The timeout for changes.
     pub(super) limit: Duration,
@@ -128,12 +128,12 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         make: impl FnOnce(SharedHost) -> B,
     ) -> Self {
-        let make = Box::new(|_: &Node, host| Fitted {
+        let make = Box::new(|_: &Node, host| BackendParts {
             backend: Arc::new(make(host)),
             driver: None,
         });
         let config = RegistryConfig::default();
-        start::assembled(node.erased(), name.into(), config, make).cast()
+        start::assemble(node.erased(), name.into(), config, make).cast()
     }
 
     /// Returns a handle to the same registry with the runtime type erased.
@@ -278,8 +278,8 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns the errors of [`Backend::register`], `InvalidKey`, `InvalidMetadata` or
     /// `DeadlineExceeded`.
-    pub async fn register(&self, wanted: Registration) -> Result<Registered, RegistryError> {
-        self.shared.register(wanted, self.limit).finished().await
+    pub async fn register(&self, request: Registration) -> Result<Registered, RegistryError> {
+        self.shared.register(request, self.limit).finished().await
     }
 
     /// Applies [`register`](Self::register) to each request in order, atomically: either
@@ -291,9 +291,9 @@ impl<R: Runtime> Registry<R> {
     /// if there are more than [`ROWS_MAX`](Self::ROWS_MAX) rows.
     pub async fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Result<Vec<Registered>, RegisterAllError> {
-        let registered = self.shared.register_all(wanted, self.limit);
+        let registered = self.shared.register_all(requests, self.limit);
         registered.finished().await
     }
 
@@ -567,7 +567,7 @@ impl<R: Runtime> Registry<R> {
     /// across backend switches.
     #[must_use]
     pub fn operation_stats(&self) -> Vec<OperationStats> {
-        self.shared.meters.read()
+        self.shared.metrics.read()
     }
 
     /// Returns the backend's internal inconsistencies. The result is empty unless there is
@@ -670,21 +670,21 @@ impl<R: Runtime> Registry<R> {
         Ok(dispatch::send(&self.shared, members, message))
     }
 
-    /// Calls `act` with every local member of a group (or the holder of a name). A panic in
+    /// Calls `f` with every local member of a group (or the holder of a name). A panic in
     /// one call does not prevent the others. Returns each call's result or panic message,
     /// sorted by process and revision.
     ///
     /// # Errors
     ///
-    /// Returns `UnknownScope`, without calling `act`, if the scope is not open.
+    /// Returns `UnknownScope`, without calling `f`, if the scope is not open.
     pub fn dispatch_with<T>(
         &self,
         scope: &str,
         name: &str,
-        act: impl FnMut(&Entry) -> T,
+        f: impl FnMut(&Entry) -> T,
     ) -> Result<Vec<CallResult<T>>, RegistryError> {
         let members = self.members(scope, name)?;
-        Ok(dispatch::call(&self.shared, members, act))
+        Ok(dispatch::call(&self.shared, members, f))
     }
 }
 

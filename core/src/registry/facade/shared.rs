@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::active_backend::ActiveBackend;
 use super::key_lock::KeyLocks;
-use super::metrics::Meters;
+use super::metrics::Metrics;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
 use crate::registry::backend::{Answer, Backend, SharedHost};
@@ -30,7 +30,7 @@ pub(in crate::registry) struct Shared {
     /// all changes.
     gate: RwLock<Gate>,
     /// Number of in-flight changes.
-    underway: AtomicUsize,
+    in_flight: AtomicUsize,
     /// Notified when the gate opens and when the last in-flight change completes.
     notify: Notify,
     pub(super) node: Node,
@@ -39,7 +39,7 @@ pub(in crate::registry) struct Shared {
     pub(in crate::registry) locks: Arc<KeyLocks>,
     /// Serializes backend switches.
     pub(super) switches: Arc<KeyLocks>,
-    pub(super) meters: Meters,
+    pub(super) metrics: Metrics,
     pub(super) watch_capacity: usize,
 }
 
@@ -53,14 +53,14 @@ impl Shared {
         Self {
             backend: ActiveBackend::new(backend),
             gate: RwLock::new(Gate::Open),
-            underway: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
             notify: Notify::default(),
             node,
             host,
             hub,
             locks: Arc::default(),
             switches: Arc::default(),
-            meters: Meters::default(),
+            metrics: Metrics::default(),
             watch_capacity,
         }
     }
@@ -95,8 +95,8 @@ impl Shared {
     }
 
     /// Submits a change to the backend. If the gate is closed, returns the change so that
-    /// it can be retried after [`opened`](Self::opened).
-    pub(super) fn admit<T, C>(&self, change: C) -> Result<Admitted<'_, T>, C>
+    /// it can be retried after [`wait_until_open`](Self::wait_until_open).
+    pub(super) fn submit<T, C>(&self, change: C) -> Result<Submitted<'_, T>, C>
     where
         C: FnOnce(&dyn Backend) -> Answer<T>,
     {
@@ -104,55 +104,55 @@ impl Shared {
         if *gate == Gate::Closed {
             return Err(change);
         }
-        let answer = self.backend.with(change);
-        Ok(match answer {
-            Answer::Now(answer) => Admitted::Now(answer),
+        let result = self.backend.with(change);
+        Ok(match result {
+            Answer::Now(result) => Submitted::Now(result),
             later @ (Answer::Later(_) | Answer::Taken) => {
-                self.underway.fetch_add(1, Ordering::AcqRel);
-                Admitted::Later(later, Underway(self))
+                self.in_flight.fetch_add(1, Ordering::AcqRel);
+                Submitted::Later(later, InFlight(self))
             }
         })
     }
 
     /// Waits until the gate is open.
-    pub(super) async fn opened(&self) {
+    pub(super) async fn wait_until_open(&self) {
         self.notify.until(|| *self.gate.read() == Gate::Open).await;
     }
 
-    /// Runs `act` while no change can be submitted.
-    pub(super) fn exclusive<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
-        let _alone = self.gate.write();
-        self.backend.with(act)
+    /// Runs `f` while no change can be submitted.
+    pub(super) fn exclusive<T>(&self, f: impl FnOnce(&dyn Backend) -> T) -> T {
+        let _gate = self.gate.write();
+        self.backend.with(f)
     }
 
     /// Closes the gate until the returned guard is dropped. Switches are serialized, so
     /// there is at most one guard.
-    pub(super) fn close(&self) -> ClosedGate<'_> {
+    pub(super) fn close_gate(&self) -> ClosedGate<'_> {
         *self.gate.write() = Gate::Closed;
         ClosedGate(self)
     }
 
     /// Waits until no change is in flight.
-    pub(super) async fn drained(&self) {
-        self.notify.until(|| self.underway() == 0).await;
+    pub(super) async fn wait_until_idle(&self) {
+        self.notify.until(|| self.in_flight() == 0).await;
     }
 
     /// Returns the number of in-flight changes.
-    pub(super) fn underway(&self) -> usize {
-        self.underway.load(Ordering::Acquire)
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_flight.load(Ordering::Acquire)
     }
 
-    /// Activates the backend returned by `act`, then calls `then` with the other returned
+    /// Activates the backend returned by `f`, then calls `then` with the other returned
     /// value. Changes, local process exits and new subscriptions are blocked throughout.
-    pub(super) fn exchange<T, U, E>(
+    pub(super) fn replace_backend<T, U, E>(
         &self,
-        act: impl FnOnce(&dyn Backend) -> Result<(Arc<dyn Backend>, T), E>,
+        f: impl FnOnce(&dyn Backend) -> Result<(Arc<dyn Backend>, T), E>,
         then: impl FnOnce(T) -> U,
     ) -> Result<U, E> {
-        let _alone = self.gate.write();
-        let (backend, rest) = self.backend.with(act)?;
+        let _gate = self.gate.write();
+        let (backend, output) = self.backend.with(f)?;
         self.backend.replace(backend);
-        Ok(then(rest))
+        Ok(then(output))
     }
 
     /// Calls [`Backend::frozen`] while preventing a switch, so that no subscription starts
@@ -161,11 +161,10 @@ impl Shared {
         &self,
         scope: &str,
         query: &Query,
-        act: &mut dyn FnMut(),
+        f: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError> {
-        let _passed = self.gate.read();
-        self.backend
-            .with(|backend| backend.frozen(scope, query, act))
+        let _gate = self.gate.read();
+        self.backend.with(|backend| backend.frozen(scope, query, f))
     }
 }
 
@@ -186,7 +185,7 @@ impl ExitHook for Shared {
     fn process_exited(&self, process: ProcessId) {
         {
             // A closed gate does not block this, because a process exit must not wait.
-            let _passed = self.gate.read();
+            let _gate = self.gate.read();
             self.backend.with(|backend| backend.process_exited(process));
         }
         self.hub.process_exited(process);
@@ -204,19 +203,19 @@ impl Drop for ClosedGate<'_> {
 }
 
 /// The result of submitting a change to the backend.
-pub(super) enum Admitted<'a, T> {
+pub(super) enum Submitted<'a, T> {
     /// The change has completed.
     Now(T),
     /// The change is in flight. The result must be dropped before the guard.
-    Later(Answer<T>, Underway<'a>),
+    Later(Answer<T>, InFlight<'a>),
 }
 
 /// A guard that counts a change as in flight until it completes or is cancelled.
-pub(super) struct Underway<'a>(&'a Shared);
+pub(super) struct InFlight<'a>(&'a Shared);
 
-impl Drop for Underway<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        if self.0.underway.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if self.0.in_flight.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.0.notify.notify_all();
         }
     }

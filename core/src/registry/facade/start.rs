@@ -4,11 +4,11 @@ use std::sync::{Arc, Weak};
 
 use super::registry::Registry;
 use super::shared::Shared;
-use super::supervisors::{self, Tree};
+use super::supervisors::{self, SupervisionTree};
 use crate::event::{Event, RegistryEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
-use crate::registry::backend::{BackendSpec, Fitted, Host, SharedHost};
+use crate::registry::backend::{BackendParts, BackendSpec, Host, SharedHost};
 use crate::registry::config::{ConfigError, RegistryConfig};
 use crate::registry::data::{Change, RegistryError};
 use crate::registry::watch::Hub;
@@ -45,7 +45,7 @@ pub enum StartRegistryError {
 ends_a_process!(StartRegistryError);
 
 /// Constructs the backend of a registry.
-type Make<'a> = Box<dyn FnOnce(&Node, SharedHost) -> Fitted + 'a>;
+type Constructor<'a> = Box<dyn FnOnce(&Node, SharedHost) -> BackendParts + 'a>;
 
 type Started = BoxFuture<'static, Result<Registry, StartRegistryError>>;
 
@@ -63,7 +63,7 @@ pub(super) fn start(node: Node, name: Label, config: RegistryConfig) -> Started 
 pub(super) fn new(node: Node, name: Label, config: RegistryConfig) -> Started {
     Box::pin(async move {
         let backend = config.backend_spec()?;
-        configured(node, name, backend, config).await
+        create_with_scopes(node, name, backend, config).await
     })
 }
 
@@ -76,11 +76,11 @@ pub(super) fn new_on(
 ) -> Started {
     Box::pin(async move {
         config.validate()?;
-        configured(node, name, backend, config).await
+        create_with_scopes(node, name, backend, config).await
     })
 }
 
-async fn configured(
+async fn create_with_scopes(
     node: Node,
     name: Label,
     backend: BackendSpec,
@@ -88,7 +88,7 @@ async fn configured(
 ) -> Result<Registry, StartRegistryError> {
     let scopes = config.scopes.clone();
     let make = Box::new(|node: &Node, host| backend.make(node, host));
-    let registry = assembled(node, name, config, make);
+    let registry = assemble(node, name, config, make);
     for (scope, keys) in scopes {
         let opened = registry.open_scope(&scope, keys).await;
         opened.map_err(|source| StartRegistryError::Scope { scope, source })?;
@@ -97,11 +97,11 @@ async fn configured(
 }
 
 /// Creates a registry with the backend returned by `make`, without scopes or processes.
-pub(super) fn assembled(
+pub(super) fn assemble(
     node: Node,
     name: Label,
     config: RegistryConfig,
-    make: Make<'_>,
+    make: Constructor<'_>,
 ) -> Registry {
     let hub = Arc::new(Hub::default());
     let host: SharedHost = Arc::new(NodeHost {
@@ -109,7 +109,7 @@ pub(super) fn assembled(
         node: node.clone(),
         hub: hub.clone(),
     });
-    let Fitted { backend, driver } = make(&node, host.clone());
+    let BackendParts { backend, driver } = make(&node, host.clone());
     host.announce(RegistryEvent::RegistryStarted {
         registry: host.registry().clone(),
         backend: backend.kind().into(),
@@ -121,7 +121,7 @@ pub(super) fn assembled(
     Registry {
         node,
         shared,
-        tree: Tree::new(driver),
+        tree: SupervisionTree::new(driver),
         limit: config.deadline(),
         config: Arc::new(config),
     }
@@ -157,8 +157,9 @@ impl Host for NodeHost {
     }
 
     fn changed(&self, changes: &[Change]) {
-        let is_heard = self.node.runtime().is_observed() || crate::telemetry::is_heard_in_detail();
-        if is_heard {
+        let is_observed =
+            self.node.runtime().is_observed() || crate::telemetry::is_heard_in_detail();
+        if is_observed {
             for change in changes {
                 self.announce(change.fact(&self.registry));
             }

@@ -9,7 +9,7 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{Query, RegistryError};
-use crate::registry::watch::{FILTERS_MAX, Filter, Notice, Queue, Slot, SlotFor, Taken};
+use crate::registry::watch::{FILTERS_MAX, Filter, Notice, Polled, Queue, Slot, SlotSearch};
 
 /// A subscription to changes of a registry that match its filters.
 ///
@@ -49,21 +49,21 @@ impl Subscription {
     /// limit), or `LimitReached` for more than [`FILTERS_MAX`](Self::FILTERS_MAX) filters.
     pub fn add(&mut self, scope: impl Into<Label>, query: Query) -> Result<(), RegistryError> {
         let filter = Filter::new(scope.into(), query)?;
-        match self.queue.slot_for(&filter) {
-            SlotFor::Known => Ok(()),
-            SlotFor::None => Err(RegistryError::limit_reached(
+        match self.queue.find_slot(&filter) {
+            SlotSearch::Existing => Ok(()),
+            SlotSearch::Full => Err(RegistryError::limit_reached(
                 "a subscription's number of filters",
                 FILTERS_MAX,
             )),
-            SlotFor::Free(slot) => {
+            SlotSearch::Free(slot) => {
                 let (hub, queue) = (&self.registry.hub, &self.queue);
                 let mut connect = || {
                     hub.connect(&filter, queue);
-                    queue.begin(slot, &filter);
+                    queue.begin_snapshot(slot, &filter);
                 };
                 let (scope, query) = (&filter.scope, &filter.query);
                 let entries = self.registry.frozen(scope, query, &mut connect)?;
-                queue.found(slot, entries);
+                queue.fill_snapshot(slot, entries);
                 Ok(())
             }
         }
@@ -124,10 +124,10 @@ impl Subscription {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Option<Notice>> {
         loop {
             match self.queue.take(context.waker()) {
-                Taken::Notice(notice) => return Poll::Ready(Some(notice)),
-                Taken::Stale(slot, filter) => self.resync(slot, &filter),
-                Taken::Nothing => return Poll::Pending,
-                Taken::End => return Poll::Ready(None),
+                Polled::Notice(notice) => return Poll::Ready(Some(notice)),
+                Polled::Stale(slot, filter) => self.resync(slot, &filter),
+                Polled::Pending => return Poll::Pending,
+                Polled::Closed => return Poll::Ready(None),
             }
         }
     }
@@ -135,17 +135,17 @@ impl Subscription {
     /// Queues a new snapshot for a stale filter.
     fn resync(&self, slot: Slot, filter: &Filter) {
         let mut missed = 0;
-        let mut begin = || missed += self.queue.begin(slot, filter).unwrap_or(0);
+        let mut begin = || missed += self.queue.begin_snapshot(slot, filter).unwrap_or(0);
         let (scope, query) = (&filter.scope, &filter.query);
-        let look = |begin: &mut dyn FnMut()| self.registry.frozen(scope, query, begin);
-        let found = look(&mut begin).or_else(|_| {
+        let take_snapshot = |begin: &mut dyn FnMut()| self.registry.frozen(scope, query, begin);
+        let found = take_snapshot(&mut begin).or_else(|_| {
             // The scope is closed but may reopen at any time. Reactivate the filter, then
             // query again to pick up changes since the first attempt.
             begin();
-            look(&mut begin)
+            take_snapshot(&mut begin)
         });
         // A scope that is still closed yields an empty snapshot.
-        self.queue.found(slot, found.unwrap_or_default());
+        self.queue.fill_snapshot(slot, found.unwrap_or_default());
         if missed > 0 {
             self.registry.host.announce(RegistryEvent::WatcherResynced {
                 registry: self.registry.name().clone(),

@@ -18,7 +18,7 @@ use crate::sync::Mutex;
 /// alternate.
 const GROUPS: [&str; 2] = ["driver", "second driver"];
 
-struct Parts {
+struct State {
     /// The driver of the active backend.
     driver: Option<ChildSpec>,
     /// The index in [`GROUPS`] of the active driver's supervisor.
@@ -28,47 +28,47 @@ struct Parts {
     /// The currently running top supervisor.
     top: Option<SupervisorRef>,
     /// The driver supervisors, by group.
-    above: [Option<SupervisorRef>; 2],
+    driver_supervisors: [Option<SupervisorRef>; 2],
 }
 
 /// The child specs and supervisors of a registry.
-pub(super) struct Tree {
-    state: Mutex<Parts>,
+pub(super) struct SupervisionTree {
+    state: Mutex<State>,
 }
 
-impl Tree {
+impl SupervisionTree {
     pub(super) fn new(driver: Option<ChildSpec>) -> Arc<Self> {
-        let state = Mutex::new(Parts {
+        let state = Mutex::new(State {
             driver,
             group: 0,
             next: None,
             top: None,
-            above: [None, None],
+            driver_supervisors: [None, None],
         });
         Arc::new(Self { state })
     }
 
     /// Returns `true` if the top supervisor is running.
     pub(super) fn is_running(&self, node: &Node) -> bool {
-        let parts = self.state.lock();
-        let top = parts.top.as_ref();
+        let state = self.state.lock();
+        let top = state.top.as_ref();
         top.is_some_and(|top| node.is_alive(top.id()))
     }
 
     /// Sets the driver for the next start. Returns `true` if a restart is needed to apply
     /// it.
     pub(super) fn set_driver(&self, driver: Option<ChildSpec>) -> bool {
-        let mut parts = self.state.lock();
-        let needed = driver.is_some() || parts.driver.is_some();
-        parts.driver = driver;
+        let mut state = self.state.lock();
+        let needed = driver.is_some() || state.driver.is_some();
+        state.driver = driver;
         needed
     }
 
     /// Stops the previous driver, if any, and starts the configured one.
     pub(super) async fn restart_driver(&self, limit: Duration) -> Result<(), RestartGroupError> {
         let (top, group) = {
-            let parts = self.state.lock();
-            (parts.top.clone(), GROUPS[parts.group])
+            let state = self.state.lock();
+            (state.top.clone(), GROUPS[state.group])
         };
         match top {
             Some(top) => top.with_limit(limit).restart_group(group).await,
@@ -78,22 +78,22 @@ impl Tree {
 
     /// Like [`restart_driver`](Self::restart_driver), but does not wait: sends an exit
     /// signal to the driver's supervisor, which is then restarted.
-    pub(super) fn ask_to_restart_driver(&self, node: &Node) {
-        let above = {
-            let parts = self.state.lock();
-            parts.above[parts.group].clone()
+    pub(super) fn request_driver_restart(&self, node: &Node) {
+        let supervisor = {
+            let state = self.state.lock();
+            state.driver_supervisors[state.group].clone()
         };
-        if let Some(above) = above {
-            node.exit(above.id(), &ExitReason::SHUTDOWN);
+        if let Some(supervisor) = supervisor {
+            node.exit(supervisor.id(), &ExitReason::SHUTDOWN);
         }
     }
 
     /// Records that the backend whose driver was started alongside the previous one is
     /// active.
-    pub(super) fn next_is_active(&self) {
-        let mut parts = self.state.lock();
-        parts.driver = parts.next.take();
-        parts.group = 1 - parts.group;
+    pub(super) fn promote_next_driver(&self) {
+        let mut state = self.state.lock();
+        state.driver = state.next.take();
+        state.group = 1 - state.group;
     }
 
     /// Stops the inactive backend's driver, if any. On timeout, the next switch finishes
@@ -104,9 +104,9 @@ impl Tree {
     /// Cancellation has the same effect as a timeout.
     pub(super) async fn stop_other_driver(&self, limit: Duration) {
         let (top, other) = {
-            let mut parts = self.state.lock();
-            parts.next = None;
-            (parts.top.clone(), GROUPS[1 - parts.group])
+            let mut state = self.state.lock();
+            state.next = None;
+            (state.top.clone(), GROUPS[1 - state.group])
         };
         if let Some(top) = top.map(|top| top.with_limit(limit))
             && top.terminate_child(other).await.is_ok()
@@ -117,7 +117,7 @@ impl Tree {
     }
 }
 
-impl Parts {
+impl State {
     /// Returns the driver that runs in a group.
     fn driver_of(&self, group: usize) -> Option<ChildSpec> {
         let driver = match group == self.group {
@@ -138,8 +138,8 @@ pub(super) fn child_spec(registry: Registry) -> ChildSpec {
 pub(super) fn supervisor_spec(registry: &Registry) -> SupervisorSpec {
     let spec = SupervisorSpec::new(Strategy::OneForOne)
         .intensity(5, Duration::from_secs(10))
-        .listener(Arc::new(Top(registry.tree.clone())))
-        .child(above_driver(registry, 0));
+        .listener(Arc::new(TopListener(registry.tree.clone())))
+        .child(driver_supervisor_spec(registry, 0));
     let monitor = registry.config.monitor.clone();
     let monitor = monitor.map(|monitor| {
         let registry = registry.clone();
@@ -151,7 +151,7 @@ pub(super) fn supervisor_spec(registry: &Registry) -> SupervisorSpec {
 }
 
 /// Returns the spec of a driver's supervisor.
-fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
+fn driver_supervisor_spec(registry: &Registry, group: usize) -> ChildSpec {
     // This clone keeps the registry alive after all other handles are dropped.
     let registry = registry.clone();
     ChildSpec::supervisor_with(GROUPS[group], move || {
@@ -160,7 +160,7 @@ fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
         let driver = registry.tree.state.lock().driver_of(group);
         let spec = SupervisorSpec::new(Strategy::OneForOne)
             .intensity(5, Duration::from_secs(10))
-            .listener(Arc::new(AboveDriver(registry.tree.clone(), group)));
+            .listener(Arc::new(DriverListener(registry.tree.clone(), group)));
         driver.into_iter().fold(spec, SupervisorSpec::child).into()
     })
 }
@@ -171,7 +171,7 @@ fn above_driver(registry: &Registry, group: usize) -> ChildSpec {
 /// # Cancel safety
 ///
 /// Dropping the future may leave it running until the next
-/// [`stop_other_driver`](Tree::stop_other_driver).
+/// [`stop_other_driver`](SupervisionTree::stop_other_driver).
 pub(super) async fn start_next_driver(
     registry: &Registry,
     driver: ChildSpec,
@@ -180,13 +180,15 @@ pub(super) async fn start_next_driver(
     let tree = &registry.tree;
     tree.stop_other_driver(limit).await;
     let (top, other) = {
-        let mut parts = tree.state.lock();
-        parts.next = Some(driver);
-        (parts.top.clone(), 1 - parts.group)
+        let mut state = tree.state.lock();
+        state.next = Some(driver);
+        (state.top.clone(), 1 - state.group)
     };
     match top.map(|top| top.with_limit(limit)) {
         Some(top) => {
-            let started = top.start_child(above_driver(registry, other)).await;
+            let started = top
+                .start_child(driver_supervisor_spec(registry, other))
+                .await;
             started.map(drop)
         }
         None => Ok(()),
@@ -194,26 +196,26 @@ pub(super) async fn start_next_driver(
 }
 
 /// A listener that records the handle of the top supervisor.
-struct Top(Arc<Tree>);
+struct TopListener(Arc<SupervisionTree>);
 
-impl Listener for Top {
+impl Listener for TopListener {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
-        let mut parts = self.0.state.lock();
-        parts.top = Some(supervisor.clone());
+        let mut state = self.0.state.lock();
+        state.top = Some(supervisor.clone());
         // It starts with one group, which runs the active backend's driver.
-        parts.group = 0;
-        parts.next = None;
+        state.group = 0;
+        state.next = None;
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 /// A listener that records the handle of a driver's supervisor.
-struct AboveDriver(Arc<Tree>, usize);
+struct DriverListener(Arc<SupervisionTree>, usize);
 
-impl Listener for AboveDriver {
+impl Listener for DriverListener {
     fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
-        self.0.state.lock().above[self.1] = Some(supervisor.clone());
+        self.0.state.lock().driver_supervisors[self.1] = Some(supervisor.clone());
     }
 
     fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}

@@ -7,11 +7,11 @@ use std::time::Duration;
 
 use super::registry::Registry;
 use super::shared::ClosedGate;
-use super::supervisors::{self, Tree};
+use super::supervisors::{self, SupervisionTree};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
-use crate::registry::backend::{Backend, BackendSnapshot, BackendSpec, Fitted, NameConflict};
+use crate::registry::backend::{Backend, BackendParts, BackendSnapshot, BackendSpec, NameConflict};
 use crate::registry::data::{Cause, Change, Entry, Key, Query, RegistryError, Rule};
 use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
 
@@ -103,7 +103,7 @@ pub enum SwitchError {
     /// Remote processes hold names that local processes also hold, and the caller has not
     /// accepted losing them. See [`SwitchOptions::giving_up_taken_names`]. Retryable once
     /// one side has released each name.
-    #[error("{} names are held on other nodes, including {}", names.len(), first(names))]
+    #[error("{} names are held on other nodes, including {}", names.len(), describe_first(names))]
     NamesTaken {
         /// The conflicting names and their remote holders, in local registration order.
         names: Vec<(Key, ProcessId)>,
@@ -152,13 +152,13 @@ pub enum SwitchError {
 
 ends_a_process!(SwitchError);
 
-fn first(names: &[(Key, ProcessId)]) -> String {
+fn describe_first(names: &[(Key, ProcessId)]) -> String {
     let first = names.first();
     first.map_or_else(String::new, |(name, holder)| format!("{name} by {holder}"))
 }
 
 /// The result of migrating the registrations.
-struct Moved {
+struct Migration {
     from: &'static str,
     /// Number of local registrations migrated.
     entries: usize,
@@ -177,11 +177,11 @@ pub(super) fn switch(
     options: SwitchOptions,
 ) -> BoxFuture<'static, Result<Switched, SwitchError>> {
     Box::pin(async move {
-        let begun = registry.node.runtime().now();
+        let started_at = registry.node.runtime().now();
         let switch = Switch {
             registry,
             options,
-            begun,
+            started_at,
         };
         switch.run(backend).await
     })
@@ -191,7 +191,7 @@ pub(super) fn switch(
 struct Switch {
     registry: Registry,
     options: SwitchOptions,
-    begun: Timestamp,
+    started_at: Timestamp,
 }
 
 impl Switch {
@@ -201,28 +201,30 @@ impl Switch {
         let busy = SwitchError::Busy { limit };
         // A full queue is reported like a timeout.
         let claim = shared.switches.claim(Key::new("switch", "switch"));
-        let turn = claim.map_err(|_| busy.clone())?;
-        timeout(node.runtime(), limit, turn.granted())
+        let guard = claim.map_err(|_| busy.clone())?;
+        timeout(node.runtime(), limit, guard.granted())
             .await
             .map_err(|_| busy)?;
 
-        let fitted = backend.make(node, shared.host.clone());
-        let to = fitted.backend.kind();
-        let switched = if fitted.backend.claimant().is_some() {
-            self.to_prepared(fitted).await
+        let parts = backend.make(node, shared.host.clone());
+        let to = parts.backend.kind();
+        let switched = if parts.backend.claimant().is_some() {
+            self.to_prepared(parts).await
         } else {
-            self.to_unprepared(fitted).await
+            self.to_unprepared(parts).await
         };
-        switched.inspect_err(|why| self.refused(to, why))
+        switched.inspect_err(|why| self.report_failure(to, why))
     }
 
     /// Returns the time remaining until the timeout.
-    fn rest(&self) -> Duration {
+    fn remaining(&self) -> Duration {
         let now = self.registry.node.runtime().now();
-        self.options.limit.saturating_sub(now.since(self.begun))
+        self.options
+            .limit
+            .saturating_sub(now.since(self.started_at))
     }
 
-    fn refused(&self, to: &str, why: &SwitchError) {
+    fn report_failure(&self, to: &str, why: &SwitchError) {
         if matches!(why, SwitchError::Driver { .. }) {
             // The new backend is active despite this error.
             return;
@@ -236,10 +238,10 @@ impl Switch {
     }
 
     /// Switches to a backend whose driver, if any, starts after the takeover.
-    async fn to_unprepared(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
+    async fn to_unprepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
         let Registry { node, tree, .. } = &self.registry;
-        let Fitted { backend, driver } = fitted;
-        let gate = self.drained().await?;
+        let BackendParts { backend, driver } = parts;
+        let gate = self.close_gate_and_drain().await?;
         if driver.is_some() && !tree.is_running(node) {
             return Err(SwitchError::NoSupervisor);
         }
@@ -249,7 +251,7 @@ impl Switch {
             .then(|| StaleDriver(Some((&**tree, node))));
         drop(gate);
         if let Some(mut stale) = stale {
-            let restarted = tree.restart_driver(self.rest()).await;
+            let restarted = tree.restart_driver(self.remaining()).await;
             restarted.map_err(|error| SwitchError::Driver {
                 why: error.to_string().into(),
             })?;
@@ -259,34 +261,35 @@ impl Switch {
     }
 
     /// Switches to a backend that must first reserve all names through its driver.
-    async fn to_prepared(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
+    async fn to_prepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
         let Registry { node, tree, .. } = &self.registry;
         if !tree.is_running(node) {
             return Err(SwitchError::NoSupervisor);
         }
-        let switched = self.prepare_and_take_over(fitted).await;
+        let switched = self.prepare_and_take_over(parts).await;
         // Stop the old backend's driver, or the new one's if the switch failed.
-        tree.stop_other_driver(self.rest()).await;
+        tree.stop_other_driver(self.remaining()).await;
         switched
     }
 
-    async fn prepare_and_take_over(&self, fitted: Fitted) -> Result<Switched, SwitchError> {
-        let Fitted { backend, driver } = fitted;
+    async fn prepare_and_take_over(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
+        let BackendParts { backend, driver } = parts;
         let mut candidate = Candidate(Some(&*backend));
         if let Some(claimant) = backend.claimant() {
             claimant.stand_by(self.registry.backend_kind());
         }
         if let Some(driver) = driver {
-            let started = supervisors::start_next_driver(&self.registry, driver, self.rest()).await;
+            let started =
+                supervisors::start_next_driver(&self.registry, driver, self.remaining()).await;
             started.map_err(|error| SwitchError::NotReady {
                 why: error.to_string().into(),
             })?;
         }
-        let gate = self.drained().await?;
+        let gate = self.close_gate_and_drain().await?;
         let taken = self.claim(&*backend).await?;
         let (switched, exits) = self.take_over(&backend, &taken)?;
         candidate.0 = None;
-        self.registry.tree.next_is_active();
+        self.registry.tree.promote_next_driver();
         drop(gate);
         for (process, reason) in exits {
             self.registry.shared.host.exit(process, &reason);
@@ -295,12 +298,12 @@ impl Switch {
     }
 
     /// Closes the gate and waits until no change is in flight.
-    async fn drained(&self) -> Result<ClosedGate<'_>, SwitchError> {
+    async fn close_gate_and_drain(&self) -> Result<ClosedGate<'_>, SwitchError> {
         let shared = &self.registry.shared;
-        let gate = shared.close();
-        let drained = timeout(shared.clock(), self.rest(), shared.drained()).await;
-        drained.map_err(|_| SwitchError::Underway {
-            changes: shared.underway(),
+        let gate = shared.close_gate();
+        let idle = timeout(shared.clock(), self.remaining(), shared.wait_until_idle()).await;
+        idle.map_err(|_| SwitchError::Underway {
+            changes: shared.in_flight(),
             limit: self.options.limit,
         })?;
         Ok(gate)
@@ -312,9 +315,9 @@ impl Switch {
             return Ok(Vec::new());
         };
         let (shared, options) = (&self.registry.shared, self.options);
-        let exported = |old: &dyn Backend| contained(|| export(old, new, options));
-        let (transfer, _) = shared.exclusive(exported)?;
-        let claimed = timeout(shared.clock(), self.rest(), claimant.claim(transfer)).await;
+        let exported = |old: &dyn Backend| catch_panic(|| export(old, new, options));
+        let (snapshot, _) = shared.exclusive(exported)?;
+        let claimed = timeout(shared.clock(), self.remaining(), claimant.claim(snapshot)).await;
         let limit = options.limit;
         let claimed = claimed.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }));
         let taken = claimed.map_err(SwitchError::Import)?;
@@ -333,20 +336,20 @@ impl Switch {
         new: &Arc<dyn Backend>,
         taken: &[NameConflict],
     ) -> Result<(Switched, Exits), SwitchError> {
-        let carry_over = |old: &dyn Backend| {
-            let moved = contained(|| self.carry_over(old, &**new, taken))?;
+        let migrate = |old: &dyn Backend| {
+            let migration = catch_panic(|| self.migrate(old, &**new, taken))?;
             old.retire();
-            Ok((new.clone(), moved))
+            Ok((new.clone(), migration))
         };
-        self.registry.shared.exchange(carry_over, |moved| {
+        self.registry.shared.replace_backend(migrate, |migration| {
             let switched = Switched {
-                from: moved.from.into(),
+                from: migration.from.into(),
                 to: new.kind().into(),
-                entries: moved.entries,
-                given_up: moved.lost.len(),
-                taken: moved.taken.len(),
+                entries: migration.entries,
+                given_up: migration.lost.len(),
+                taken: migration.taken.len(),
             };
-            let mut exits = self.tell(&switched, moved);
+            let mut exits = self.report_switch(&switched, migration);
             if let Some(claimant) = new.claimant() {
                 exits.extend(claimant.take_charge());
             }
@@ -355,29 +358,29 @@ impl Switch {
     }
 
     /// Migrates all registrations except those whose names are held elsewhere.
-    fn carry_over(
+    fn migrate(
         &self,
         old: &dyn Backend,
         new: &dyn Backend,
         taken: &[NameConflict],
-    ) -> Result<Moved, SwitchError> {
-        let (mut transfer, remote) = export(old, new, self.options)?;
-        let seen = if remote > 0 {
-            everything(old)
+    ) -> Result<Migration, SwitchError> {
+        let (mut snapshot, remote) = export(old, new, self.options)?;
+        let visible = if remote > 0 {
+            all_entries(old)
         } else {
             Vec::new()
         };
         let taken: BTreeMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
         let mut losses = Vec::new();
-        transfer.entries.retain(|row| {
+        snapshot.entries.retain(|row| {
             let taken = taken.get(&row.entry.key);
             losses.extend(taken.map(|taken| (row.entry.clone(), NameConflict::clone(taken))));
             taken.is_none()
         });
-        let entries = transfer.entries.len();
-        let scopes = transfer.scopes.iter();
+        let entries = snapshot.entries.len();
+        let scopes = snapshot.scopes.iter();
         let scopes: Vec<_> = scopes.map(|(scope, _)| scope.clone()).collect();
-        new.import(transfer).map_err(SwitchError::Import)?;
+        new.import(snapshot).map_err(SwitchError::Import)?;
         let counts = scopes.iter();
         let counts = counts.map(|scope| new.count(scope, &Query::all()).unwrap_or(0));
         let found = counts.sum();
@@ -385,14 +388,14 @@ impl Switch {
             let expected = entries;
             return Err(SwitchError::Incomplete { expected, found });
         }
-        let remote = seen.into_iter();
+        let remote = visible.into_iter();
         let remote = remote.filter(|entry| !self.registry.shared.host.is_local(entry.process));
-        let kept = everything(new).into_iter();
+        let kept = all_entries(new).into_iter();
         let kept: BTreeSet<_> = kept
             .map(|entry| (entry.key.clone(), entry.process))
             .collect();
         let lost = remote.filter(|it| !kept.contains(&(it.key.clone(), it.process)));
-        Ok(Moved {
+        Ok(Migration {
             from: old.kind(),
             entries,
             taken: losses,
@@ -402,15 +405,15 @@ impl Switch {
 
     /// Reports the lost registrations and the completed switch. Returns the exit signals to
     /// send.
-    fn tell(&self, switched: &Switched, moved: Moved) -> Exits {
+    fn report_switch(&self, switched: &Switched, migration: Migration) -> Exits {
         let shared = &self.registry.shared;
         let registry = || shared.name().clone();
         let mut exits = Exits::new();
-        for (entry, NameConflict { key, holder, exit }) in moved.taken {
+        for (entry, NameConflict { key, holder, exit }) in migration.taken {
             let (winner, loser, rule) = (holder, entry.process, Rule::Store);
             let cause = Cause::Conflict { winner, rule };
-            let gone = Change::Unregistered { entry, cause };
-            shared.host.changed(&[gone]);
+            let change = Change::Unregistered { entry, cause };
+            shared.host.changed(&[change]);
             shared.host.announce(RegistryEvent::ConflictLost {
                 registry: registry(),
                 key,
@@ -430,7 +433,7 @@ impl Switch {
             entry,
             cause: Cause::NodeGone,
         };
-        let lost: Vec<_> = moved.lost.into_iter().map(removal).collect();
+        let lost: Vec<_> = migration.lost.into_iter().map(removal).collect();
         if !lost.is_empty() {
             shared.host.changed(&lost);
         }
@@ -445,27 +448,27 @@ fn export(
     new: &dyn Backend,
     options: SwitchOptions,
 ) -> Result<(BackendSnapshot, usize), SwitchError> {
-    let mut transfer = old.export().map_err(SwitchError::Export)?;
-    let remote = transfer.remote_entries;
+    let mut snapshot = old.export().map_err(SwitchError::Export)?;
+    let remote = snapshot.remote_entries;
     if !new.sees_other_nodes() || new.claimant().is_some() {
         if remote > 0 && !options.gives_up_remote {
             return Err(SwitchError::RemoteEntries { entries: remote });
         }
-        transfer.remote_entries = 0;
+        snapshot.remote_entries = 0;
     }
-    Ok((transfer, remote))
+    Ok((snapshot, remote))
 }
 
 /// Returns all registrations visible in a backend.
-fn everything(backend: &dyn Backend) -> Vec<Entry> {
+fn all_entries(backend: &dyn Backend) -> Vec<Entry> {
     let scopes = backend.scopes().into_iter();
     let entries = scopes.filter_map(|(scope, _)| backend.select(&scope, &Query::all()).ok());
     entries.flatten().collect()
 }
 
-/// Runs `act`, converting a backend panic into an error.
-fn contained<T>(act: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, SwitchError> {
-    catch_unwind(AssertUnwindSafe(act)).unwrap_or_else(|panic| {
+/// Runs `f`, converting a backend panic into an error.
+fn catch_panic<T>(f: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, SwitchError> {
+    catch_unwind(AssertUnwindSafe(f)).unwrap_or_else(|panic| {
         let text = Label::from(panic_text(&*panic));
         Err(SwitchError::Panicked { text })
     })
@@ -484,12 +487,12 @@ impl Drop for Candidate<'_> {
 }
 
 /// A guard that restarts the driver of a replaced backend even if the switch is cancelled.
-struct StaleDriver<'a>(Option<(&'a Tree, &'a Node)>);
+struct StaleDriver<'a>(Option<(&'a SupervisionTree, &'a Node)>);
 
 impl Drop for StaleDriver<'_> {
     fn drop(&mut self) {
         if let Some((tree, node)) = self.0 {
-            tree.ask_to_restart_driver(node);
+            tree.request_driver_restart(node);
         }
     }
 }

@@ -20,7 +20,7 @@ pub(super) fn registered(
         key.check()?;
         let mut subscription = Subscription::new(shared.clone());
         subscription.add(key.scope, Query::all().name(key.name))?;
-        let found = timeout(shared.clock(), limit, first(&mut subscription)).await;
+        let found = timeout(shared.clock(), limit, first_entry(&mut subscription)).await;
         // The subscription is not tied to a process, so only the timeout can end the wait.
         found
             .ok()
@@ -30,7 +30,7 @@ pub(super) fn registered(
 }
 
 /// Returns the first registration that the subscription reports.
-async fn first(subscription: &mut Subscription) -> Option<Entry> {
+async fn first_entry(subscription: &mut Subscription) -> Option<Entry> {
     while let Some(notice) = subscription.next().await {
         let entry = match notice {
             Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {

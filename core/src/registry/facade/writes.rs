@@ -4,7 +4,7 @@
 use std::time::Duration;
 
 use super::metrics::Operation;
-use super::shared::{Admitted, Shared};
+use super::shared::{Shared, Submitted};
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::backend::{Answer, Backend};
@@ -70,13 +70,13 @@ impl<T> Progress<'_, T> {
     pub(super) async fn finished(self) -> T {
         match self {
             Self::Done(result) => result,
-            Self::Waiting(rest) => rest.await,
+            Self::Waiting(future) => future.await,
         }
     }
 }
 
 impl<T, E> Progress<'_, Result<T, E>> {
-    const fn refused(error: E) -> Self {
+    const fn rejected(error: E) -> Self {
         Self::Done(Err(error))
     }
 }
@@ -90,7 +90,7 @@ impl Shared {
         limit: Duration,
     ) -> Progress<'_, Result<(), RegistryError>> {
         if let Err(error) = check_scope(&scope) {
-            return Progress::refused(error);
+            return Progress::rejected(error);
         }
         self.change(Operation::OpenScope, limit, move |backend| {
             backend.open_scope(&scope, keys)
@@ -109,38 +109,38 @@ impl Shared {
 
     pub(super) fn register(
         &self,
-        wanted: Registration,
+        request: Registration,
         limit: Duration,
     ) -> Progress<'_, Result<Registered, RegistryError>> {
-        if let Err(error) = check(&wanted) {
-            return Progress::refused(error);
+        if let Err(error) = check(&request) {
+            return Progress::rejected(error);
         }
         self.change(Operation::Register, limit, |backend| {
-            backend.register(wanted)
+            backend.register(request)
         })
     }
 
     pub(super) fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
         limit: Duration,
     ) -> Progress<'_, Result<Vec<Registered>, RegisterAllError>> {
-        if wanted.len() > ROWS_MAX {
+        if requests.len() > ROWS_MAX {
             let error = RegistryError::limit_reached("the number of rows", ROWS_MAX);
-            return Progress::refused(error.into());
+            return Progress::rejected(error.into());
         }
-        let wrong = |(row, wanted): (usize, &Registration)| {
-            let error = check(wanted).err()?;
-            let key = wanted.key.clone();
+        let validate_row = |(row, request): (usize, &Registration)| {
+            let error = check(request).err()?;
+            let key = request.key.clone();
             Some(RegisterAllError::Row { row, key, error })
         };
-        if let Some(error) = wanted.iter().enumerate().find_map(wrong) {
-            return Progress::refused(error);
+        if let Some(error) = requests.iter().enumerate().find_map(validate_row) {
+            return Progress::rejected(error);
         }
-        let keys: Vec<Key> = wanted.iter().map(|wanted| wanted.key.clone()).collect();
+        let keys: Vec<Key> = requests.iter().map(|request| request.key.clone()).collect();
         self.change(Operation::RegisterAll, limit, move |backend| {
-            backend.register_all(wanted).map(move |answer| {
-                answer.map_err(|(row, error)| match keys.get(row) {
+            backend.register_all(requests).map(move |result| {
+                result.map_err(|(row, error)| match keys.get(row) {
                     Some(key) => RegisterAllError::Row {
                         row,
                         key: key.clone(),
@@ -158,7 +158,7 @@ impl Shared {
         limit: Duration,
     ) -> Progress<'_, Result<Entry, RegistryError>> {
         if let Err(error) = removal.key.check() {
-            return Progress::refused(error);
+            return Progress::rejected(error);
         }
         self.change(Operation::Unregister, limit, |backend| {
             backend.unregister(removal)
@@ -173,11 +173,11 @@ impl Shared {
         limit: Duration,
     ) -> Progress<'a, Result<Vec<Entry>, RegistryError>> {
         if let Err(error) = query.check() {
-            return Progress::refused(error);
+            return Progress::rejected(error);
         }
         if query.most().is_some() {
             let why = "a query for removal must not have a limit".into();
-            return Progress::refused(RegistryError::InvalidQuery { why });
+            return Progress::rejected(RegistryError::InvalidQuery { why });
         }
         self.change(Operation::UnregisterMatching, limit, move |backend| {
             backend.unregister_matching(&scope, query, owner)
@@ -197,7 +197,7 @@ impl Shared {
             MetadataUpdate::With(_) => Ok(()),
         });
         if let Err(error) = checked {
-            return Progress::refused(error);
+            return Progress::rejected(error);
         }
         self.change(Operation::Update, limit, |backend| backend.update(update))
     }
@@ -210,7 +210,7 @@ impl Shared {
     ) -> Progress<'_, Result<Option<Value>, RegistryError>> {
         let checked = Metadata::new().with(field.clone(), value.clone()).check();
         if let Err(error) = checked {
-            return Progress::refused(error);
+            return Progress::rejected(error);
         }
         self.change(Operation::PutMeta, limit, |backend| {
             backend.put_meta(field, value)
@@ -243,19 +243,19 @@ impl Shared {
         E: From<RegistryError> + AsRef<RegistryError> + Send + Unpin + 'a,
         C: FnOnce(&dyn Backend) -> Answer<Result<T, E>> + Send + 'a,
     {
-        let meters = &self.meters;
-        let begun = meters.times(operation).then(|| self.clock().now());
-        match self.admit(change) {
-            Ok(Admitted::Now(result)) => {
-                if let Some(begun) = begun {
-                    meters.took(operation, self.clock().now().since(begun));
+        let metrics = &self.metrics;
+        let started_at = metrics.should_time(operation).then(|| self.clock().now());
+        match self.submit(change) {
+            Ok(Submitted::Now(result)) => {
+                if let Some(started_at) = started_at {
+                    metrics.record_duration(operation, self.clock().now().since(started_at));
                 }
-                meters.ended(operation, result.as_ref().err().map(AsRef::as_ref));
+                metrics.record_result(operation, result.as_ref().err().map(AsRef::as_ref));
                 Progress::Done(result)
             }
             waiting => Progress::Waiting(Box::pin(async move {
                 let result = self.finish(operation, limit, waiting).await;
-                meters.ended(operation, result.as_ref().err().map(AsRef::as_ref));
+                metrics.record_result(operation, result.as_ref().err().map(AsRef::as_ref));
                 result
             })),
         }
@@ -266,7 +266,7 @@ impl Shared {
         &self,
         operation: Operation,
         limit: Duration,
-        admitted: Result<Admitted<'_, Result<T, E>>, C>,
+        submitted: Result<Submitted<'_, Result<T, E>>, C>,
     ) -> Result<T, E>
     where
         T: Unpin,
@@ -274,31 +274,32 @@ impl Shared {
         C: FnOnce(&dyn Backend) -> Answer<Result<T, E>>,
     {
         let clock = self.clock();
-        let begun = clock.now();
+        let started_at = clock.now();
         let work = async {
-            let mut admitted = admitted;
+            let mut submitted = submitted;
             loop {
-                match admitted {
-                    Ok(Admitted::Now(result)) => return result,
-                    Ok(Admitted::Later(answer, underway)) => {
-                        let result = answer.await;
-                        drop(underway);
+                match submitted {
+                    Ok(Submitted::Now(result)) => return result,
+                    Ok(Submitted::Later(pending, in_flight)) => {
+                        let result = pending.await;
+                        drop(in_flight);
                         return result;
                     }
                     Err(change) => {
-                        self.opened().await;
-                        admitted = self.admit(change);
+                        self.wait_until_open().await;
+                        submitted = self.submit(change);
                     }
                 }
             }
         };
         let result = timeout(clock, limit, work).await;
-        self.meters.took(operation, clock.now().since(begun));
+        self.metrics
+            .record_duration(operation, clock.now().since(started_at));
         result.unwrap_or_else(|_| Err(RegistryError::DeadlineExceeded { limit }.into()))
     }
 }
 
-fn check(wanted: &Registration) -> Result<(), RegistryError> {
-    wanted.key.check()?;
-    wanted.metadata.check()
+fn check(request: &Registration) -> Result<(), RegistryError> {
+    request.key.check()?;
+    request.metadata.check()
 }

@@ -15,30 +15,30 @@ use crate::registry::data::{
     Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
     Value,
 };
-use crate::registry::tables::{Candidates, Rows, Seen, keys, keys_held, unknown_scope};
+use crate::registry::tables::{Candidates, Lookup, Rows, keys, sorted_keys, unknown_scope};
 
 impl Local {
-    /// Returns a snapshot of the query's candidates, and calls `act` while they cannot
+    /// Returns a snapshot of the query's candidates, and calls `f` while they cannot
     /// change. The locks are held only for that long.
     pub(super) fn candidates(
         &self,
         scope: &str,
         query: &Query,
-        act: impl FnOnce(),
+        f: impl FnOnce(),
     ) -> Result<Candidates, RegistryError> {
         let states = match query.exact_name() {
             Some(name) => vec![self.partition(self.probe(scope, name).hash).lock()],
             None => self.lock_all(),
         };
         keys(&states[0].table, scope)?;
-        act();
+        f();
         Ok(candidates(&states, scope, query))
     }
 
     /// Checks that the readers' map has as many names as the tables.
-    fn readers_agree(&self, states: &[MutexGuard<'_, State>]) -> Result<(), Label> {
-        let names = states.iter().map(|state| state.table.names_held());
-        self.names.agree(names.sum())
+    fn check_readers(&self, states: &[MutexGuard<'_, State>]) -> Result<(), Label> {
+        let names = states.iter().map(|state| state.table.name_count());
+        self.names.check_len(names.sum())
     }
 }
 
@@ -59,15 +59,15 @@ impl Backend for Local {
         self.partitions[0].lock().table.scopes().collect()
     }
 
-    fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
-        Answer::Now(self.register_one(&wanted))
+    fn register(&self, request: Registration) -> Answer<Result<Registered, RegistryError>> {
+        Answer::Now(self.register_one(&request))
     }
 
     fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
-        Answer::Now(self.register_many(&wanted))
+        Answer::Now(self.register_many(&requests))
     }
 
     fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>> {
@@ -89,15 +89,15 @@ impl Backend for Local {
 
     fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
         match self.names.holder(self.probe(scope, name)) {
-            Seen::One(process) => Ok(Some(process)),
-            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "whereis"),
+            Lookup::One(process) => Ok(Some(process)),
+            Lookup::Group | Lookup::Nothing => self.scopes.missing(scope, "whereis"),
         }
     }
 
     fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
         match self.names.entry(self.probe(scope, name)) {
-            Seen::One(entry) => Ok(Some(entry)),
-            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "lookup"),
+            Lookup::One(entry) => Ok(Some(entry)),
+            Lookup::Group | Lookup::Nothing => self.scopes.missing(scope, "lookup"),
         }
     }
 
@@ -127,9 +127,9 @@ impl Backend for Local {
         &self,
         scope: &str,
         query: &Query,
-        act: &mut dyn FnMut(),
+        f: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError> {
-        Ok(self.candidates(scope, query, act)?.select(scope, query))
+        Ok(self.candidates(scope, query, f)?.select(scope, query))
     }
 
     fn held_by(&self, process: ProcessId) -> Vec<Key> {
@@ -137,12 +137,12 @@ impl Backend for Local {
         let held = states.iter().map(|state| state.table.held_by(process));
         let held: Vec<_> = held.collect();
         drop(states);
-        keys_held(held.iter().flat_map(Rows::iter))
+        sorted_keys(held.iter().flat_map(Rows::iter))
     }
 
     fn put_meta(&self, field: Label, value: Value) -> Answer<Result<Option<Value>, RegistryError>> {
         Answer::Now(self.fields.change(|fields| {
-            self.serves()?;
+            self.check_available()?;
             if !fields.contains_key(&field) && fields.len() >= LocalOptions::META_MAX {
                 return Err(RegistryError::limit_reached(
                     "the number of registry-wide values",
@@ -159,7 +159,7 @@ impl Backend for Local {
 
     fn delete_meta(&self, field: &str) -> Answer<Result<Option<Value>, RegistryError>> {
         let change = self.fields.change(|fields| {
-            self.serves()?;
+            self.check_available()?;
             Ok(fields.remove(field))
         });
         Answer::Now(change)
@@ -171,19 +171,19 @@ impl Backend for Local {
 
     fn health(&self) -> BackendHealth {
         let states = self.lock_all();
-        let counts = states.iter().map(|state| state.table.holdings.len());
+        let counts = states.iter().map(|state| state.table.by_holder.len());
         let (entries, most) = (counts.sum::<usize>(), self.options.entries_max);
         let disagreement = states
             .iter()
-            .find_map(|state| state.table.counts_agree().err())
-            .or_else(|| self.readers_agree(&states).err());
-        let broken = self
+            .find_map(|state| state.table.check_counts().err())
+            .or_else(|| self.check_readers(&states).err());
+        let poisoned = self
             .partitions
             .iter()
             .filter(|one| one.is_poisoned())
             .count();
-        let (status, detail) = if broken > 0 {
-            let detail = format!("a writer panicked in {broken} partitions");
+        let (status, detail) = if poisoned > 0 {
+            let detail = format!("a writer panicked in {poisoned} partitions");
             (HealthStatus::Unhealthy, detail)
         } else if let Some(what) = disagreement {
             (HealthStatus::Unhealthy, format!("counts disagree: {what}"))
@@ -221,32 +221,36 @@ impl Backend for Local {
         let states = self.lock_all();
         let lives = |process| self.host.lives(process);
         let mut problems = Vec::new();
-        for (number, state) in states.iter().enumerate() {
+        for (index, state) in states.iter().enumerate() {
             problems.extend(state.table.audit(&lives));
             let stats = state.stats();
-            let (came, went) = (stats.registered, stats.removed);
-            if came - went != stats.entries as u64 {
+            let (added, removed) = (stats.registered, stats.removed);
+            if added - removed != stats.entries as u64 {
                 let what = format!(
-                    "partition {number}: {came} added and {went} removed, but the entry count \
+                    "partition {index}: {added} added and {removed} removed, but the entry count \
                      differs: {stats:?}"
                 );
                 problems.push(what.into());
             }
-            for held in state.table.holdings.iter() {
-                if self.number_of(&held.key) != number {
+            for held in state.table.by_holder.iter() {
+                if self.index_of(&held.key) != index {
                     problems.push(
-                        format!("{} is stored in the wrong partition {number}", held.key).into(),
+                        format!("{} is stored in the wrong partition {index}", held.key).into(),
                     );
                 }
-                if !self.holders.of(held.process).any(|noted| noted == number) {
+                if !self
+                    .holders
+                    .of(held.process)
+                    .any(|recorded| recorded == index)
+                {
                     let what =
                         format!("the exit of {} would not remove {}", held.process, held.key);
                     problems.push(what.into());
                 }
             }
         }
-        problems.extend(self.readers_agree(&states).err());
-        let entries: usize = states.iter().map(|state| state.table.holdings.len()).sum();
+        problems.extend(self.check_readers(&states).err());
+        let entries: usize = states.iter().map(|state| state.table.by_holder.len()).sum();
         let counted = self.entries.load(Ordering::Relaxed);
         if entries != counted {
             problems.push(format!("{entries} registrations, not {counted}").into());
@@ -282,26 +286,26 @@ impl Backend for Local {
         })
     }
 
-    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
+    fn import(&self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
         let unavailable = |why: String| Err(RegistryError::unavailable(why));
         let mut states = self.lock_all();
-        self.serves()?;
-        if transfer.remote_entries > 0 {
-            let (kind, count) = (self.kind, transfer.remote_entries);
+        self.check_available()?;
+        if snapshot.remote_entries > 0 {
+            let (kind, count) = (self.kind, snapshot.remote_entries);
             return unavailable(format!(
                 "{kind} is node-local and cannot import {count} registrations of other nodes"
             ));
         }
-        self.reserve(transfer.entries.len())?;
+        self.reserve(snapshot.entries.len())?;
         self.revision
-            .fetch_max(transfer.revision, Ordering::Relaxed);
-        for (scope, keys) in &transfer.scopes {
+            .fetch_max(snapshot.revision, Ordering::Relaxed);
+        for (scope, keys) in &snapshot.scopes {
             self.open_locked(&mut states, scope, *keys);
         }
-        for TransferEntry { entry, .. } in transfer.entries {
-            let number = self.number_of(&entry.key);
-            self.holders.note(entry.process, number);
-            let state = &mut states[number];
+        for TransferEntry { entry, .. } in snapshot.entries {
+            let index = self.index_of(&entry.key);
+            self.holders.record(entry.process, index);
+            let state = &mut states[index];
             let probe = state.table.probe(&entry.key);
             let fits = state.table.scope(&entry.key.scope).is_some()
                 && state.table.holder(probe).is_none();
@@ -314,7 +318,7 @@ impl Backend for Local {
             state.table.add(&entry);
             state.counts.registered += 1;
         }
-        self.fields.change(|fields| *fields = transfer.meta);
+        self.fields.change(|fields| *fields = snapshot.meta);
         Ok(())
     }
 

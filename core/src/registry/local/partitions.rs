@@ -15,7 +15,7 @@ use crate::process::ProcessId;
 use crate::registry::backend::{PartitionStats, SharedHost};
 use crate::registry::data::{
     Cause, Change, Entry, EntryParts, Key, Keys, Query, Registered, Registration, RegistryError,
-    Removal, Update, Updated, Value, revised,
+    Removal, Update, Updated, Value, apply_update,
 };
 use crate::registry::tables::{
     Batch, Candidates, KeyHash, NameClaim, Names, Probe, Rules, ScopeKinds, Table,
@@ -103,24 +103,24 @@ impl Local {
     }
 
     /// Returns the partition index for a hash.
-    pub(super) fn number(&self, hash: u64) -> usize {
+    pub(super) fn index(&self, hash: u64) -> usize {
         // Use the high bits, because the map uses the low bits.
         (((hash >> 32) * self.partitions.len() as u64) >> 32) as usize
     }
 
     /// Returns the partition for a hash.
     pub(super) fn partition(&self, hash: u64) -> &Partition {
-        &self.partitions[self.number(hash)]
+        &self.partitions[self.index(hash)]
     }
 
     /// Returns the partition index for a key.
-    pub(super) fn number_of(&self, key: &Key) -> usize {
-        self.number(self.probe(&key.scope, &key.name).hash)
+    pub(super) fn index_of(&self, key: &Key) -> usize {
+        self.index(self.probe(&key.scope, &key.name).hash)
     }
 
     /// Returns the partition for a key.
     pub(super) fn partition_of(&self, key: &Key) -> &Partition {
-        &self.partitions[self.number_of(key)]
+        &self.partitions[self.index_of(key)]
     }
 
     /// Locks all partitions in index order.
@@ -148,7 +148,7 @@ impl Local {
     }
 
     /// Fails if another backend has taken over.
-    pub(super) fn serves(&self) -> Result<(), RegistryError> {
+    pub(super) fn check_available(&self) -> Result<(), RegistryError> {
         if self.retired.load(Ordering::Acquire) {
             let why = "another backend has taken over, and nothing was changed";
             return Err(RegistryError::unavailable(why));
@@ -158,18 +158,18 @@ impl Local {
 }
 
 /// The result of applying a valid registration.
-enum Settled {
+enum Applied {
     /// The registration is new, or its metadata changed.
     Changed(Change),
     /// There is no observable change.
-    Same(Entry),
+    Unchanged(Entry),
 }
 
-impl Settled {
+impl Applied {
     fn change(&self) -> &[Change] {
         match self {
             Self::Changed(change) => std::slice::from_ref(change),
-            Self::Same(_) => &[],
+            Self::Unchanged(_) => &[],
         }
     }
 
@@ -177,7 +177,7 @@ impl Settled {
         let fresh = matches!(self, Self::Changed(Change::Registered(_)));
         let entry = match self {
             Self::Changed(change) => change.into_entry(),
-            Self::Same(entry) => entry,
+            Self::Unchanged(entry) => entry,
         };
         Registered { entry, fresh }
     }
@@ -187,7 +187,7 @@ impl Settled {
 impl Local {
     pub(super) fn open(&self, scope: &Label, keys: Keys) -> Result<(), RegistryError> {
         let mut states = self.lock_all();
-        self.serves()?;
+        self.check_available()?;
         if let Some(known) = states[0].table.scope(scope) {
             return match known.keys {
                 same if same == keys => Ok(()),
@@ -227,19 +227,19 @@ impl Local {
     pub(super) fn close(&self, scope: &Label) -> Result<usize, RegistryError> {
         let mut changes = Vec::new();
         let mut states = self.lock_all();
-        self.serves()?;
+        self.check_available()?;
         keys(&states[0].table, scope)?;
-        let mut gone = Vec::new();
+        let mut removed = Vec::new();
         for state in &mut states {
             let closed = state.table.close_scope(scope);
             state.counts.removed += closed.len() as u64;
-            gone.extend(closed);
+            removed.extend(closed);
         }
         self.scopes.remove(scope);
-        gone.sort_by(|one, other| result_order(one).cmp(&result_order(other)));
-        let count = gone.len();
+        removed.sort_by(|one, other| result_order(one).cmp(&result_order(other)));
+        let count = removed.len();
         self.entries.fetch_sub(count, Ordering::Relaxed);
-        self.tell_gone(&mut changes, gone, &Cause::ScopeClosed);
+        self.notify_removed(&mut changes, removed, &Cause::ScopeClosed);
         self.host.announce(RegistryEvent::ScopeClosed {
             registry: self.host.registry().clone(),
             scope: scope.clone(),
@@ -249,123 +249,123 @@ impl Local {
         Ok(count)
     }
 
-    pub(super) fn register_one(&self, wanted: &Registration) -> Result<Registered, RegistryError> {
-        let number = self.number_of(&wanted.key);
-        let mut state = self.partitions[number].lock();
-        self.serves()?;
-        keys(&state.table, &wanted.key.scope)?;
-        self.may_register(&state, number, wanted)?;
-        let own = match own(&state.table, wanted) {
+    pub(super) fn register_one(&self, request: &Registration) -> Result<Registered, RegistryError> {
+        let index = self.index_of(&request.key);
+        let mut state = self.partitions[index].lock();
+        self.check_available()?;
+        keys(&state.table, &request.key.scope)?;
+        self.check_register(&state, index, request)?;
+        let own = match own(&state.table, request) {
             Ok(own) => own,
-            Err(error) => return Err(self.refused(&mut state, wanted, error)),
+            Err(error) => return Err(self.record_rejection(&mut state, request, error)),
         };
         if own.is_none() {
             self.reserve(1)?;
         }
-        let settled = self.settle(&mut state, wanted, own.as_ref());
-        self.tell(settled.change());
+        let applied = self.apply(&mut state, request, own.as_ref());
+        self.notify(applied.change());
         // User-supplied values, such as the old handle, are dropped after the lock is
         // released.
         drop(state);
-        Ok(settled.registered())
+        Ok(applied.registered())
     }
 
     pub(super) fn register_many(
         &self,
-        wanted: &[Registration],
+        requests: &[Registration],
     ) -> Result<Vec<Registered>, (usize, RegistryError)> {
-        let numbers = wanted.iter().map(|wanted| self.number_of(&wanted.key));
-        let numbers: Vec<usize> = numbers.collect();
-        let mut sorted = numbers.clone();
+        let indexes = requests.iter().map(|request| self.index_of(&request.key));
+        let indexes: Vec<usize> = indexes.collect();
+        let mut sorted = indexes.clone();
         sorted.sort_unstable();
         sorted.dedup();
-        let (mut before, mut changes) = (Vec::with_capacity(wanted.len()), Vec::new());
-        let lock = |number: usize| (number, self.partitions[number].lock());
+        let (mut before, mut changes) = (Vec::with_capacity(requests.len()), Vec::new());
+        let lock = |index: usize| (index, self.partitions[index].lock());
         let mut states: BTreeMap<usize, _> = sorted.into_iter().map(lock).collect();
-        self.serves().map_err(|error| (0, error))?;
+        self.check_available().map_err(|error| (0, error))?;
         let mut fresh = 0;
         let mut batch = Batch::default();
-        for (row, (wanted, number)) in wanted.iter().zip(&numbers).enumerate() {
-            let state = states.get_mut(number).expect("every partition is locked");
-            match self.may_join_batch(state, *number, wanted, &mut batch) {
+        for (row, (request, index)) in requests.iter().zip(&indexes).enumerate() {
+            let state = states.get_mut(index).expect("every partition is locked");
+            match self.check_batch_row(state, *index, request, &mut batch) {
                 Ok(one) => fresh += usize::from(one),
                 Err(error) => {
                     self.entries.fetch_sub(fresh, Ordering::Relaxed);
-                    return Err((row, self.refused(state, wanted, error)));
+                    return Err((row, self.record_rejection(state, request, error)));
                 }
             }
         }
-        let mut registered = Vec::with_capacity(wanted.len());
-        for (wanted, number) in wanted.iter().zip(&numbers) {
-            let state = states.get_mut(number).expect("every partition is locked");
-            let own = own(&state.table, wanted);
+        let mut registered = Vec::with_capacity(requests.len());
+        for (request, index) in requests.iter().zip(&indexes) {
+            let state = states.get_mut(index).expect("every partition is locked");
+            let own = own(&state.table, request);
             let own = own.expect("the batch was checked under the same locks");
-            let settled = self.settle(state, wanted, own.as_ref());
-            changes.extend_from_slice(settled.change());
-            registered.push(settled.registered());
+            let applied = self.apply(state, request, own.as_ref());
+            changes.extend_from_slice(applied.change());
+            registered.push(applied.registered());
             // User-supplied values are dropped after the locks are released.
             before.push(own);
         }
-        self.tell(&changes);
+        self.notify(&changes);
         drop(states);
         Ok(registered)
     }
 
-    /// Checks that the caller may register the process, and records partition `number` for
+    /// Checks that the caller may register the process, and records partition `index` for
     /// cleanup when the process exits.
-    fn may_register(
+    fn check_register(
         &self,
         state: &State,
-        number: usize,
-        wanted: &Registration,
+        index: usize,
+        request: &Registration,
     ) -> Result<(), RegistryError> {
-        self.holders.note(wanted.process, number);
-        let may = self
+        self.holders.record(request.process, index);
+        let checked = self
             .rules
-            .may_register(wanted, |process| self.host.admits(process));
-        if may.is_err() && !state.table.holdings.has(wanted.process) {
-            self.holders.forget(wanted.process, number);
+            .check_register(request, |process| self.host.admits(process));
+        if checked.is_err() && !state.table.by_holder.has(request.process) {
+            self.holders.forget(request.process, index);
         }
-        may
+        checked
     }
 
     /// Checks a batch row against the preceding rows. Returns `true`, and reserves
     /// capacity, if it is a new registration.
-    fn may_join_batch<'a>(
+    fn check_batch_row<'a>(
         &self,
         state: &State,
-        number: usize,
-        wanted: &'a Registration,
+        index: usize,
+        request: &'a Registration,
         batch: &mut Batch<'a>,
     ) -> Result<bool, RegistryError> {
         let table = &state.table;
-        let keys = keys(table, &wanted.key.scope)?;
-        self.may_register(state, number, wanted)?;
-        let holder = || table.holder(table.probe(&wanted.key));
-        match batch.claim(wanted, keys, holder) {
+        let keys = keys(table, &request.key.scope)?;
+        self.check_register(state, index, request)?;
+        let holder = || table.holder(table.probe(&request.key));
+        match batch.claim(request, keys, holder) {
             NameClaim::New => self.reserve(1).map(|()| true),
             NameClaim::Own => Ok(false),
             NameClaim::Held(holder) | NameClaim::Excluded(holder) => {
-                Err(already_registered(&wanted.key, holder))
+                Err(already_registered(&request.key, holder))
             }
         }
     }
 
     /// Stores a validated registration whose capacity is reserved. `own` is the process's
     /// existing registration of the same unique name.
-    fn settle(&self, state: &mut State, wanted: &Registration, own: Option<&Entry>) -> Settled {
-        let priority = own.map_or(wanted.priority, |own| own.priority);
+    fn apply(&self, state: &mut State, request: &Registration, own: Option<&Entry>) -> Applied {
+        let priority = own.map_or(request.priority, |own| own.priority);
         let entry = |revision| {
-            let scope = state.table.scope(&wanted.key.scope);
+            let scope = state.table.scope(&request.key.scope);
             // All keys of a scope share one allocation of its name.
-            let scope = scope.map_or(&wanted.key.scope, |scope| &scope.label);
+            let scope = scope.map_or(&request.key.scope, |scope| &scope.label);
             Entry::from(EntryParts {
-                key: Key::new(scope, &wanted.key.name),
-                process: wanted.process,
-                metadata: wanted.metadata.clone(),
+                key: Key::new(scope, &request.key.name),
+                process: request.process,
+                metadata: request.metadata.clone(),
                 revision,
                 priority,
-                handle: wanted.handle.clone(),
+                handle: request.handle.clone(),
             })
         };
         match own {
@@ -373,10 +373,10 @@ impl Local {
                 let entry = entry(self.next_revision());
                 state.table.add(&entry);
                 state.counts.registered += 1;
-                Settled::Changed(Change::Registered(entry))
+                Applied::Changed(Change::Registered(entry))
             }
             Some(own) => {
-                let changed = own.metadata != wanted.metadata;
+                let changed = own.metadata != request.metadata;
                 let revision = if changed {
                     self.next_revision()
                 } else {
@@ -385,30 +385,30 @@ impl Local {
                 let entry = entry(revision);
                 state.table.replace(own, &entry);
                 if !changed {
-                    return Settled::Same(entry);
+                    return Applied::Unchanged(entry);
                 }
                 let before = own.metadata.clone();
-                Settled::Changed(Change::Updated { entry, before })
+                Applied::Changed(Change::Updated { entry, before })
             }
         }
     }
 
     /// Counts a rejection and emits its event if another process holds the name. A conflict
     /// between rows of one batch has no existing holder and is not counted.
-    fn refused(
+    fn record_rejection(
         &self,
         state: &mut State,
-        wanted: &Registration,
+        request: &Registration,
         error: RegistryError,
     ) -> RegistryError {
         if let RegistryError::AlreadyRegistered { key, holder } = &error
-            && own(&state.table, wanted).is_err()
+            && own(&state.table, request).is_err()
         {
             state.counts.refused += 1;
             self.host.announce(RegistryEvent::NameRefused {
                 registry: self.host.registry().clone(),
                 key: key.clone(),
-                process: wanted.process,
+                process: request.process,
                 holder: *holder,
             });
         }
@@ -417,13 +417,13 @@ impl Local {
 
     pub(super) fn unregister_one(&self, removal: &Removal) -> Result<Entry, RegistryError> {
         let mut state = self.partition_of(&removal.key).lock();
-        self.serves()?;
+        self.check_available()?;
         let table = &state.table;
         let keys = keys(table, &removal.key.scope)?;
         let probe = || table.probe(&removal.key);
         let named = || table.entry(probe());
         let joined = |process| table.membership(probe(), process);
-        let entry = self.rules.removed(keys, removal, named, joined)?;
+        let entry = self.rules.check_removal(keys, removal, named, joined)?;
         self.remove(&mut state, &entry);
         let cause = Cause::Unregistered;
         let change = Change::Unregistered { entry, cause };
@@ -440,30 +440,30 @@ impl Local {
     ) -> Result<Vec<Entry>, RegistryError> {
         let mut changes = Vec::new();
         let mut states = self.lock_all();
-        self.serves()?;
+        self.check_available()?;
         keys(&states[0].table, scope)?;
         if query.holder().is_some_and(|holder| holder != owner) {
             return Ok(Vec::new());
         }
         let query = query.clone().held_by(owner);
-        let gone = candidates(&states, scope, &query).select(scope, &query);
-        for entry in &gone {
-            let number = self.number_of(&entry.key);
-            self.remove(&mut states[number], entry);
+        let removed = candidates(&states, scope, &query).select(scope, &query);
+        for entry in &removed {
+            let index = self.index_of(&entry.key);
+            self.remove(&mut states[index], entry);
         }
-        self.tell_gone(&mut changes, gone.clone(), &Cause::Unregistered);
+        self.notify_removed(&mut changes, removed.clone(), &Cause::Unregistered);
         drop(states);
-        Ok(gone)
+        Ok(removed)
     }
 
     pub(super) fn update_one(&self, update: Update) -> Result<Updated, RegistryError> {
         let mut state = self.partition_of(&update.key).lock();
-        self.serves()?;
+        self.check_available()?;
         let table = &state.table;
         let keys = keys(table, &update.key.scope)?;
         let named = || table.entry(table.probe(&update.key));
-        let before = self.rules.updated(keys, &update, named)?;
-        let metadata = revised(&update.key, update.revision, &before.metadata)?;
+        let before = self.rules.check_update(keys, &update, named)?;
+        let metadata = apply_update(&update.key, update.revision, &before.metadata)?;
         if metadata == before.metadata {
             let (entry, before) = (before, metadata);
             return Ok(Updated { entry, before });
@@ -487,37 +487,37 @@ impl Local {
     }
 
     pub(super) fn remove_process(&self, process: ProcessId) {
-        for number in self.holders.of(process) {
+        for index in self.holders.of(process) {
             let mut changes = Vec::new();
-            let mut state = self.partitions[number].lock();
-            if self.serves().is_err() {
+            let mut state = self.partitions[index].lock();
+            if self.check_available().is_err() {
                 return;
             }
-            let gone = state.table.remove_process(process);
-            self.holders.forget(process, number);
-            state.counts.removed += gone.len() as u64;
-            self.entries.fetch_sub(gone.len(), Ordering::Relaxed);
-            self.tell_gone(&mut changes, gone, &Cause::Exited);
+            let removed = state.table.remove_process(process);
+            self.holders.forget(process, index);
+            state.counts.removed += removed.len() as u64;
+            self.entries.fetch_sub(removed.len(), Ordering::Relaxed);
+            self.notify_removed(&mut changes, removed, &Cause::Exited);
             drop(state);
         }
     }
 
     fn remove(&self, state: &mut State, entry: &Entry) {
-        state.table.remove_found(entry);
+        state.table.remove_existing(entry);
         state.counts.removed += 1;
         self.entries.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Reports removed registrations as one batch, unless there are none.
-    fn tell_gone(&self, changes: &mut Vec<Change>, gone: Vec<Entry>, cause: &Cause) {
-        changes.extend(gone.into_iter().map(|entry| Change::Unregistered {
+    fn notify_removed(&self, changes: &mut Vec<Change>, removed: Vec<Entry>, cause: &Cause) {
+        changes.extend(removed.into_iter().map(|entry| Change::Unregistered {
             entry,
             cause: cause.clone(),
         }));
-        self.tell(changes);
+        self.notify(changes);
     }
 
-    fn tell(&self, changes: &[Change]) {
+    fn notify(&self, changes: &[Change]) {
         if !changes.is_empty() {
             self.host.changed(changes);
         }
@@ -536,13 +536,13 @@ impl fmt::Debug for Local {
 
 /// Returns the process's existing registration of a unique name, or an error if another
 /// process holds it.
-fn own(table: &Table, wanted: &Registration) -> Result<Option<Entry>, RegistryError> {
-    let key = &wanted.key;
+fn own(table: &Table, request: &Registration) -> Result<Option<Entry>, RegistryError> {
+    let key = &request.key;
     if keys(table, &key.scope)? == Keys::Duplicate {
         return Ok(None);
     }
     match table.entry(table.probe(key)) {
-        Some(entry) if entry.process != wanted.process => {
+        Some(entry) if entry.process != request.process => {
             Err(already_registered(key, entry.process))
         }
         own => Ok(own),
@@ -597,8 +597,8 @@ impl Partition {
 impl State {
     pub(super) fn stats(&self) -> PartitionStats {
         PartitionStats {
-            entries: self.table.holdings.len(),
-            processes: self.table.holdings.processes(),
+            entries: self.table.by_holder.len(),
+            processes: self.table.by_holder.processes(),
             ..self.counts
         }
     }
@@ -608,27 +608,27 @@ impl State {
 /// change.
 #[derive(Default)]
 pub(super) struct Fields {
-    now: ArcSwap<BTreeMap<Label, Value>>,
+    current: ArcSwap<BTreeMap<Label, Value>>,
     writer: crate::sync::Mutex<()>,
 }
 
 impl Fields {
     /// Returns the value of a field.
     pub(super) fn get(&self, field: &str) -> Option<Value> {
-        self.now.load().get(field).cloned()
+        self.current.load().get(field).cloned()
     }
 
     /// Returns a copy of all values.
     pub(super) fn all(&self) -> BTreeMap<Label, Value> {
-        (**self.now.load()).clone()
+        (**self.current.load()).clone()
     }
 
-    /// Modifies the values with `act`. Writers are serialized.
-    pub(super) fn change<T>(&self, act: impl FnOnce(&mut BTreeMap<Label, Value>) -> T) -> T {
-        let _alone = self.writer.lock();
+    /// Modifies the values with `f`. Writers are serialized.
+    pub(super) fn change<T>(&self, f: impl FnOnce(&mut BTreeMap<Label, Value>) -> T) -> T {
+        let _writer = self.writer.lock();
         let mut all = self.all();
-        let answer = act(&mut all);
-        self.now.store(Arc::new(all));
-        answer
+        let result = f(&mut all);
+        self.current.store(Arc::new(all));
+        result
     }
 }

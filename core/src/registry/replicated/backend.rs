@@ -13,14 +13,14 @@ use crate::registry::data::{
     Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
     Value,
 };
-use crate::registry::tables::{keys_held, table_reads};
+use crate::registry::tables::{sorted_keys, table_reads};
 use crate::runtime::NodeId;
 
-type Outcome<T> = Answer<Result<T, RegistryError>>;
+type Response<T> = Answer<Result<T, RegistryError>>;
 
 impl Replicated {
-    fn ask<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> Answer<T> {
-        Answer::Now(self.shared.step(act))
+    fn apply<T>(&self, f: impl FnOnce(&mut Replica) -> T) -> Answer<T> {
+        Answer::Now(self.shared.step(f))
     }
 }
 
@@ -33,12 +33,12 @@ impl Backend for Replicated {
         true
     }
 
-    fn open_scope(&self, scope: &Label, keys: Keys) -> Outcome<()> {
-        self.ask(|replica| replica.open_scope(scope, keys))
+    fn open_scope(&self, scope: &Label, keys: Keys) -> Response<()> {
+        self.apply(|replica| replica.open_scope(scope, keys))
     }
 
-    fn close_scope(&self, scope: &Label) -> Outcome<usize> {
-        self.ask(|replica| replica.close_scope(scope))
+    fn close_scope(&self, scope: &Label) -> Response<usize> {
+        self.apply(|replica| replica.close_scope(scope))
     }
 
     fn scopes(&self) -> Vec<(Label, Keys)> {
@@ -49,21 +49,21 @@ impl Backend for Replicated {
             .collect()
     }
 
-    fn register(&self, wanted: Registration) -> Outcome<Registered> {
+    fn register(&self, request: Registration) -> Response<Registered> {
         let admits = |process| self.shared.host.admits(process);
-        self.ask(|replica| replica.register(wanted, &admits))
+        self.apply(|replica| replica.register(request, &admits))
     }
 
     fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
         let admits = |process| self.shared.host.admits(process);
-        self.ask(|replica| replica.register_all(wanted, &admits))
+        self.apply(|replica| replica.register_all(requests, &admits))
     }
 
-    fn unregister(&self, removal: Removal) -> Outcome<Entry> {
-        self.ask(|replica| replica.unregister(&removal))
+    fn unregister(&self, removal: Removal) -> Response<Entry> {
+        self.apply(|replica| replica.unregister(&removal))
     }
 
     fn unregister_matching(
@@ -71,30 +71,30 @@ impl Backend for Replicated {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Outcome<Vec<Entry>> {
-        self.ask(|replica| replica.unregister_matching(scope, query, owner))
+    ) -> Response<Vec<Entry>> {
+        self.apply(|replica| replica.unregister_matching(scope, query, owner))
     }
 
-    fn update(&self, update: Update) -> Outcome<Updated> {
-        self.ask(|replica| replica.update(update))
+    fn update(&self, update: Update) -> Response<Updated> {
+        self.apply(|replica| replica.update(update))
     }
 
     table_reads!();
 
-    fn put_meta(&self, field: Label, value: Value) -> Outcome<Option<Value>> {
-        self.ask(|replica| replica.write_meta(field, Some(value)))
+    fn put_meta(&self, field: Label, value: Value) -> Response<Option<Value>> {
+        self.apply(|replica| replica.write_meta(field, Some(value)))
     }
 
     fn meta(&self, field: &str) -> Option<Value> {
         self.shared.lock().replica.meta.get(field).cloned()
     }
 
-    fn delete_meta(&self, field: &str) -> Outcome<Option<Value>> {
-        self.ask(|replica| replica.write_meta(field.into(), None))
+    fn delete_meta(&self, field: &str) -> Response<Option<Value>> {
+        self.apply(|replica| replica.write_meta(field.into(), None))
     }
 
-    fn hand_over(&self) -> Outcome<usize> {
-        self.ask(Replica::hand_over)
+    fn hand_over(&self) -> Response<usize> {
+        self.apply(Replica::hand_over)
     }
 
     fn process_exited(&self, process: ProcessId) {
@@ -103,8 +103,8 @@ impl Backend for Replicated {
 
     fn health(&self) -> BackendHealth {
         let state = self.shared.lock();
-        let (late, full) = inspection::laggards(&state.replica, state.now);
-        let entries = state.replica.view.shown();
+        let (late, full) = inspection::lagging_peers(&state.replica, state.now);
+        let entries = state.replica.view.visible_count();
         let peers = state.replica.up().count();
         let names = |nodes: &[NodeId]| {
             let names: Vec<_> = nodes.iter().map(ToString::to_string).collect();
@@ -140,7 +140,7 @@ impl Backend for Replicated {
             entries: state.table.scope_counts(scope).1,
         });
         let partition = PartitionStats {
-            entries: replica.view.shown(),
+            entries: replica.view.visible_count(),
             processes: state.table.counts().1,
             registered: replica.view.registered,
             refused: replica.rejected_count,
@@ -152,20 +152,20 @@ impl Backend for Replicated {
 
     fn audit(&self) -> Vec<Label> {
         // Finish pending joins and departures, which are only partially applied.
-        self.shared.step(Replica::finish_moves);
+        self.shared.step(Replica::finish_bulk_work);
         let state = self.shared.lock();
         let host = &self.shared.host;
         // The liveness of a remote process is checked only by its own node.
         let lives = |process| !host.is_local(process) || host.lives(process);
         let mut problems = state.table.audit(&lives);
-        problems.extend(self.shared.readers.agree(&state.table).err());
+        problems.extend(self.shared.readers.check_len(&state.table).err());
         problems.extend(inspection::audit(&state.replica, &|row| {
             lives(row.claim.process)
         }));
         let readers = state.table.counts().0;
-        if readers != state.replica.view.shown() {
-            let shown = state.replica.view.shown();
-            problems.push(format!("{shown} registrations, and readers see {readers}").into());
+        if readers != state.replica.view.visible_count() {
+            let visible = state.replica.view.visible_count();
+            problems.push(format!("{visible} registrations, and readers see {readers}").into());
         }
         problems
     }
@@ -174,9 +174,9 @@ impl Backend for Replicated {
         Ok(inspection::export(&self.shared.lock().replica))
     }
 
-    fn import(&self, transfer: BackendSnapshot) -> Result<(), RegistryError> {
+    fn import(&self, snapshot: BackendSnapshot) -> Result<(), RegistryError> {
         self.shared
-            .step_unheard(|replica| inspection::import(replica, transfer))
+            .step_silently(|replica| inspection::import(replica, snapshot))
     }
 
     fn retire(&self) {

@@ -155,13 +155,13 @@ mod tests {
 
     #[test]
     fn a_resolver_that_panics_ranks_the_claim_below_all_others() {
-        let picky = Resolver::new(|claim| {
+        let panicking = Resolver::new(|claim| {
             assert!(claim.process.node.0 != 1, "not this one");
             0
         });
         let (bad, good) = (claim(1, 9, 1), claim(2, 0, 9));
-        assert_eq!(winner([&bad, &good], Some(&picky)), (2, Rule::Resolver));
-        let (_, failed) = Rank::of(&bad, Some(&picky));
+        assert_eq!(winner([&bad, &good], Some(&panicking)), (2, Rule::Resolver));
+        let (_, failed) = Rank::of(&bad, Some(&panicking));
         assert!(failed.is_err_and(|text| text.contains("not this one")));
     }
 

@@ -21,7 +21,7 @@ use crate::runtime::{
 };
 
 /// Startup timeout of the driver.
-pub(super) const START_LIMIT: Duration = Duration::from_secs(5);
+pub(super) const START_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The message size needed for the largest registration. Encoded metadata takes up to twice
 /// its weight.
@@ -38,18 +38,18 @@ const BATCH: usize = 64;
 const INTERVAL_MAX: Duration = Duration::from_secs(10 * 365 * 24 * 60 * 60);
 
 /// Pause between batches that lets waiting local callers acquire the lock.
-const TURN: Duration = Duration::from_millis(1);
+const LOCK_PAUSE: Duration = Duration::from_millis(1);
 
-type Timer = Pin<Box<dyn Future<Output = ()> + Send>>;
+type Sleep = Pin<Box<dyn Future<Output = ()> + Send>>;
 
 /// The next input for the driver.
-enum Next {
+enum Input {
     Signal(Signal),
     Members(MemberUpdate),
-    News,
+    Unsent,
     Message(Message),
     /// Remote changes are waiting to be applied.
-    Changes,
+    Backlog,
     Closed,
     Due,
 }
@@ -64,11 +64,11 @@ struct Driver {
     tick: Timestamp,
     /// Time at which pending local changes are pushed, if any.
     flush: Option<Timestamp>,
-    timer: Option<(Timestamp, Timer)>,
+    timer: Option<(Timestamp, Sleep)>,
     /// Whether remote changes are waiting to be applied.
     behind: bool,
     /// Time of the last reported send failure, per peer.
-    refused: BTreeMap<NodeId, Timestamp>,
+    send_failures: BTreeMap<NodeId, Timestamp>,
 }
 
 /// Runs the driver process.
@@ -97,10 +97,10 @@ pub(super) async fn run(
         flush: None,
         timer: None,
         behind: false,
-        refused: BTreeMap::new(),
+        send_failures: BTreeMap::new(),
     };
     driver.shared.lock().driven = true;
-    driver.plan_tick(now);
+    driver.schedule_tick(now);
     driver.context.ready();
     driver.run().await
 }
@@ -109,48 +109,49 @@ impl Driver {
     async fn run(&mut self) -> Result<ExitReason, ExitReason> {
         loop {
             for _ in 0..BATCH {
-                if let Some(end) = self.take_turn().await? {
+                if let Some(end) = self.handle_next().await? {
                     return Ok(end);
                 }
             }
             // The loop may run many iterations without suspending.
-            self.look_at_the_clock()?;
-            yield_once().await;
+            self.run_due_timers()?;
+            yield_now().await;
         }
     }
 
     /// Handles one input. Returns the exit reason if the driver must stop.
-    async fn take_turn(&mut self) -> Result<Option<ExitReason>, ExitReason> {
+    async fn handle_next(&mut self) -> Result<Option<ExitReason>, ExitReason> {
         match poll_fn(|task| self.poll_next(task)).await {
-            Next::Signal(Signal::Exit { reason, .. }) => {
-                self.hand_out()?;
+            Input::Signal(Signal::Exit { reason, .. }) => {
+                self.flush_changes()?;
                 self.announce_end().await?;
                 return Ok(Some(reason));
             }
             // The driver has no links, monitors or children.
-            Next::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
-            Next::Members(news) => {
+            Input::Signal(Signal::Down { .. } | Signal::ChildExited { .. }) => {}
+            Input::Members(update) => {
                 let now = self.now();
-                self.advance(|replica| replica.member(news, now)).await;
+                self.advance(|replica| replica.update_members(update, now))
+                    .await;
             }
-            Next::News => {
+            Input::Unsent => {
                 let delay = self.shared.config.push_delay;
                 self.flush = Some(self.now() + delay);
                 if delay.is_zero() {
-                    self.hand_out()?;
+                    self.flush_changes()?;
                 }
             }
-            Next::Message(message) => self.receive(&message).await,
-            Next::Changes => {
+            Input::Message(message) => self.receive(&message).await,
+            Input::Backlog => {
                 self.advance(|_| {}).await;
                 // The backlog may be long, and must not delay pushing local changes.
-                self.look_at_the_clock()?;
+                self.run_due_timers()?;
             }
-            Next::Closed => {
+            Input::Closed => {
                 let error = ReplicationError::Closed;
                 return Err(self.context.node().failure(error).escalate());
             }
-            Next::Due => self.look_at_the_clock()?,
+            Input::Due => self.run_due_timers()?,
         }
         self.send()?;
         Ok(None)
@@ -158,33 +159,33 @@ impl Driver {
 
     /// Polls the inputs in priority order: signals, membership, local changes, messages,
     /// remote backlog, timers.
-    fn poll_next(&mut self, task: &mut task::Context<'_>) -> Poll<Next> {
+    fn poll_next(&mut self, task: &mut task::Context<'_>) -> Poll<Input> {
         if let Poll::Ready(signal) = pin!(self.context.signal()).poll(task) {
-            return Poll::Ready(Next::Signal(signal));
+            return Poll::Ready(Input::Signal(signal));
         }
-        if let Poll::Ready(news) = self.feed.poll_next(task) {
-            return Poll::Ready(Next::Members(news));
+        if let Poll::Ready(update) = self.feed.poll_next(task) {
+            return Poll::Ready(Input::Members(update));
         }
-        if self.flush.is_none() && self.shared.poll_news(task.waker()).is_ready() {
-            return Poll::Ready(Next::News);
+        if self.flush.is_none() && self.shared.poll_unsent(task.waker()).is_ready() {
+            return Poll::Ready(Input::Unsent);
         }
         if let Poll::Ready(message) = pin!(self.inbox.receive()).poll(task) {
-            return Poll::Ready(message.map_or(Next::Closed, Next::Message));
+            return Poll::Ready(message.map_or(Input::Closed, Input::Message));
         }
         if self.behind {
-            return Poll::Ready(Next::Changes);
+            return Poll::Ready(Input::Backlog);
         }
         let due = self.flush.map_or(self.tick, |flush| flush.min(self.tick));
         let timer = match &mut self.timer {
             Some((at, timer)) if *at == due => timer,
             _ => {
-                let timer: Timer = Box::pin(self.context.runtime().sleep_until(due));
+                let timer: Sleep = Box::pin(self.context.runtime().sleep_until(due));
                 &mut self.timer.insert((due, timer)).1
             }
         };
         timer.as_mut().poll(task).map(|()| {
             self.timer = None;
-            Next::Due
+            Input::Due
         })
     }
 
@@ -192,7 +193,7 @@ impl Driver {
     /// message loss. Peers that join or send a request in the meantime are notified too.
     async fn announce_end(&mut self) -> Result<(), ExitReason> {
         for _ in 0..END_REPEATS {
-            let ended = self.shared.step(Replica::say_end);
+            let ended = self.shared.step(Replica::broadcast_end);
             if !ended {
                 return Ok(());
             }
@@ -201,16 +202,17 @@ impl Driver {
             (self.tick, self.flush) = (until, Some(until));
             loop {
                 match poll_fn(|task| self.poll_next(task)).await {
-                    Next::Due => break,
-                    Next::Closed => return Ok(()),
-                    Next::Members(news) => {
+                    Input::Due => break,
+                    Input::Closed => return Ok(()),
+                    Input::Members(update) => {
                         let now = self.now();
-                        self.shared.step(|replica| replica.member(news, now));
+                        self.shared
+                            .step(|replica| replica.update_members(update, now));
                     }
-                    Next::Message(message) => self.receive(&message).await,
+                    Input::Message(message) => self.receive(&message).await,
                     // The replica has no registrations left to change.
-                    Next::Changes => self.behind = false,
-                    Next::Signal(_) | Next::News => {}
+                    Input::Backlog => self.behind = false,
+                    Input::Signal(_) | Input::Unsent => {}
                 }
                 self.send()?;
             }
@@ -218,23 +220,23 @@ impl Driver {
         Ok(())
     }
 
-    fn look_at_the_clock(&mut self) -> Result<(), ExitReason> {
+    fn run_due_timers(&mut self) -> Result<(), ExitReason> {
         let now = self.now();
         if self.flush.is_some_and(|flush| flush <= now) {
-            self.hand_out()?;
+            self.flush_changes()?;
         }
         if self.tick <= now {
             let rng = &mut self.rng;
             self.shared
                 .step(|replica| replica.tick(now, &mut |below| rng.below(below)));
-            self.plan_tick(now);
+            self.schedule_tick(now);
         }
         self.send()
     }
 
     /// Schedules the next anti-entropy round with ±25% jitter, so that nodes that started
     /// together do not stay synchronized.
-    fn plan_tick(&mut self, now: Timestamp) {
+    fn schedule_tick(&mut self, now: Timestamp) {
         let interval = self.shared.config.sync_interval.min(INTERVAL_MAX);
         let factor = 0.75 + 0.5 * self.rng.unit();
         self.tick = now + interval.mul_f64(factor);
@@ -247,41 +249,41 @@ impl Driver {
         now
     }
 
-    fn hand_out(&mut self) -> Result<(), ExitReason> {
+    fn flush_changes(&mut self) -> Result<(), ExitReason> {
         self.flush = None;
         self.shared.step(Replica::flush);
         self.send()
     }
 
     async fn receive(&mut self, message: &Message) {
-        let packet = match self.shared.seal.decode(&message.payload) {
+        let packet = match self.shared.codec.decode(&message.payload) {
             Ok(packet) if packet.from.node == message.from => packet,
-            Ok(_) => return self.refuse(message.from, OpenError::Garbage),
-            Err(rejection) => return self.refuse(message.from, rejection),
+            Ok(_) => return self.reject(message.from, OpenError::Garbage),
+            Err(rejection) => return self.reject(message.from, rejection),
         };
         let now = self.now();
         self.advance(|replica| replica.receive(packet, now)).await;
     }
 
-    /// Runs `act`, then applies one batch of remote changes. If more remain, yields to
+    /// Runs `f`, then applies one batch of remote changes. If more remain, yields to
     /// local callers first.
-    async fn advance(&mut self, act: impl FnOnce(&mut Replica)) {
+    async fn advance(&mut self, f: impl FnOnce(&mut Replica)) {
         let now = self.now();
         let most = self.shared.config.apply_batch_max;
         self.behind = self.shared.step(|replica| {
-            act(replica);
+            f(replica);
             replica.advance(most, now)
         });
         if self.behind {
-            yield_once().await;
-            if self.shared.is_awaited() {
-                self.context.runtime().sleep(TURN).await;
+            yield_now().await;
+            if self.shared.is_contended() {
+                self.context.runtime().sleep(LOCK_PAUSE).await;
             }
         }
     }
 
-    fn refuse(&self, peer: NodeId, rejection: OpenError) {
-        let error = self.shared.lock().dropped.refuse(peer, rejection);
+    fn reject(&self, peer: NodeId, rejection: OpenError) {
+        let error = self.shared.lock().dropped.reject(peer, rejection);
         if let Some(error) = error {
             self.context.node().failure(error).report(Severity::Warning);
         }
@@ -298,7 +300,7 @@ impl Driver {
             for peer in to {
                 let port = self.shared.config.port;
                 if let Err(failure) = self.context.send(peer, port, bytes.clone()) {
-                    self.settle(peer, failure)?;
+                    self.handle_send_failure(peer, failure)?;
                 }
             }
         }
@@ -307,7 +309,11 @@ impl Driver {
 
     /// Reports a failed send as an incident, rate-limited per peer. Anti-entropy repairs
     /// the loss later.
-    fn settle(&mut self, peer: NodeId, failure: Failure<SendError>) -> Result<(), ExitReason> {
+    fn handle_send_failure(
+        &mut self,
+        peer: NodeId,
+        failure: Failure<SendError>,
+    ) -> Result<(), ExitReason> {
         let severity = match failure.error() {
             SendError::Unreachable { .. } | SendError::QueueFull { .. } => Severity::Warning,
             SendError::TooLong { .. } => Severity::Error,
@@ -316,9 +322,9 @@ impl Driver {
         let now = self.now();
         self.shared.lock().dropped.counts.refused += 1;
         let pause = self.shared.config.lag_max;
-        let last = self.refused.get(&peer);
+        let last = self.send_failures.get(&peer);
         if last.is_none_or(|last| now.since(*last) >= pause) {
-            self.refused.insert(peer, now);
+            self.send_failures.insert(peer, now);
             failure.report(severity);
         } else {
             failure.into_error();
@@ -334,7 +340,7 @@ impl Drop for Driver {
 }
 
 /// Yields to other tasks once.
-async fn yield_once() {
+async fn yield_now() {
     let mut yielded = false;
     poll_fn(|task| {
         if std::mem::replace(&mut yielded, true) {

@@ -30,7 +30,7 @@ pub(super) enum Effect {
     /// The snapshot is complete and visible.
     Arrived,
     /// Emits an event.
-    Fact(RegistryEvent),
+    Emit(RegistryEvent),
     /// Reports a warning to the operator.
     Warn(Label),
     /// Sends an exit signal to a local process after the backend's lock is released.

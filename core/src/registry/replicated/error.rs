@@ -81,7 +81,7 @@ pub(super) struct Dropped {
 
 impl Dropped {
     /// Counts a rejected message. Returns the error to report, once per peer.
-    pub(super) fn refuse(
+    pub(super) fn reject(
         &mut self,
         peer: NodeId,
         rejection: OpenError,

@@ -54,9 +54,9 @@ impl<R: Runtime> MemberFeed for MembershipSubscription<R> {
 }
 
 #[derive(Debug, Default)]
-struct Script {
+struct FeedState {
     members: Vec<Member>,
-    news: VecDeque<MemberUpdate>,
+    updates: VecDeque<MemberUpdate>,
     /// The ID of the latest reader. Earlier readers receive no further updates.
     reader: u64,
     waker: Option<Waker>,
@@ -64,33 +64,33 @@ struct Script {
 
 /// A manually driven feed, for applications with their own source of membership.
 #[derive(Clone, Default)]
-pub struct ManualFeed(Arc<Mutex<Script>>);
+pub struct ManualFeed(Arc<Mutex<FeedState>>);
 
 impl ManualFeed {
     /// Maximum number of queued updates. On overflow they are replaced by the current
     /// member list.
-    const NEWS_MAX: usize = 1_024;
+    const UPDATES_MAX: usize = 1_024;
 
     /// Sends an update to the latest reader and records it for future readers.
-    pub fn tell(&self, news: MemberUpdate) {
+    pub fn tell(&self, update: MemberUpdate) {
         let waker = {
-            let mut script = self.0.lock();
-            match &news {
-                MemberUpdate::All(members) => script.members.clone_from(members),
+            let mut state = self.0.lock();
+            match &update {
+                MemberUpdate::All(members) => state.members.clone_from(members),
                 MemberUpdate::Up(member) => {
-                    script.members.retain(|known| known.node != member.node);
-                    script.members.push(*member);
+                    state.members.retain(|known| known.node != member.node);
+                    state.members.push(*member);
                 }
                 MemberUpdate::Down(member) | MemberUpdate::Left(member) => {
-                    script.members.retain(|known| known != member);
+                    state.members.retain(|known| known != member);
                 }
             }
-            script.news.push_back(news);
-            if script.news.len() > Self::NEWS_MAX {
-                let all = MemberUpdate::All(script.members.clone());
-                script.news = VecDeque::from([all]);
+            state.updates.push_back(update);
+            if state.updates.len() > Self::UPDATES_MAX {
+                let all = MemberUpdate::All(state.members.clone());
+                state.updates = VecDeque::from([all]);
             }
-            script.waker.take()
+            state.waker.take()
         };
         if let Some(waker) = waker {
             waker.wake();
@@ -101,11 +101,11 @@ impl ManualFeed {
     /// receives no further updates.
     #[must_use]
     pub fn reader(&self) -> ManualReader {
-        let mut script = self.0.lock();
-        script.reader += 1;
-        script.news = VecDeque::from([MemberUpdate::All(script.members.clone())]);
-        let number = script.reader;
-        drop(script);
+        let mut state = self.0.lock();
+        state.reader += 1;
+        state.updates = VecDeque::from([MemberUpdate::All(state.members.clone())]);
+        let number = state.reader;
+        drop(state);
         let feed = self.clone();
         ManualReader { feed, number }
     }
@@ -128,14 +128,14 @@ pub struct ManualReader {
 
 impl MemberFeed for ManualReader {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<MemberUpdate> {
-        let mut script = self.feed.0.lock();
-        if script.reader != self.number {
+        let mut state = self.feed.0.lock();
+        if state.reader != self.number {
             return Poll::Pending;
         }
-        match script.news.pop_front() {
-            Some(news) => Poll::Ready(news),
+        match state.updates.pop_front() {
+            Some(update) => Poll::Ready(update),
             None => {
-                script.waker = Some(context.waker().clone());
+                state.waker = Some(context.waker().clone());
                 Poll::Pending
             }
         }

@@ -17,7 +17,7 @@ pub(super) struct Holdings {
 
 /// The effect of a step on the holdings.
 #[derive(Debug)]
-pub(super) enum Moved {
+pub(super) enum Applied {
     /// A scope was opened, or its claim changed.
     ScopeOpened(Label),
     /// A scope was closed, and these rows were removed.
@@ -34,12 +34,12 @@ pub(super) enum Moved {
 
 impl Holdings {
     /// Applies the next step.
-    pub(super) fn apply(&mut self, step: &Step) -> Moved {
+    pub(super) fn apply(&mut self, step: &Step) -> Applied {
         self.sequence += 1;
         match step {
             Step::ScopeOpened { scope, claim } => {
                 self.scopes.insert(scope.clone(), *claim);
-                Moved::ScopeOpened(scope.clone())
+                Applied::ScopeOpened(scope.clone())
             }
             Step::ScopeClosed { scope } => {
                 self.scopes.remove(scope);
@@ -47,22 +47,22 @@ impl Holdings {
                 let gone = self.rows.values().filter(|row| inside(row));
                 let gone: Vec<_> = gone.cloned().collect();
                 self.rows.retain(|_, row| !inside(row));
-                Moved::ScopeClosed(scope.clone(), gone)
+                Applied::ScopeClosed(scope.clone(), gone)
             }
             Step::Registered(row) => {
                 self.rows.insert(row.number, row.clone());
-                Moved::Added(row.clone())
+                Applied::Added(row.clone())
             }
             Step::Updated { row, metadata } => {
                 let Some(row) = self.rows.get_mut(row) else {
-                    return Moved::Nothing;
+                    return Applied::Nothing;
                 };
                 Arc::make_mut(row).metadata = metadata.clone();
-                Moved::Replaced(row.clone())
+                Applied::Replaced(row.clone())
             }
             Step::Removed { row, cause } => match self.rows.remove(row) {
-                Some(row) => Moved::Removed(row, cause.clone()),
-                None => Moved::Nothing,
+                Some(row) => Applied::Removed(row, cause.clone()),
+                None => Applied::Nothing,
             },
         }
     }

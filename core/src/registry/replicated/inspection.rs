@@ -11,7 +11,7 @@ use super::log::Log;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::row::{Row, ScopeClaim, Step};
-use super::snapshot::Cuts;
+use super::snapshot::SnapshotCache;
 use super::view::{Contender, View};
 use crate::label::Label;
 use crate::membership::Member;
@@ -60,7 +60,7 @@ pub(super) fn peer_stats(replica: &Replica, now: Timestamp) -> Vec<PeerStats> {
 
 /// Returns the members whose changes have been missing for longer than `lag_max`, and those
 /// whose buffer overflowed.
-pub(super) fn laggards(replica: &Replica, now: Timestamp) -> (Vec<NodeId>, Vec<NodeId>) {
+pub(super) fn lagging_peers(replica: &Replica, now: Timestamp) -> (Vec<NodeId>, Vec<NodeId>) {
     let is_late = |peer: &Peer| {
         let since = peer.behind_since;
         since.is_some_and(|since| now.since(since) > replica.config.lag_max)
@@ -89,7 +89,7 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
     BackendSnapshot {
         scopes: scopes.map(|(name, it)| (name.clone(), it.keys)).collect(),
         revision: replica.view.revision(),
-        remote_entries: replica.view.shown() - entries.len(),
+        remote_entries: replica.view.visible_count() - entries.len(),
         entries,
         meta: meta
             .map(|(field, value)| (field.clone(), value.clone()))
@@ -100,18 +100,18 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
 /// Loads what another backend of this node has exported.
 pub(super) fn import(
     replica: &mut Replica,
-    transfer: BackendSnapshot,
+    snapshot: BackendSnapshot,
 ) -> Result<(), RegistryError> {
     let limit = replica.config.entries_max;
-    if transfer.entries.len() > limit {
+    if snapshot.entries.len() > limit {
         let what = "the number of registrations on this node";
         return Err(RegistryError::limit_reached(what, limit));
     }
-    replica.view.count_from(transfer.revision);
-    for (scope, keys) in &transfer.scopes {
+    replica.view.continue_revisions(snapshot.revision);
+    for (scope, keys) in &snapshot.scopes {
         replica.open_scope(scope, *keys)?;
     }
-    for row in transfer.entries {
+    for row in snapshot.entries {
         let TransferEntry { entry, claimed } = row;
         let (fresh, number) = (replica.stamp(), replica.own.sequence + 1);
         let stamp = claimed.unwrap_or(fresh);
@@ -124,7 +124,7 @@ pub(super) fn import(
             handle: entry.handle.clone(),
         })));
     }
-    for (field, value) in transfer.meta {
+    for (field, value) in snapshot.meta {
         replica.write_field(field, Some(value));
     }
     replica.resolve();
@@ -137,18 +137,18 @@ pub(super) fn clear(replica: &mut Replica) -> impl Sized + use<> {
     let config = &replica.config;
     let own = std::mem::take(&mut replica.own);
     replica.log = Log::new(config.log_steps_max, config.log_bytes_max);
-    replica.cuts = Cuts::default();
-    replica.cuttings.clear();
+    replica.snapshot_cache = SnapshotCache::default();
+    replica.splitters.clear();
     replica.held.clear();
     replica.ready.clear();
-    replica.questions.clear();
+    replica.deferred_pulls.clear();
     let arrivals = std::mem::take(&mut replica.arrivals);
-    let moves = (arrivals, std::mem::take(&mut replica.departures));
+    let bulk_work = (arrivals, std::mem::take(&mut replica.departures));
     let peers = replica.peers.values_mut();
-    let theirs: Vec<_> = peers.filter_map(Peer::drop_state).collect();
+    let peer_holdings: Vec<_> = peers.filter_map(Peer::drop_state).collect();
     let view = View::new(replica.registry.clone(), config.resolver.clone());
     let view = std::mem::replace(&mut replica.view, view);
-    (own, theirs, view, moves)
+    (own, peer_holdings, view, bulk_work)
 }
 
 fn contender<'a>(replica: &'a Replica, owner: NodeId, row: &Row) -> Option<&'a Contender> {
@@ -166,19 +166,21 @@ pub(super) fn audit(replica: &Replica, lives: &dyn Fn(&Row) -> bool) -> Vec<Labe
         for row in holdings.rows.values() {
             let claim = holdings.scopes.get(&row.claim.key.scope);
             let kind = claim.map(|ScopeClaim { keys, .. }| *keys);
-            let wanted = kind.is_some() && replica.view.keys(&row.claim.key.scope) == kind;
+            let expected = kind.is_some() && replica.view.keys(&row.claim.key.scope) == kind;
             let known = contender(replica, owner, row);
-            if known.is_some() != wanted {
+            if known.is_some() != expected {
                 let (key, number) = (&row.claim.key, row.number);
                 problems.push(format!("{key}, row {number} of {owner}: not in view").into());
             }
             if known.is_some_and(|known| known.row.metadata != row.metadata) {
                 problems.push(format!("{}: old metadata in view", row.claim.key).into());
             }
-            backed += usize::from(wanted);
+            backed += usize::from(expected);
         }
     }
-    let all: usize = names(replica).map(|(_, _, them)| them.len()).sum();
+    let all: usize = names(replica)
+        .map(|(_, _, contenders)| contenders.len())
+        .sum();
     if all != backed {
         problems.push(format!("{all} rows in view, {backed} have an owner").into());
     }
@@ -191,33 +193,35 @@ fn names(replica: &Replica) -> impl Iterator<Item = (Key, Keys, &[Contender])> {
     let scopes = replica.view.scopes().iter();
     scopes.flat_map(|(scope, view)| {
         let names = view.names.iter();
-        names.map(move |(name, them)| (Key::new(scope, name), view.keys, them.as_slice()))
+        names.map(move |(name, contenders)| {
+            (Key::new(scope, name), view.keys, contenders.as_slice())
+        })
     })
 }
 
 fn audit_names(replica: &Replica, problems: &mut Vec<Label>) {
-    let mut shown = 0;
+    let mut visible = 0;
     for (key, keys, contenders) in names(replica) {
         let seen = contenders.iter().filter(|it| it.entry().is_some()).count();
-        shown += seen;
-        let wanted = match keys {
+        visible += seen;
+        let expected = match keys {
             Keys::Unique => 1,
             Keys::Duplicate => contenders.len(),
         };
-        if seen != wanted || wanted == 0 {
-            problems.push(format!("{key}: {seen} shown, not {wanted}").into());
+        if seen != expected || expected == 0 {
+            problems.push(format!("{key}: {seen} shown, not {expected}").into());
         }
         let best = contenders.first().and_then(Contender::entry);
         if best.is_none() {
             problems.push(format!("{key}: the best claim is not shown").into());
         }
-        if keys == Keys::Unique && replica.view.beaten(replica.me.node, &key).is_some() {
+        if keys == Keys::Unique && replica.view.lost_conflict(replica.me.node, &key).is_some() {
             problems.push(format!("{key} lost a conflict but was not released").into());
         }
     }
-    if shown != replica.view.shown() {
-        let counted = replica.view.shown();
-        problems.push(format!("{shown} shown, {counted} counted").into());
+    if visible != replica.view.visible_count() {
+        let counted = replica.view.visible_count();
+        problems.push(format!("{visible} shown, {counted} counted").into());
     }
 }
 

@@ -47,7 +47,7 @@ impl Log {
     }
 
     /// Returns `true` if all steps after `number` are retained.
-    pub(super) const fn reaches_back_to(&self, number: u64) -> bool {
+    pub(super) const fn retains_after(&self, number: u64) -> bool {
         number + 1 >= self.first
     }
 
@@ -96,7 +96,7 @@ mod tests {
     #[test]
     fn steps_are_numbered_from_one_and_found_by_number() {
         let mut log = Log::new(10, 10_000);
-        assert_eq!((log.last(), log.reaches_back_to(0)), (0, true));
+        assert_eq!((log.last(), log.retains_after(0)), (0, true));
         (1..=3).for_each(|row| log.push(removed(row)));
         assert_eq!(log.last(), 3);
         assert_eq!(rows(&log, 0), [1, 2, 3]);
@@ -109,7 +109,7 @@ mod tests {
         for mut log in [Log::new(2, 10_000), Log::new(10, 130)] {
             (1..=5).for_each(|row| log.push(removed(row)));
             assert_eq!(log.last(), 5);
-            assert!(log.reaches_back_to(3) && !log.reaches_back_to(2));
+            assert!(log.retains_after(3) && !log.retains_after(2));
             assert_eq!(rows(&log, 3), [4, 5]);
         }
     }

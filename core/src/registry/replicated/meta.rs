@@ -39,7 +39,7 @@ impl Meta {
     }
 
     /// Returns `true` if the field was ever written.
-    pub(super) fn knows(&self, field: &str) -> bool {
+    pub(super) fn was_written(&self, field: &str) -> bool {
         self.fields.contains_key(field)
     }
 
@@ -166,7 +166,7 @@ mod tests {
         assert_eq!(meta.get("f"), Some(&Value::Int(7)));
         assert!(meta.merge("f".into(), written(2, None)));
         assert!(!meta.merge("f".into(), put));
-        assert_eq!((meta.get("f"), meta.knows("f")), (None, true));
+        assert_eq!((meta.get("f"), meta.was_written("f")), (None, true));
     }
     #[test]
     fn two_lives_of_a_node_that_wrote_at_the_same_stamp_are_told_apart() {

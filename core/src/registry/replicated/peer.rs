@@ -6,7 +6,7 @@ use std::collections::btree_map::IntoValues;
 use std::sync::Arc;
 use std::vec::IntoIter;
 
-use super::holdings::{Holdings, Moved};
+use super::holdings::{Applied, Holdings};
 use super::row::{Origin, Record, Row, ScopeClaim, Step};
 use super::snapshot::Assembly;
 use crate::label::Label;
@@ -15,9 +15,9 @@ use crate::runtime::{NodeId, Timestamp};
 
 /// The relation of an origin to the known origin of its node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Acquaintance {
+pub(super) enum OriginStatus {
     /// The origin was superseded or has terminated. Its messages are ignored.
-    Past,
+    Stale,
     /// The origin is the known one.
     Known,
     /// The origin supersedes the known one.
@@ -39,7 +39,7 @@ pub(super) struct Peer {
     pub(super) holdings: Option<Holdings>,
     /// The highest step of that life ever applied. Retained while the node is down, so that
     /// no older snapshot is accepted when it returns.
-    pub(super) mark: u64,
+    pub(super) high_water: u64,
     /// Steps received out of order.
     pub(super) pending: BTreeMap<u64, Step>,
     /// Whether steps were dropped because `pending` was full. Reset after catching up.
@@ -50,7 +50,7 @@ pub(super) struct Peer {
     /// Time at which the in-flight pull, if any, was sent or last made progress.
     pub(super) pull: Option<Timestamp>,
     /// Time of the last pull, regardless of its outcome.
-    pub(super) asked: Option<Timestamp>,
+    pub(super) last_pull: Option<Timestamp>,
     /// The highest step that the peer is known to have made.
     pub(super) head: u64,
     /// Time since which this node is known to be missing steps.
@@ -58,7 +58,7 @@ pub(super) struct Peer {
     /// Another node that has applied more of this peer's steps.
     pub(super) relay: Option<NodeId>,
     /// Number of pulls sent to the peer since its last message.
-    pub(super) silence: u32,
+    pub(super) unanswered_pulls: u32,
     /// Number of the peer's snapshots applied.
     pub(super) snapshots: u64,
 }
@@ -71,17 +71,17 @@ impl Peer {
             life: None,
             ended: false,
             holdings: None,
-            mark: 0,
+            high_water: 0,
             pending: BTreeMap::new(),
             overflowed: false,
             assembly: None,
             arriving: None,
             pull: None,
-            asked: None,
+            last_pull: None,
             head: 0,
             behind_since: None,
             relay: None,
-            silence: 0,
+            unanswered_pulls: 0,
             snapshots: 0,
         }
     }
@@ -107,19 +107,19 @@ impl Peer {
         self.holdings.as_ref().map(|holdings| holdings.sequence)
     }
 
-    pub(super) fn compare(&self, origin: Origin) -> Acquaintance {
+    pub(super) fn compare(&self, origin: Origin) -> OriginStatus {
         let known = (self.member.incarnation, self.life);
         match (origin.incarnation, Some(origin.life)).cmp(&known) {
-            std::cmp::Ordering::Less => Acquaintance::Past,
-            std::cmp::Ordering::Equal if self.ended => Acquaintance::Past,
-            std::cmp::Ordering::Equal => Acquaintance::Known,
-            std::cmp::Ordering::Greater => Acquaintance::New,
+            std::cmp::Ordering::Less => OriginStatus::Stale,
+            std::cmp::Ordering::Equal if self.ended => OriginStatus::Stale,
+            std::cmp::Ordering::Equal => OriginStatus::Known,
+            std::cmp::Ordering::Greater => OriginStatus::New,
         }
     }
 
     /// Resets the state for a newer origin of the same node. The caller must have taken the
     /// holdings first.
-    pub(super) fn succeed(&mut self, origin: Origin) {
+    pub(super) fn reset_for(&mut self, origin: Origin) {
         *self = Self {
             up: self.up && self.member == origin.member(),
             life: Some(origin.life),
@@ -129,7 +129,7 @@ impl Peer {
     }
 
     /// Buffers up to `most` steps until their predecessors have been applied.
-    pub(super) fn keep(&mut self, after: u64, steps: Vec<Step>, most: usize) {
+    pub(super) fn buffer(&mut self, after: u64, steps: Vec<Step>, most: usize) {
         let applied = self.applied().unwrap_or(0);
         for (sequence, step) in (after + 1..).zip(steps) {
             self.head = self.head.max(sequence);
@@ -168,7 +168,7 @@ impl Peer {
     }
 
     /// Discards buffered data that is already applied. Returns `true` if steps are missing.
-    pub(super) fn tidy(&mut self) -> bool {
+    pub(super) fn discard_applied(&mut self) -> bool {
         let Some(applied) = self.applied() else {
             return true;
         };
@@ -180,7 +180,7 @@ impl Peer {
         {
             self.assembly = None;
         }
-        self.mark = self.mark.max(applied);
+        self.high_water = self.high_water.max(applied);
         self.head = self.head.max(applied);
         self.head > applied
     }
@@ -194,7 +194,7 @@ impl Peer {
         self.behind_since = None;
         self.overflowed = false;
         self.relay = None;
-        self.silence = 0;
+        self.unanswered_pulls = 0;
         self.holdings.take()
     }
 }
@@ -203,7 +203,7 @@ impl Peer {
 #[derive(Debug)]
 pub(super) struct Arrival {
     pub(super) node: NodeId,
-    pub(super) begun: bool,
+    pub(super) started: bool,
     /// The unprocessed records.
     pub(super) records: IntoIter<Record>,
     /// The state built from the processed records.
@@ -212,8 +212,8 @@ pub(super) struct Arrival {
     pub(super) last: u64,
     /// Changes to already visible entries, applied atomically at the end: removals first,
     /// then their replacements.
-    pub(super) gone: Vec<Arc<Row>>,
-    pub(super) other: Vec<Moved>,
+    pub(super) removed: Vec<Arc<Row>>,
+    pub(super) deferred: Vec<Applied>,
 }
 
 /// A departed node whose rows are being removed.
@@ -229,15 +229,15 @@ impl Arrival {
     pub(super) fn new(node: NodeId, sequence: u64, records: Vec<Record>) -> Self {
         Self {
             node,
-            begun: false,
+            started: false,
             records: records.into_iter(),
             snapshot: Holdings {
                 sequence,
                 ..Holdings::default()
             },
             last: 0,
-            gone: Vec::new(),
-            other: Vec::new(),
+            removed: Vec::new(),
+            deferred: Vec::new(),
         }
     }
 
@@ -279,33 +279,33 @@ mod tests {
     #[test]
     fn an_origin_is_past_known_or_new() {
         let mut peer = Peer::new(origin(2, 0).member());
-        assert_eq!(peer.compare(origin(2, 0)), Acquaintance::New);
-        peer.succeed(origin(2, 5));
-        assert_eq!(peer.compare(origin(2, 5)), Acquaintance::Known);
-        assert_eq!(peer.compare(origin(2, 4)), Acquaintance::Past);
-        assert_eq!(peer.compare(origin(1, 9)), Acquaintance::Past);
-        assert_eq!(peer.compare(origin(2, 6)), Acquaintance::New);
-        assert_eq!(peer.compare(origin(3, 0)), Acquaintance::New);
+        assert_eq!(peer.compare(origin(2, 0)), OriginStatus::New);
+        peer.reset_for(origin(2, 5));
+        assert_eq!(peer.compare(origin(2, 5)), OriginStatus::Known);
+        assert_eq!(peer.compare(origin(2, 4)), OriginStatus::Stale);
+        assert_eq!(peer.compare(origin(1, 9)), OriginStatus::Stale);
+        assert_eq!(peer.compare(origin(2, 6)), OriginStatus::New);
+        assert_eq!(peer.compare(origin(3, 0)), OriginStatus::New);
         peer.ended = true;
-        assert_eq!(peer.compare(origin(2, 5)), Acquaintance::Past);
+        assert_eq!(peer.compare(origin(2, 5)), OriginStatus::Stale);
     }
 
     #[test]
     fn a_newer_start_is_no_member_until_the_cluster_says_so() {
         let mut peer = peer(3);
         peer.up = true;
-        peer.succeed(origin(1, 6));
+        peer.reset_for(origin(1, 6));
         assert!(peer.up, "another life of the same start");
-        peer.succeed(origin(2, 1));
-        assert!(!peer.up && peer.holdings.is_none() && peer.mark == 0);
+        peer.reset_for(origin(2, 1));
+        assert!(!peer.up && peer.holdings.is_none() && peer.high_water == 0);
     }
 
     #[test]
     fn steps_wait_for_those_before_them() {
         let mut peer = peer(3);
-        peer.keep(5, steps(2), 10);
+        peer.buffer(5, steps(2), 10);
         assert!(peer.next_step().is_none());
-        peer.keep(2, steps(3), 10);
+        peer.buffer(2, steps(3), 10);
         let mut applied = 3;
         while peer.next_step().is_some() {
             applied += 1;
@@ -315,25 +315,25 @@ mod tests {
             });
         }
         assert_eq!((applied, peer.head), (7, 7));
-        assert!(!peer.tidy(), "nothing is missing");
+        assert!(!peer.discard_applied(), "nothing is missing");
     }
 
     #[test]
     fn too_many_waiting_steps_cost_the_last_ones() {
         let mut peer = peer(0);
-        peer.keep(3, steps(4), 3);
+        peer.buffer(3, steps(4), 3);
         assert!(peer.overflowed);
-        peer.keep(0, steps(2), 3);
+        peer.buffer(0, steps(2), 3);
         let waiting: Vec<_> = peer.pending.keys().copied().collect();
         assert_eq!((waiting, peer.head), (vec![1, 2, 4], 7));
-        assert!(peer.tidy(), "the rest is missing");
+        assert!(peer.discard_applied(), "the rest is missing");
     }
 
     #[test]
     fn a_peer_that_goes_leaves_its_mark() {
         let mut peer = peer(7);
-        assert!(!peer.tidy());
+        assert!(!peer.discard_applied());
         assert!(peer.drop_state().is_some());
-        assert_eq!((peer.mark, peer.applied()), (7, None));
+        assert_eq!((peer.high_water, peer.applied()), (7, None));
     }
 }

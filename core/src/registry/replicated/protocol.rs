@@ -15,12 +15,12 @@ use xxhash_rust::xxh3::Xxh3;
 
 use super::effect::Effect;
 use super::feed::MemberUpdate;
-use super::holdings::{Holdings, Moved};
+use super::holdings::{Applied, Holdings};
 use super::meta::Written;
-use super::peer::{Acquaintance, Arrival, Peer};
+use super::peer::{Arrival, OriginStatus, Peer};
 use super::replica::Replica;
 use super::row::{Origin, Record, Row, Step};
-use super::snapshot::{Assembly, Cut, Cutting};
+use super::snapshot::{Assembly, Snapshot, Splitter};
 use super::wire::{self, Body, Head, Packet};
 use crate::label::Label;
 use crate::membership::Member;
@@ -29,8 +29,8 @@ use crate::runtime::{NodeId, Timestamp};
 
 /// A deferred pull request from a node.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Question {
-    asker: Member,
+pub(super) struct DeferredPull {
+    requester: Member,
     of: Member,
     after: Option<(u64, u64)>,
 }
@@ -38,7 +38,7 @@ pub(super) struct Question {
 /// Membership handling.
 impl Replica {
     /// Maximum number of deferred pull requests from non-members.
-    const QUESTIONS_MAX: usize = 1_024;
+    const DEFERRED_PULLS_MAX: usize = 1_024;
 
     /// Returns `true` if the origin belongs to a current member.
     pub(super) fn is_member(&self, origin: Origin) -> bool {
@@ -49,15 +49,19 @@ impl Replica {
     /// Handles a message from a non-member. The sender may have joined without this node
     /// knowing yet, so a pull request is deferred until then. Data is discarded, and
     /// recovered later by a pull or by anti-entropy.
-    pub(super) fn put_off(&mut self, from: Origin, body: &Body) {
+    pub(super) fn defer(&mut self, from: Origin, body: &Body) {
         match body {
             // The sender may be a former member, and this only retracts its own data.
-            Body::Ended => self.end_of(from),
+            Body::Ended => self.origin_ended(from),
             Body::Pull { of, from: after } => {
-                if self.questions.len() < Self::QUESTIONS_MAX {
-                    let (asker, of, after) = (from.member(), *of, *after);
-                    let question = Question { asker, of, after };
-                    self.questions.insert(from.node, question);
+                if self.deferred_pulls.len() < Self::DEFERRED_PULLS_MAX {
+                    let (requester, of, after) = (from.member(), *of, *after);
+                    let pull = DeferredPull {
+                        requester,
+                        of,
+                        after,
+                    };
+                    self.deferred_pulls.insert(from.node, pull);
                 }
             }
             Body::Summary { .. }
@@ -70,29 +74,29 @@ impl Replica {
     }
 
     /// Applies a membership update.
-    pub(super) fn member(&mut self, news: MemberUpdate, now: Timestamp) {
+    pub(super) fn update_members(&mut self, update: MemberUpdate, now: Timestamp) {
         if self.ended {
-            return self.tell_of_the_end(news);
+            return self.notify_ended(update);
         }
-        match news {
+        match update {
             MemberUpdate::All(members) => {
                 let gone = self.up().map(|(_, peer)| peer.member);
                 let gone: Vec<_> = gone.filter(|member| !members.contains(member)).collect();
-                gone.into_iter().for_each(|member| self.down(member));
+                gone.into_iter().for_each(|member| self.member_down(member));
                 members
                     .into_iter()
-                    .for_each(|member| self.come_up(member, now));
+                    .for_each(|member| self.member_up(member, now));
             }
-            MemberUpdate::Up(member) => self.come_up(member, now),
-            MemberUpdate::Down(member) | MemberUpdate::Left(member) => self.down(member),
+            MemberUpdate::Up(member) => self.member_up(member, now),
+            MemberUpdate::Down(member) | MemberUpdate::Left(member) => self.member_down(member),
         }
         self.resolve();
     }
 
     /// Notifies rejoining members of the termination, since they may still hold this
     /// replica's rows.
-    fn tell_of_the_end(&mut self, news: MemberUpdate) {
-        let members = match news {
+    fn notify_ended(&mut self, update: MemberUpdate) {
+        let members = match update {
             MemberUpdate::All(members) => members,
             MemberUpdate::Up(member) => vec![member],
             MemberUpdate::Down(_) | MemberUpdate::Left(_) => return,
@@ -109,7 +113,7 @@ impl Replica {
         }
     }
 
-    fn come_up(&mut self, member: Member, now: Timestamp) {
+    fn member_up(&mut self, member: Member, now: Timestamp) {
         if member.node == self.me.node {
             return;
         }
@@ -120,21 +124,21 @@ impl Replica {
             if known.up && known.member.incarnation > member.incarnation {
                 return;
             }
-            self.forget(member.node);
+            self.mark_down(member.node);
             self.peers.insert(member.node, Peer::new(member));
         }
         let Some(peer) = self.peers.get_mut(&member.node).filter(|peer| !peer.up) else {
             return;
         };
         peer.up = true;
-        self.ask(member.node, now);
-        let question = self.questions.remove(&member.node);
-        if let Some(question) = question.filter(|question| question.asker == member) {
-            self.answer_pull(member.node, question.of, question.after, now);
+        self.pull(member.node, now);
+        let pull = self.deferred_pulls.remove(&member.node);
+        if let Some(pull) = pull.filter(|pull| pull.requester == member) {
+            self.serve_pull(member.node, pull.of, pull.after, now);
         }
     }
 
-    fn down(&mut self, member: Member) {
+    fn member_down(&mut self, member: Member) {
         let Some(peer) = self.peers.get_mut(&member.node) else {
             return;
         };
@@ -142,12 +146,12 @@ impl Replica {
         if peer.member.incarnation > member.incarnation {
             return;
         }
-        self.forget(member.node);
+        self.mark_down(member.node);
     }
 
     /// Marks a node as down and removes its rows. Keeps the state needed to reject stale
     /// messages.
-    fn forget(&mut self, node: NodeId) {
+    fn mark_down(&mut self, node: NodeId) {
         self.stop_arrival(node);
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
@@ -163,7 +167,7 @@ impl Replica {
 
     /// Records an observed origin. A newer life permanently supersedes the previous one.
     /// Only the membership determines which incarnation of a node is a member.
-    pub(super) fn meet(&mut self, origin: Origin, now: Timestamp) {
+    pub(super) fn observe_origin(&mut self, origin: Origin, now: Timestamp) {
         let peer = self.peers.get_mut(&origin.node);
         let Some(peer) = peer.filter(|peer| peer.member == origin.member()) else {
             return;
@@ -172,29 +176,29 @@ impl Replica {
             peer.life = Some(origin.life);
             return;
         }
-        if peer.compare(origin) != Acquaintance::New {
+        if peer.compare(origin) != OriginStatus::New {
             return;
         }
         let was_up = peer.up;
-        self.forget(origin.node);
+        self.mark_down(origin.node);
         if let Some(peer) = self.peers.get_mut(&origin.node) {
             peer.up = was_up;
-            peer.succeed(origin);
+            peer.reset_for(origin);
         }
-        self.ask(origin.node, now);
+        self.pull(origin.node, now);
     }
 
     /// Handles the termination of an origin by removing its rows permanently.
-    pub(super) fn end_of(&mut self, origin: Origin) {
+    pub(super) fn origin_ended(&mut self, origin: Origin) {
         let Some(peer) = self.peers.get_mut(&origin.node) else {
             return;
         };
-        if peer.compare(origin) != Acquaintance::Known {
+        if peer.compare(origin) != OriginStatus::Known {
             return;
         }
         peer.ended = true;
         let was_up = peer.up;
-        self.forget(origin.node);
+        self.mark_down(origin.node);
         if let Some(peer) = self.peers.get_mut(&origin.node) {
             peer.up = was_up;
         }
@@ -210,39 +214,39 @@ impl Replica {
             return;
         }
         if self.ended {
-            self.answer_for_the_dead(from.node, &body);
+            self.respond_ended(from.node, &body);
             return;
         }
         if !self.is_member(from) {
-            self.put_off(from, &body);
+            self.defer(from, &body);
             return;
         }
         self.clock = self.clock.max(clock);
         self.alone = false;
-        self.meet(from, now);
+        self.observe_origin(from, now);
         if let Some(peer) = self.peers.get_mut(&from.node)
-            && peer.compare(from) == Acquaintance::Known
+            && peer.compare(from) == OriginStatus::Known
         {
-            peer.silence = 0;
+            peer.unanswered_pulls = 0;
         }
         match body {
             Body::Summary { hash } => self.compare_summary(from.node, hash),
             Body::Digest {
                 heads,
                 meta,
-                answer,
-            } => self.compare_digest(from.node, heads, meta, answer, now),
-            Body::Pull { of, from: after } => self.answer_pull(from.node, of, after, now),
+                respond,
+            } => self.compare_digest(from.node, heads, meta, respond, now),
+            Body::Pull { of, from: after } => self.serve_pull(from.node, of, after, now),
             Body::PullParts {
                 origin,
                 sequence,
                 parts,
-            } => self.answer_parts(from.node, origin, sequence, &parts, now),
+            } => self.serve_parts(from.node, origin, sequence, &parts, now),
             Body::Delta {
                 origin,
                 after,
                 steps,
-            } => self.take_steps(origin, after, steps, now),
+            } => self.receive_steps(origin, after, steps, now),
             Body::Part {
                 origin,
                 sequence,
@@ -250,17 +254,17 @@ impl Replica {
                 parts,
                 records,
             } => {
-                let place = (sequence, part, parts);
-                self.take_part(from.node, origin, place, records, now);
+                let position = (sequence, part, parts);
+                self.receive_part(from.node, origin, position, records, now);
             }
-            Body::Meta { fields } => self.take_meta(fields),
-            Body::Ended => self.end_of(from),
+            Body::Meta { fields } => self.receive_meta(fields),
+            Body::Ended => self.origin_ended(from),
         }
         self.resolve();
     }
 
     /// Responds with `Ended` to requests received after termination.
-    fn answer_for_the_dead(&mut self, to: NodeId, body: &Body) {
+    fn respond_ended(&mut self, to: NodeId, body: &Body) {
         match body {
             Body::Summary { .. }
             | Body::Digest { .. }
@@ -270,23 +274,23 @@ impl Replica {
         }
     }
 
-    fn take_meta(&mut self, fields: Vec<(Label, Written)>) {
+    fn receive_meta(&mut self, fields: Vec<(Label, Written)>) {
         for (field, written) in fields {
             self.clock = self.clock.max(written.stamp.clock);
             self.meta.merge(field, written);
         }
     }
 
-    fn take_steps(&mut self, origin: Origin, after: u64, steps: Vec<Step>, now: Timestamp) {
-        self.meet(origin, now);
+    fn receive_steps(&mut self, origin: Origin, after: u64, steps: Vec<Step>, now: Timestamp) {
+        self.observe_origin(origin, now);
         let most = self.config.pending_max;
         let peer = self.peers.get_mut(&origin.node);
-        let peer = peer.filter(|peer| peer.up && peer.compare(origin) == Acquaintance::Known);
+        let peer = peer.filter(|peer| peer.up && peer.compare(origin) == OriginStatus::Known);
         let Some(peer) = peer else {
             return;
         };
         peer.head = peer.head.max(after + steps.len() as u64);
-        peer.keep(after, steps, most);
+        peer.buffer(after, steps, most);
         if peer.has_next_step() {
             self.ready.insert(origin.node);
         } else {
@@ -304,7 +308,7 @@ impl Replica {
             true => most,
             false => most.div_ceil(2),
         };
-        let mut left = most - self.go_on(share);
+        let mut left = most - self.advance_bulk_work(share);
         while left > 0 {
             let after = (Excluded(self.served), Unbounded);
             let next = self
@@ -314,7 +318,7 @@ impl Replica {
                 .or_else(|| self.ready.first());
             let Some(node) = next.copied() else { break };
             self.served = node;
-            while left > 0 && self.step_of(node) {
+            while left > 0 && self.apply_next_step(node) {
                 left -= 1;
             }
             let peer = self.peers.get(&node);
@@ -324,11 +328,11 @@ impl Replica {
             }
         }
         self.resolve();
-        !self.ready.is_empty() || self.is_moving()
+        !self.ready.is_empty() || self.has_bulk_work()
     }
 
     /// Applies the next step of a node, if it is buffered.
-    fn step_of(&mut self, node: NodeId) -> bool {
+    fn apply_next_step(&mut self, node: NodeId) -> bool {
         let Some(peer) = self.peers.get_mut(&node) else {
             return false;
         };
@@ -342,18 +346,18 @@ impl Replica {
         if let Step::Registered(row) = &step {
             self.clock = self.clock.max(row.claim.stamp.clock);
         }
-        let moved = match step.is_valid(holdings.sequence + 1, member) {
+        let applied = match step.is_valid(holdings.sequence + 1, member) {
             true => holdings.apply(&step),
             false => {
                 holdings.sequence += 1;
-                Moved::Nothing
+                Applied::Nothing
             }
         };
-        self.moved(node, moved);
+        self.apply_to_view(node, applied);
         true
     }
 
-    fn take_part(
+    fn receive_part(
         &mut self,
         sender: NodeId,
         origin: Origin,
@@ -361,14 +365,18 @@ impl Replica {
         records: Vec<Record>,
         now: Timestamp,
     ) {
-        self.meet(origin, now);
+        self.observe_origin(origin, now);
         let peer = self.peers.get_mut(&origin.node);
-        let wanted = peer.filter(|peer| {
+        let peer = peer.filter(|peer| {
             let newer = peer.applied().is_none_or(|applied| applied < sequence);
-            let known = peer.up && peer.compare(origin) == Acquaintance::Known;
-            known && !peer.is_arriving() && newer && sequence >= peer.mark && peer.pull.is_some()
+            let known = peer.up && peer.compare(origin) == OriginStatus::Known;
+            known
+                && !peer.is_arriving()
+                && newer
+                && sequence >= peer.high_water
+                && peer.pull.is_some()
         });
-        let Some(peer) = wanted else {
+        let Some(peer) = peer else {
             return;
         };
         peer.head = peer.head.max(sequence);
@@ -380,7 +388,7 @@ impl Replica {
         let Some(assembly) = peer.assembly.as_mut().filter(|it| same(it)) else {
             return;
         };
-        if !assembly.take(part, records) {
+        if !assembly.insert(part, records) {
             return;
         }
         if let Some(pull) = &mut peer.pull {
@@ -395,11 +403,11 @@ impl Replica {
                     self.arrive(Arrival::new(origin.node, sequence, records));
                 } else {
                     let snapshot = Holdings::from_records(sequence, records);
-                    self.take_over(origin.node, snapshot, now);
+                    self.apply_snapshot(origin.node, snapshot, now);
                 }
             }
-        } else if assembly.is_waiting_for_nothing() {
-            let parts = assembly.ask(Self::WINDOW);
+        } else if assembly.has_all_requested() {
+            let parts = assembly.request_missing(Self::WINDOW);
             let body = Body::PullParts {
                 origin,
                 sequence,
@@ -410,7 +418,7 @@ impl Replica {
     }
 
     /// Replaces a node's state with a snapshot in a single step.
-    fn take_over(&mut self, node: NodeId, mut snapshot: Holdings, now: Timestamp) {
+    fn apply_snapshot(&mut self, node: NodeId, mut snapshot: Holdings, now: Timestamp) {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
         };
@@ -440,9 +448,9 @@ impl Replica {
         for row in gone.values() {
             self.hide(node, row, Cause::ScopeClosed);
         }
-        scopes.iter().for_each(|scope| self.reconsider(scope));
+        scopes.iter().for_each(|scope| self.recompute_scope(scope));
         let entries = snapshot.rows.len() as u64;
-        self.take_rows(node, &before.rows, snapshot.rows);
+        self.replace_rows(node, &before.rows, snapshot.rows);
         self.emit_synced(member, entries);
         let more = self.peers.get(&node).is_some_and(Peer::has_next_step);
         if more {
@@ -452,23 +460,23 @@ impl Replica {
         }
     }
 
-    fn take_rows(
+    fn replace_rows(
         &mut self,
         node: NodeId,
         before: &BTreeMap<u64, Arc<Row>>,
         after: BTreeMap<u64, Arc<Row>>,
     ) {
-        let mut moves = Vec::new();
+        let mut changes = Vec::new();
         for (number, row) in before {
             if !after.contains_key(number) {
-                moves.push(Moved::Removed(row.clone(), Cause::Unregistered));
+                changes.push(Applied::Removed(row.clone(), Cause::Unregistered));
             }
         }
         for (number, row) in &after {
             match before.get(number) {
-                None => moves.push(Moved::Added(row.clone())),
+                None => changes.push(Applied::Added(row.clone())),
                 Some(known) if known.metadata != row.metadata => {
-                    moves.push(Moved::Replaced(row.clone()));
+                    changes.push(Applied::Replaced(row.clone()));
                 }
                 Some(_) => {}
             }
@@ -477,7 +485,9 @@ impl Replica {
         if let Some(holdings) = peer.and_then(|it| it.holdings.as_mut()) {
             holdings.rows = after;
         }
-        moves.into_iter().for_each(|moved| self.moved(node, moved));
+        changes
+            .into_iter()
+            .for_each(|applied| self.apply_to_view(node, applied));
     }
 }
 
@@ -486,12 +496,12 @@ impl Replica {
     /// Maximum number of snapshot parts in flight.
     pub(super) const WINDOW: usize = 8;
     /// Number of pulls without a response from the owner before a relay is tried.
-    const PATIENCE: u32 = 2;
+    const PULLS_BEFORE_RELAY: u32 = 2;
     /// Time for which a snapshot is reused, provided that the log still has all later steps
     /// and none is a removal.
-    const SNAPSHOT_LIFE: Duration = Duration::from_secs(1);
+    const SNAPSHOT_REUSE: Duration = Duration::from_secs(1);
     /// Time for which an unused snapshot is cached.
-    const SNAPSHOT_REST: Duration = Duration::from_secs(10);
+    const SNAPSHOT_IDLE_MAX: Duration = Duration::from_secs(10);
     /// The sequence number that marks a terminated origin, so that anti-entropy propagates
     /// the termination.
     const ENDED: u64 = u64::MAX;
@@ -504,7 +514,7 @@ impl Replica {
         if self.pushed < last {
             // If the log has evicted unsent steps, an empty delta makes the members detect
             // the gap and pull.
-            let bodies = match self.log.reaches_back_to(self.pushed) {
+            let bodies = match self.log.retains_after(self.pushed) {
                 true => self.deltas(self.pushed),
                 false => vec![self.delta(last, Vec::new())],
             };
@@ -527,11 +537,12 @@ impl Replica {
         if self.ended {
             return;
         }
-        self.cuts.forget_before(now - Self::SNAPSHOT_REST);
+        self.snapshot_cache
+            .evict_before(now - Self::SNAPSHOT_IDLE_MAX);
         for node in self.up_nodes() {
-            self.ask_again(node, now);
+            self.retry_pull(node, now);
         }
-        self.ask_others(now);
+        self.pull_lagging(now);
         let mut candidates = self.up_nodes();
         let hash = self.summary();
         for _ in 0..self.config.sync_fanout {
@@ -550,11 +561,11 @@ impl Replica {
     /// Terminates the replica permanently and notifies all members.
     pub(super) fn end(&mut self) {
         self.ended = true;
-        self.say_end();
+        self.broadcast_end();
     }
 
     /// Broadcasts the termination if the replica has terminated. Returns `true` if so.
-    pub(super) fn say_end(&mut self) -> bool {
+    pub(super) fn broadcast_end(&mut self) -> bool {
         if self.ended {
             let up = self.up_nodes();
             self.broadcast(&up, Body::Ended);
@@ -607,14 +618,14 @@ impl Replica {
         }
     }
 
-    fn send_digest(&mut self, to: NodeId, answer: bool) {
+    fn send_digest(&mut self, to: NodeId, respond: bool) {
         let (heads, meta) = (self.heads(), self.meta.hash());
-        let chunks = heads.chunks((self.room / Self::HEAD_LEN).max(1));
+        let chunks = heads.chunks((self.payload_max / Self::HEAD_LEN).max(1));
         let last = chunks.len() - 1;
         let bodies = chunks.enumerate().map(|(index, heads)| Body::Digest {
             heads: heads.to_vec(),
             meta,
-            answer: answer && index == last,
+            respond: respond && index == last,
         });
         for body in bodies.collect::<Vec<_>>() {
             self.send(to, body);
@@ -626,17 +637,17 @@ impl Replica {
         from: NodeId,
         heads: Vec<Head>,
         meta: u64,
-        answer: bool,
+        respond: bool,
         now: Timestamp,
     ) {
         for Head { origin, sequence } in heads {
-            self.meet(origin, now);
+            self.observe_origin(origin, now);
             if sequence == Self::ENDED {
-                self.end_of(origin);
+                self.origin_ended(origin);
                 continue;
             }
             let peer = self.peers.get_mut(&origin.node);
-            let known = peer.filter(|peer| peer.compare(origin) == Acquaintance::Known);
+            let known = peer.filter(|peer| peer.compare(origin) == OriginStatus::Known);
             let Some(peer) = known.filter(|peer| peer.up) else {
                 continue;
             };
@@ -653,15 +664,15 @@ impl Replica {
                 self.send(from, body);
             }
         }
-        if answer {
+        if respond {
             self.send_digest(from, false);
         }
     }
 
-    fn meta_bodies(&self, wanted: impl Fn(&Label) -> bool) -> Vec<Body> {
-        let fields = self.meta.all().filter(|(field, _)| wanted(field));
+    fn meta_bodies(&self, requested: impl Fn(&Label) -> bool) -> Vec<Body> {
+        let fields = self.meta.all().filter(|(field, _)| requested(field));
         let fields = fields.map(|(field, written)| (field.clone(), written.clone()));
-        let chunks = chunked(fields, self.room);
+        let chunks = chunked(fields, self.payload_max);
         chunks.map(|fields| Body::Meta { fields }).collect()
     }
 
@@ -670,22 +681,22 @@ impl Replica {
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
         };
-        if peer.tidy() {
+        if peer.discard_applied() {
             peer.behind_since.get_or_insert(now);
-            self.ask(node, now);
+            self.pull(node, now);
             return;
         }
         peer.behind_since = None;
         peer.overflowed = false;
         peer.relay = None;
         if peer.pull.take().is_some() {
-            self.ask_others(now);
+            self.pull_lagging(now);
         }
     }
 
     /// Sends a pull for a node's missing data, unless one is in flight or the concurrency
     /// limit is reached.
-    pub(super) fn ask(&mut self, node: NodeId, now: Timestamp) {
+    pub(super) fn pull(&mut self, node: NodeId, now: Timestamp) {
         let pulls = self.peers.values().filter(|peer| peer.pull.is_some());
         let busy = pulls.count() >= self.config.pulls_max;
         let Some(peer) = self.peers.get_mut(&node) else {
@@ -694,38 +705,40 @@ impl Replica {
         if busy || peer.pull.is_some() || !peer.up || peer.ended {
             return;
         }
-        let relay = peer.relay.filter(|_| peer.silence >= Self::PATIENCE);
-        let asked = relay.unwrap_or(node);
-        if asked == node {
-            peer.silence = peer.silence.saturating_add(1);
+        let relay = peer
+            .relay
+            .filter(|_| peer.unanswered_pulls >= Self::PULLS_BEFORE_RELAY);
+        let target = relay.unwrap_or(node);
+        if target == node {
+            peer.unanswered_pulls = peer.unanswered_pulls.saturating_add(1);
         } else {
             // If the relay does not respond either, the owner is tried again.
             peer.relay = None;
         }
         peer.pull = Some(now);
-        peer.asked = Some(now);
+        peer.last_pull = Some(now);
         let from = peer.life.zip(peer.applied());
         let of = peer.member;
-        self.send(asked, Body::Pull { of, from });
+        self.send(target, Body::Pull { of, from });
     }
 
     /// Pulls other missing data up to the concurrency limit. The least recently pulled node
     /// comes first, so that unresponsive nodes cannot starve the others.
-    fn ask_others(&mut self, now: Timestamp) {
-        let lacks = |peer: &Peer| peer.applied().is_none_or(|applied| applied < peer.head);
-        let lacking = self
+    fn pull_lagging(&mut self, now: Timestamp) {
+        let is_behind = |peer: &Peer| peer.applied().is_none_or(|applied| applied < peer.head);
+        let behind = self
             .up()
-            .filter(|(_, peer)| peer.pull.is_none() && lacks(peer));
-        let mut lacking: Vec<_> = lacking.map(|(node, peer)| (peer.asked, node)).collect();
-        lacking.sort_unstable();
-        lacking
+            .filter(|(_, peer)| peer.pull.is_none() && is_behind(peer));
+        let mut behind: Vec<_> = behind.map(|(node, peer)| (peer.last_pull, node)).collect();
+        behind.sort_unstable();
+        behind
             .into_iter()
-            .for_each(|(_, node)| self.ask(node, now));
+            .for_each(|(_, node)| self.pull(node, now));
     }
 
     /// Retries snapshot parts that timed out. A pull that got no response at all is
     /// abandoned to free its slot.
-    fn ask_again(&mut self, node: NodeId, now: Timestamp) {
+    fn retry_pull(&mut self, node: NodeId, now: Timestamp) {
         let limit = self.config.answer_limit;
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
@@ -742,7 +755,7 @@ impl Replica {
             && assembly.retry()
         {
             let (sender, sequence) = (assembly.sender, assembly.sequence);
-            let parts = assembly.ask(Self::WINDOW);
+            let parts = assembly.request_missing(Self::WINDOW);
 
             let body = Body::PullParts {
                 origin,
@@ -757,7 +770,7 @@ impl Replica {
     }
 
     /// Responds to a pull with the changes of `of` since `from`.
-    pub(super) fn answer_pull(
+    pub(super) fn serve_pull(
         &mut self,
         to: NodeId,
         of: Member,
@@ -767,10 +780,10 @@ impl Replica {
         if of == self.me.member() {
             let after = from.filter(|(life, _)| *life == self.me.life);
             let after = after.map(|(_, after)| after);
-            match after.filter(|after| self.log.reaches_back_to(*after)) {
+            match after.filter(|after| self.log.retains_after(*after)) {
                 Some(after) if after >= self.log.last() => {
-                    let nothing = self.delta(self.log.last(), Vec::new());
-                    self.send(to, nothing);
+                    let empty = self.delta(self.log.last(), Vec::new());
+                    self.send(to, empty);
                 }
                 Some(after) => {
                     let bodies = self.deltas(after);
@@ -802,11 +815,11 @@ impl Replica {
 
     /// Packs the local steps after `after` into messages. The log must still have them.
     fn deltas(&self, mut after: u64) -> Vec<Body> {
-        let chunks = chunked(self.log.after(after).cloned(), self.room);
+        let chunks = chunked(self.log.after(after).cloned(), self.payload_max);
         let bodies = chunks.map(|steps| {
-            let begins = after;
+            let start = after;
             after += steps.len() as u64;
-            self.delta(begins, steps)
+            self.delta(start, steps)
         });
         bodies.collect()
     }
@@ -823,54 +836,56 @@ impl Replica {
         };
         let (current, log) = (holdings.sequence, &self.log);
         let is_own = origin == self.me;
-        let is_good = |sequence: u64, made: Timestamp| {
-            let fresh = now.since(made) < Self::SNAPSHOT_LIFE;
+        let is_usable = |sequence: u64, created_at: Timestamp| {
+            let fresh = now.since(created_at) < Self::SNAPSHOT_REUSE;
             // A restarted requester resolves conflicts against this snapshot, and must not
             // lose to a claim that was released before its request.
             sequence == current
                 || (is_own
                     && fresh
-                    && log.reaches_back_to(sequence)
-                    && !log.after(sequence).any(Step::takes_away))
+                    && log.retains_after(sequence)
+                    && !log.after(sequence).any(Step::is_removal))
         };
-        let is_good_cut = |cut: &Cut| is_good(cut.sequence, cut.made);
-        if let Some(cut) = self.cuts.newest(origin, now, is_good_cut) {
-            let sequence = cut.sequence;
+        let is_usable_snapshot =
+            |snapshot: &Snapshot| is_usable(snapshot.sequence, snapshot.created_at);
+        if let Some(snapshot) = self.snapshot_cache.newest(origin, now, is_usable_snapshot) {
+            let sequence = snapshot.sequence;
             return self.send_first_parts(to, origin, sequence, now);
         }
-        let mut cuttings = self.cuttings.iter_mut().filter(|it| it.origin == origin);
-        if let Some(cutting) = cuttings.find(|it| is_good(it.sequence, it.made)) {
-            if !cutting.askers.contains(&to) {
-                cutting.askers.push(to);
+        let mut splitters = self.splitters.iter_mut().filter(|it| it.origin == origin);
+        if let Some(splitter) = splitters.find(|it| is_usable(it.sequence, it.created_at)) {
+            if !splitter.requesters.contains(&to) {
+                splitter.requesters.push(to);
             }
             return;
         }
         let records: Vec<_> = holdings.records().collect();
         let many = records.len() > self.config.apply_batch_max;
-        let mut cutting = Cutting::new(origin, current, records, self.room, now);
-        cutting.askers.push(to);
+        let mut splitter = Splitter::new(origin, current, records, self.payload_max, now);
+        splitter.requesters.push(to);
         if many {
-            self.cuttings.push_back(cutting);
+            self.splitters.push_back(splitter);
         } else {
-            self.cut(cutting, usize::MAX);
+            self.continue_split(splitter, usize::MAX);
         }
     }
 
     /// Processes up to `most` records of a requested snapshot, and sends its first parts
     /// once it is complete. Returns the number of records processed.
-    pub(super) fn cut(&mut self, mut cutting: Cutting, most: usize) -> usize {
-        let cut = cutting.go_on(most, wire::len);
-        if !cutting.is_complete() {
-            self.cuttings.push_front(cutting);
-            return cut;
+    pub(super) fn continue_split(&mut self, mut splitter: Splitter, most: usize) -> usize {
+        let processed = splitter.advance(most, wire::len);
+        if !splitter.is_complete() {
+            self.splitters.push_front(splitter);
+            return processed;
         }
-        let (origin, sequence, made) = (cutting.origin, cutting.sequence, cutting.made);
-        let askers = std::mem::take(&mut cutting.askers);
-        self.cuts.keep(cutting);
-        for to in askers {
-            self.send_first_parts(to, origin, sequence, made);
+        let (origin, sequence, created_at) =
+            (splitter.origin, splitter.sequence, splitter.created_at);
+        let requesters = std::mem::take(&mut splitter.requesters);
+        self.snapshot_cache.insert(splitter);
+        for to in requesters {
+            self.send_first_parts(to, origin, sequence, created_at);
         }
-        cut
+        processed
     }
 
     fn send_first_parts(&mut self, to: NodeId, origin: Origin, sequence: u64, now: Timestamp) {
@@ -879,7 +894,7 @@ impl Replica {
     }
 
     /// Sends the requested snapshot parts, or a new snapshot if that one was evicted.
-    pub(super) fn answer_parts(
+    pub(super) fn serve_parts(
         &mut self,
         to: NodeId,
         origin: Origin,
@@ -897,16 +912,16 @@ impl Replica {
         to: NodeId,
         origin: Origin,
         sequence: u64,
-        wanted: &[u32],
+        requested: &[u32],
         now: Timestamp,
     ) -> bool {
-        let is_it = |cut: &Cut| cut.sequence == sequence;
-        let Some(cut) = self.cuts.newest(origin, now, is_it) else {
+        let has_sequence = |snapshot: &Snapshot| snapshot.sequence == sequence;
+        let Some(snapshot) = self.snapshot_cache.newest(origin, now, has_sequence) else {
             return false;
         };
-        let parts = cut.parts();
-        let wanted = wanted.iter().take(Self::WINDOW);
-        let found = wanted.filter_map(|part| Some((*part, cut.part(*part)?.to_vec())));
+        let parts = snapshot.parts();
+        let requested = requested.iter().take(Self::WINDOW);
+        let found = requested.filter_map(|part| Some((*part, snapshot.part(*part)?.to_vec())));
         let bodies = found.map(|(part, records)| Body::Part {
             origin,
             sequence,
@@ -921,18 +936,19 @@ impl Replica {
     }
 }
 
-/// Splits items into chunks of at most `room` bytes. An oversized item gets its own chunk.
+/// Splits items into chunks of at most `payload_max` bytes. An oversized item gets its own
+/// chunk.
 fn chunked<T: serde::Serialize>(
-    things: impl Iterator<Item = T>,
-    room: usize,
+    items: impl Iterator<Item = T>,
+    payload_max: usize,
 ) -> impl Iterator<Item = Vec<T>> {
-    let mut things = things.map(|thing| (wire::len(&thing), thing)).peekable();
+    let mut items = items.map(|item| (wire::len(&item), item)).peekable();
     std::iter::from_fn(move || {
-        let (len, first) = things.next()?;
+        let (len, first) = items.next()?;
         let (mut used, mut chunk) = (len, vec![first]);
-        while let Some((len, thing)) = things.next_if(|(len, _)| used + len <= room) {
+        while let Some((len, item)) = items.next_if(|(len, _)| used + len <= payload_max) {
             used += len;
-            chunk.push(thing);
+            chunk.push(item);
         }
         Some(chunk)
     })

@@ -9,13 +9,13 @@ use std::sync::Arc;
 use super::config::{OnConflict, ReplicatedConfig};
 use super::conflict::Claim;
 use super::effect::Effect;
-use super::holdings::{Holdings, Moved};
+use super::holdings::{Applied, Holdings};
 use super::log::Log;
 use super::meta::{Meta, Written};
 use super::peer::{Arrival, Departure, Peer};
-use super::protocol::Question;
+use super::protocol::DeferredPull;
 use super::row::{Origin, Record, Row, ScopeClaim, Step};
-use super::snapshot::{Cuts, Cutting};
+use super::snapshot::{SnapshotCache, Splitter};
 use super::view::{Contender, View};
 use super::wire::Body;
 use crate::event::RegistryEvent;
@@ -24,23 +24,23 @@ use crate::membership::Member;
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::data::{
     Cause, Entry, Handle, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Rule,
-    Stamp, Update, Updated, Value, revised,
+    Stamp, Update, Updated, Value, apply_update,
 };
 use crate::registry::tables::{Admits, Batch, NameClaim, Rules, already_registered, unknown_scope};
 use crate::runtime::NodeId;
 
-type Answer<T> = Result<T, RegistryError>;
+type RegistryResult<T> = Result<T, RegistryError>;
 
 /// The reason a registration is rejected.
-enum Refused {
+enum Rejection {
     /// Another process holds the name.
     Held(ProcessId),
-    Otherwise(RegistryError),
+    Other(RegistryError),
 }
 
-impl From<RegistryError> for Refused {
+impl From<RegistryError> for Rejection {
     fn from(error: RegistryError) -> Self {
-        Self::Otherwise(error)
+        Self::Other(error)
     }
 }
 
@@ -58,7 +58,7 @@ pub(super) struct Replica {
     pub(super) config: Arc<ReplicatedConfig>,
     rules: Rules,
     /// Space for steps and records in one message, in bytes.
-    pub(super) room: usize,
+    pub(super) payload_max: usize,
     pub(super) own: Holdings,
     /// Local row numbers, by process.
     pub(super) held: BTreeMap<ProcessId, BTreeSet<u64>>,
@@ -77,18 +77,18 @@ pub(super) struct Replica {
     pub(super) closed: VecDeque<Label>,
     /// The scopes and owners whose claims have a conflicting key kind.
     clashes: BTreeSet<(Label, NodeId)>,
-    pub(super) cuts: Cuts,
+    pub(super) snapshot_cache: SnapshotCache,
     /// Requested snapshots that are still being prepared.
-    pub(super) cuttings: VecDeque<Cutting>,
+    pub(super) splitters: VecDeque<Splitter>,
     /// Whether it rejects registrations because it was drained.
-    pub(super) handed_over: bool,
+    pub(super) drained: bool,
     pub(super) ended: bool,
     /// Snapshots being applied, one at a time, and departed nodes, whose rows are removed
     /// first.
     pub(super) arrivals: VecDeque<Arrival>,
     pub(super) departures: VecDeque<Departure>,
     /// Deferred pull requests from nodes that are not yet members.
-    pub(super) questions: BTreeMap<NodeId, Question>,
+    pub(super) deferred_pulls: BTreeMap<NodeId, DeferredPull>,
     /// Nodes whose next step is buffered.
     pub(super) ready: BTreeSet<NodeId>,
     /// The node whose steps were applied last.
@@ -108,7 +108,7 @@ impl Replica {
         me: Origin,
         registry: Label,
         config: Arc<ReplicatedConfig>,
-        room: usize,
+        payload_max: usize,
     ) -> Self {
         Self {
             me,
@@ -117,7 +117,7 @@ impl Replica {
             registry,
             rules: Rules::of((me.node, me.incarnation), config.owner_only),
             config,
-            room,
+            payload_max,
             own: Holdings::default(),
             held: BTreeMap::new(),
             pushed: 0,
@@ -128,13 +128,13 @@ impl Replica {
             meta_unsent: BTreeSet::new(),
             closed: VecDeque::new(),
             clashes: BTreeSet::new(),
-            cuts: Cuts::default(),
-            cuttings: VecDeque::new(),
-            handed_over: false,
+            snapshot_cache: SnapshotCache::default(),
+            splitters: VecDeque::new(),
+            drained: false,
             ended: false,
             arrivals: VecDeque::new(),
             departures: VecDeque::new(),
-            questions: BTreeMap::new(),
+            deferred_pulls: BTreeMap::new(),
             ready: BTreeSet::new(),
             served: me.node,
             contested: BTreeSet::new(),
@@ -149,7 +149,7 @@ impl Replica {
     }
 
     /// Returns `true` if local changes are waiting to be pushed.
-    pub(super) fn has_news(&self) -> bool {
+    pub(super) fn has_unsent(&self) -> bool {
         self.pushed < self.log.last() || !self.meta_unsent.is_empty()
     }
 
@@ -181,7 +181,7 @@ impl Replica {
 
     /// Applies a local step and appends it to the log.
     pub(super) fn commit(&mut self, step: Step) {
-        let moved = self.own.apply(&step);
+        let applied = self.own.apply(&step);
         self.log.push(step.without_handle());
         let mut forget = |row: &Row| {
             if let Some(rows) = self.held.get_mut(&row.claim.process) {
@@ -191,32 +191,32 @@ impl Replica {
                 }
             }
         };
-        match &moved {
-            Moved::Added(row) => {
+        match &applied {
+            Applied::Added(row) => {
                 let rows = self.held.entry(row.claim.process).or_default();
                 rows.insert(row.number);
             }
-            Moved::Removed(row, _) => forget(row),
-            Moved::ScopeClosed(_, rows) => rows.iter().for_each(|row| forget(row)),
-            Moved::ScopeOpened(_) | Moved::Replaced(_) | Moved::Nothing => {}
+            Applied::Removed(row, _) => forget(row),
+            Applied::ScopeClosed(_, rows) => rows.iter().for_each(|row| forget(row)),
+            Applied::ScopeOpened(_) | Applied::Replaced(_) | Applied::Nothing => {}
         }
-        self.moved(self.me.node, moved);
+        self.apply_to_view(self.me.node, applied);
     }
 
     /// Applies the effect of an owner's step to the view.
-    pub(super) fn moved(&mut self, owner: NodeId, moved: Moved) {
-        match moved {
-            Moved::ScopeOpened(scope) => self.reconsider(&scope),
-            Moved::ScopeClosed(scope, rows) => {
+    pub(super) fn apply_to_view(&mut self, owner: NodeId, applied: Applied) {
+        match applied {
+            Applied::ScopeOpened(scope) => self.recompute_scope(&scope),
+            Applied::ScopeClosed(scope, rows) => {
                 for row in rows {
                     self.hide(owner, &row, Cause::ScopeClosed);
                 }
-                self.reconsider(&scope);
+                self.recompute_scope(&scope);
             }
-            Moved::Added(row) => self.show(owner, row),
-            Moved::Replaced(row) => self.view.replace(owner, row, true, &mut self.out),
-            Moved::Removed(row, cause) => self.hide(owner, &row, cause),
-            Moved::Nothing => {}
+            Applied::Added(row) => self.show(owner, row),
+            Applied::Replaced(row) => self.view.replace(owner, row, true, &mut self.out),
+            Applied::Removed(row, cause) => self.hide(owner, &row, cause),
+            Applied::Nothing => {}
         }
     }
 
@@ -262,7 +262,7 @@ impl Replica {
 
     /// Recomputes a scope from the members' claims. It exists while any member has it open,
     /// and has the key kind of the earliest claim.
-    pub(super) fn reconsider(&mut self, scope: &Label) {
+    pub(super) fn recompute_scope(&mut self, scope: &Label) {
         let claims = match self.closed.contains(scope) {
             true => Vec::new(),
             false => self.claims(scope),
@@ -270,21 +270,21 @@ impl Replica {
         let first = claims
             .iter()
             .min_by_key(|(claim, owner)| (claim.stamp, *owner));
-        let wanted = first.map(|(claim, _)| claim.keys);
+        let effective = first.map(|(claim, _)| claim.keys);
         let clashing = claims
             .iter()
-            .filter(|(claim, _)| Some(claim.keys) != wanted);
+            .filter(|(claim, _)| Some(claim.keys) != effective);
         let clashing: BTreeSet<_> = clashing.map(|(_, owner)| *owner).collect();
-        self.note_clashes(scope, wanted, clashing);
-        let seen = self.view.keys(scope);
-        if seen == wanted {
+        self.record_clashes(scope, effective, clashing);
+        let visible = self.view.keys(scope);
+        if visible == effective {
             return;
         }
         self.finish_arrival();
-        if seen.is_some() {
+        if visible.is_some() {
             self.view.close(scope, &mut self.out);
         }
-        let Some(keys) = wanted else { return };
+        let Some(keys) = effective else { return };
         self.view.open(scope, keys, &mut self.out);
         let rows = self.all_holdings().flat_map(|(owner, holdings)| {
             let inside = |row: &&Arc<Row>| row.claim.key.scope == *scope;
@@ -297,10 +297,10 @@ impl Replica {
     }
 
     /// Warns once per owner whose scope has a conflicting key kind.
-    fn note_clashes(&mut self, scope: &Label, keys: Option<Keys>, now: BTreeSet<NodeId>) {
+    fn record_clashes(&mut self, scope: &Label, keys: Option<Keys>, owners: BTreeSet<NodeId>) {
         self.clashes
-            .retain(|(name, owner)| name != scope || now.contains(owner));
-        for owner in now {
+            .retain(|(name, owner)| name != scope || owners.contains(owner));
+        for owner in owners {
             if self.clashes.insert((scope.clone(), owner))
                 && let Some(keys) = keys
             {
@@ -317,16 +317,16 @@ impl Replica {
     /// scopes that have a conflicting key kind.
     pub(super) fn resolve(&mut self) {
         while let Some(key) = self.contested.pop_first() {
-            while let Some((lost, best, rule)) = self.view.beaten(self.me.node, &key) {
-                self.give_up(&key, &lost, best.claim.process, rule);
+            while let Some((lost, best, rule)) = self.view.lost_conflict(self.me.node, &key) {
+                self.release_lost(&key, &lost, best.claim.process, rule);
             }
         }
-        let mine = self.clashes.iter();
-        let mine: Vec<_> = mine
+        let own_clashes = self.clashes.iter();
+        let own_clashes: Vec<_> = own_clashes
             .filter(|(_, owner)| *owner == self.me.node)
             .map(|(scope, _)| scope.clone())
             .collect();
-        for scope in mine {
+        for scope in own_clashes {
             let Some(keys) = self.view.keys(&scope) else {
                 continue;
             };
@@ -339,12 +339,12 @@ impl Replica {
         }
     }
 
-    fn give_up(&mut self, key: &Key, lost: &Row, winner: ProcessId, rule: Rule) {
+    fn release_lost(&mut self, key: &Key, lost: &Row, winner: ProcessId, rule: Rule) {
         let loser = lost.claim.process;
         let cause = Cause::Conflict { winner, rule };
         let row = lost.number;
         self.commit(Step::Removed { row, cause });
-        self.out.push(Effect::Fact(RegistryEvent::ConflictLost {
+        self.out.push(Effect::Emit(RegistryEvent::ConflictLost {
             registry: self.registry.clone(),
             key: key.clone(),
             winner,
@@ -370,8 +370,8 @@ impl Replica {
 /// Local requests. They complete immediately, based on this node's state.
 impl Replica {
     /// Opens a scope locally.
-    pub(super) fn open_scope(&mut self, scope: &Label, keys: Keys) -> Answer<()> {
-        self.serves()?;
+    pub(super) fn open_scope(&mut self, scope: &Label, keys: Keys) -> RegistryResult<()> {
+        self.check_available()?;
         let known = self.view.keys(scope);
         if let Some(known) = known.filter(|known| *known != keys) {
             let (scope, keys) = (scope.clone(), known);
@@ -384,7 +384,7 @@ impl Replica {
         Ok(())
     }
 
-    fn check_scope_limit(&self) -> Answer<()> {
+    fn check_scope_limit(&self) -> RegistryResult<()> {
         let limit = self.config.scopes_max;
         if self.own.scopes.len() >= limit {
             return Err(RegistryError::limit_reached("the number of scopes", limit));
@@ -392,7 +392,7 @@ impl Replica {
         Ok(())
     }
 
-    fn claim_scope(&mut self, scope: &Label, keys: Keys) -> Answer<()> {
+    fn claim_scope(&mut self, scope: &Label, keys: Keys) -> RegistryResult<()> {
         self.check_scope_limit()?;
         self.closed.retain(|closed| closed != scope);
         let stamp = self.stamp();
@@ -404,8 +404,8 @@ impl Replica {
 
     /// Closes a scope locally: removes its local rows on all nodes, and hides its remote
     /// rows.
-    pub(super) fn close_scope(&mut self, scope: &Label) -> Answer<usize> {
-        self.serves()?;
+    pub(super) fn close_scope(&mut self, scope: &Label) -> RegistryResult<usize> {
+        self.check_available()?;
         self.keys(scope)?;
         self.finish_arrival();
         let closed = self.view.close(scope, &mut self.out);
@@ -419,34 +419,36 @@ impl Replica {
 
     pub(super) fn register(
         &mut self,
-        wanted: Registration,
+        request: Registration,
         admits: Admits<'_>,
-    ) -> Answer<Registered> {
-        self.free(&wanted.key);
-        let claim = |keys, holder| NameClaim::of(&wanted, keys, || holder);
-        if let Err(refused) = self.check(&wanted, admits, 0, claim) {
-            return Err(self.refused(&wanted, refused));
+    ) -> RegistryResult<Registered> {
+        self.evict_departed_holder(&request.key);
+        let claim = |keys, holder| NameClaim::of(&request, keys, || holder);
+        if let Err(rejection) = self.check(&request, admits, 0, claim) {
+            return Err(self.reject(&request, rejection));
         }
-        Ok(self.enter(wanted))
+        Ok(self.apply_registration(request))
     }
 
     /// Registers all rows, or none and returns the first error.
     pub(super) fn register_all(
         &mut self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
         admits: Admits<'_>,
     ) -> Result<Vec<Registered>, (usize, RegistryError)> {
         let (mut batch, mut added) = (Batch::default(), 0);
-        for (index, row) in wanted.iter().enumerate() {
-            self.free(&row.key);
+        for (index, row) in requests.iter().enumerate() {
+            self.evict_departed_holder(&row.key);
             let claim = |keys, holder| batch.claim(row, keys, || holder);
             match self.check(row, admits, added, claim) {
                 Ok(adds) => added += usize::from(adds),
-                Err(refused) => return Err((index, self.refused(row, refused))),
+                Err(rejection) => return Err((index, self.reject(row, rejection))),
             }
         }
-        let wanted = wanted.into_iter();
-        Ok(wanted.map(|wanted| self.enter(wanted)).collect())
+        let requests = requests.into_iter();
+        Ok(requests
+            .map(|request| self.apply_registration(request))
+            .collect())
     }
 
     /// Validates a registration and returns whether it adds a row. `claim` classifies its
@@ -454,20 +456,20 @@ impl Replica {
     /// registrations so far in its batch.
     fn check(
         &self,
-        wanted: &Registration,
+        request: &Registration,
         admits: Admits<'_>,
         added: usize,
         claim: impl FnOnce(Keys, Option<ProcessId>) -> NameClaim,
-    ) -> Result<bool, Refused> {
-        self.serves()?;
-        let key = &wanted.key;
+    ) -> Result<bool, Rejection> {
+        self.check_available()?;
+        let key = &request.key;
         let keys = self.keys(&key.scope)?;
-        self.rules.may_register(wanted, admits)?;
-        let seen = self.view.contenders(key).first();
-        match claim(keys, seen.map(|seen| seen.row.claim.process)) {
+        self.rules.check_register(request, admits)?;
+        let visible = self.view.contenders(key).first();
+        match claim(keys, visible.map(|visible| visible.row.claim.process)) {
             NameClaim::New => {}
             NameClaim::Own => return Ok(false),
-            NameClaim::Held(holder) => return Err(Refused::Held(holder)),
+            NameClaim::Held(holder) => return Err(Rejection::Held(holder)),
             NameClaim::Excluded(holder) => return Err(already_registered(key, holder).into()),
         }
         let limit = self.config.entries_max;
@@ -483,25 +485,25 @@ impl Replica {
 
     /// Returns the error for a rejected registration. If another process holds the name,
     /// also counts it and emits an event.
-    fn refused(&mut self, wanted: &Registration, refused: Refused) -> RegistryError {
-        match refused {
-            Refused::Held(holder) => {
+    fn reject(&mut self, request: &Registration, rejection: Rejection) -> RegistryError {
+        match rejection {
+            Rejection::Held(holder) => {
                 self.rejected_count += 1;
-                self.out.push(Effect::Fact(RegistryEvent::NameRefused {
+                self.out.push(Effect::Emit(RegistryEvent::NameRefused {
                     registry: self.registry.clone(),
-                    key: wanted.key.clone(),
-                    process: wanted.process,
+                    key: request.key.clone(),
+                    process: request.process,
                     holder,
                 }));
-                already_registered(&wanted.key, holder)
+                already_registered(&request.key, holder)
             }
-            Refused::Otherwise(error) => error,
+            Rejection::Other(error) => error,
         }
     }
 
     /// Applies a validated registration.
-    fn enter(&mut self, wanted: Registration) -> Registered {
-        let key = wanted.key;
+    fn apply_registration(&mut self, request: Registration) -> Registered {
+        let key = request.key;
         let keys = self.view.keys(&key.scope).unwrap_or(Keys::Unique);
         if !self.own.scopes.contains_key(&key.scope) {
             // So far only peers have opened the scope, but a row needs a scope of its
@@ -513,10 +515,10 @@ impl Replica {
         let known = self.view.contenders(&key).first();
         if let Some(known) = known.filter(|_| keys == Keys::Unique) {
             let number = known.row.number;
-            self.refresh(number, wanted.handle.clone());
+            self.replace_handle(number, request.handle.clone());
             let same = self.own.rows.get(&number).map(|row| &row.metadata);
-            if same != Some(&wanted.metadata) {
-                let (row, metadata) = (number, wanted.metadata);
+            if same != Some(&request.metadata) {
+                let (row, metadata) = (number, request.metadata);
                 self.commit(Step::Updated { row, metadata });
             }
             let entry = self.own_entry(&key, number);
@@ -527,19 +529,19 @@ impl Replica {
         }
         let stamp = self.stamp();
         let number = self.own.sequence + 1;
-        let claim = Claim::new(key.clone(), wanted.process, wanted.priority, stamp);
+        let claim = Claim::new(key.clone(), request.process, request.priority, stamp);
         self.commit(Step::Registered(Arc::new(Row {
             number,
             claim,
-            metadata: wanted.metadata,
-            handle: wanted.handle,
+            metadata: request.metadata,
+            handle: request.handle,
         })));
         let entry = self.own_entry(&key, number);
         Registered { entry, fresh: true }
     }
 
     /// Replaces the handle of a local row.
-    fn refresh(&mut self, number: u64, handle: Option<Handle>) {
+    fn replace_handle(&mut self, number: u64, handle: Option<Handle>) {
         let Some(row) = self.own.rows.get_mut(&number) else {
             return;
         };
@@ -558,8 +560,8 @@ impl Replica {
             .expect("a local row is visible in the view")
     }
 
-    pub(super) fn unregister(&mut self, removal: &Removal) -> Answer<Entry> {
-        self.serves()?;
+    pub(super) fn unregister(&mut self, removal: &Removal) -> RegistryResult<Entry> {
+        self.check_available()?;
         let key = &removal.key;
         let keys = self.keys(&key.scope)?;
         let rows = self.view.contenders(key);
@@ -567,7 +569,9 @@ impl Replica {
             let joins = rows.iter().filter(|it| it.row.claim.process == process);
             joins.min_by_key(|it| it.row.number)
         };
-        let held = self.rules.removed(keys, removal, || rows.first(), joined)?;
+        let held = self
+            .rules
+            .check_removal(keys, removal, || rows.first(), joined)?;
         let row = held.row.number;
         let entry = self.own_entry(key, row);
         let cause = Cause::Unregistered;
@@ -581,8 +585,8 @@ impl Replica {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Answer<Vec<Entry>> {
-        self.serves()?;
+    ) -> RegistryResult<Vec<Entry>> {
+        self.check_available()?;
         self.keys(scope)?;
         let rows = self.held.get(&owner).into_iter().flatten();
         let rows = rows.filter_map(|number| self.own.rows.get(number));
@@ -600,14 +604,14 @@ impl Replica {
         Ok(entries.into_iter().map(|(_, entry)| entry).collect())
     }
 
-    pub(super) fn update(&mut self, update: Update) -> Answer<Updated> {
-        self.serves()?;
+    pub(super) fn update(&mut self, update: Update) -> RegistryResult<Updated> {
+        self.check_available()?;
         let keys = self.keys(&update.key.scope)?;
         let named = || self.view.contenders(&update.key).first();
-        let held = self.rules.updated(keys, &update, named)?;
+        let held = self.rules.check_update(keys, &update, named)?;
         let (number, before) = (held.row.number, held.row.metadata.clone());
         let key = update.key;
-        let metadata = revised(&key, update.revision, &before)?;
+        let metadata = apply_update(&key, update.revision, &before)?;
         if metadata != before {
             let row = number;
             self.commit(Step::Updated { row, metadata });
@@ -629,9 +633,9 @@ impl Replica {
 
     /// Removes all local registrations, so that other nodes can register the names, and
     /// rejects new ones. Returns the number removed.
-    pub(super) fn hand_over(&mut self) -> Answer<usize> {
-        self.serves()?;
-        self.handed_over = true;
+    pub(super) fn hand_over(&mut self) -> RegistryResult<usize> {
+        self.check_available()?;
+        self.drained = true;
         let rows: Vec<_> = self.own.rows.keys().copied().collect();
         for row in &rows {
             let (row, cause) = (*row, Cause::NodeGone);
@@ -644,11 +648,11 @@ impl Replica {
         &mut self,
         field: Label,
         value: Option<Value>,
-    ) -> Answer<Option<Value>> {
-        self.serves()?;
+    ) -> RegistryResult<Option<Value>> {
+        self.check_available()?;
         let limit = self.config.meta_max;
         let before = self.meta.get(&field).cloned();
-        if !self.meta.knows(&field) {
+        if !self.meta.was_written(&field) {
             if value.is_none() {
                 return Ok(None);
             }
@@ -673,8 +677,8 @@ impl Replica {
         self.meta.merge(field, written);
     }
 
-    fn serves(&self) -> Answer<()> {
-        let why = match (self.ended, self.handed_over) {
+    fn check_available(&self) -> RegistryResult<()> {
+        let why = match (self.ended, self.drained) {
             (false, false) => return Ok(()),
             (true, _) => "the replica has ended",
             (false, true) => "this node has been drained",
@@ -682,7 +686,7 @@ impl Replica {
         Err(RegistryError::unavailable(why))
     }
 
-    fn keys(&self, scope: &Label) -> Answer<Keys> {
+    fn keys(&self, scope: &Label) -> RegistryResult<Keys> {
         self.view.keys(scope).ok_or_else(|| unknown_scope(scope))
     }
 }
@@ -691,8 +695,8 @@ impl Replica {
 /// departures, and preparing snapshots for peers.
 impl Replica {
     /// Returns `true` if bulk work is in progress.
-    pub(super) fn is_moving(&self) -> bool {
-        !self.arrivals.is_empty() || !self.departures.is_empty() || !self.cuttings.is_empty()
+    pub(super) fn has_bulk_work(&self) -> bool {
+        !self.arrivals.is_empty() || !self.departures.is_empty() || !self.splitters.is_empty()
     }
 
     /// Queues a node's complete snapshot to be applied.
@@ -705,22 +709,22 @@ impl Replica {
     }
 
     /// Continues the bulk work for up to `most` rows. Returns the number processed.
-    pub(super) fn go_on(&mut self, most: usize) -> usize {
+    pub(super) fn advance_bulk_work(&mut self, most: usize) -> usize {
         let mut left = most;
         while left > 0
             && let Some(departure) = self.departures.pop_front()
         {
-            left -= self.let_go(departure, left);
+            left -= self.continue_departure(departure, left);
         }
         while left > 0
             && let Some(arrival) = self.arrivals.pop_front()
         {
-            left -= self.take_in(arrival, left);
+            left -= self.continue_arrival(arrival, left);
         }
         while left > 0
-            && let Some(cutting) = self.cuttings.pop_front()
+            && let Some(splitter) = self.splitters.pop_front()
         {
-            left -= self.cut(cutting, left);
+            left -= self.continue_split(splitter, left);
         }
         most - left
     }
@@ -728,46 +732,46 @@ impl Replica {
     /// Applies the rest of a snapshot at once, before a change that concerns many
     /// registrations.
     pub(super) fn finish_arrival(&mut self) {
-        if let Some(arrival) = self.arrivals.pop_front_if(|arrival| arrival.begun) {
-            self.take_in(arrival, usize::MAX);
+        if let Some(arrival) = self.arrivals.pop_front_if(|arrival| arrival.started) {
+            self.continue_arrival(arrival, usize::MAX);
         }
     }
 
     /// Drops the pending snapshots of a departed node.
     pub(super) fn stop_arrival(&mut self, node: NodeId) {
         let front = self.arrivals.front();
-        if front.is_some_and(|it| it.begun && it.node == node) {
+        if front.is_some_and(|it| it.started && it.node == node) {
             self.finish_arrival();
         }
         self.arrivals.retain(|arrival| arrival.node != node);
     }
 
     /// Completes all bulk work.
-    pub(super) fn finish_moves(&mut self) {
-        while self.is_moving() {
-            self.go_on(usize::MAX);
+    pub(super) fn finish_bulk_work(&mut self) {
+        while self.has_bulk_work() {
+            self.advance_bulk_work(usize::MAX);
         }
         self.resolve();
     }
 
-    fn take_in(&mut self, mut arrival: Arrival, most: usize) -> usize {
+    fn continue_arrival(&mut self, mut arrival: Arrival, most: usize) -> usize {
         let node = arrival.node;
         let Some(member) = self.peers.get(&node).map(|peer| peer.member) else {
             return 0;
         };
-        if !arrival.begun {
-            self.begin(&mut arrival);
+        if !arrival.started {
+            self.begin_arrival(&mut arrival);
         }
         let mut taken = 0;
         while taken < most {
             taken += 1;
             match arrival.records.next() {
                 Some(Record::Row(row)) if row.is_of(member) && row.number > arrival.last => {
-                    self.take_row(&mut arrival, row);
+                    self.apply_row(&mut arrival, row);
                 }
                 Some(Record::Row(_) | Record::Scope { .. }) => {}
                 None => {
-                    self.complete(arrival, member);
+                    self.complete_arrival(arrival, member);
                     return taken;
                 }
             }
@@ -778,8 +782,8 @@ impl Replica {
 
     /// Starts applying a snapshot. Its scopes become visible immediately, as if they had
     /// been opened empty.
-    fn begin(&mut self, arrival: &mut Arrival) {
-        arrival.begun = true;
+    fn begin_arrival(&mut self, arrival: &mut Arrival) {
+        arrival.started = true;
         while let Some(Record::Scope { scope, claim }) = arrival.next_scope() {
             arrival.snapshot.scopes.insert(scope, claim);
         }
@@ -789,12 +793,12 @@ impl Replica {
             let before = peer.holdings.iter().flat_map(|it| it.scopes.keys());
             scopes.extend(before.cloned());
         }
-        scopes.iter().for_each(|scope| self.reconsider(scope));
+        scopes.iter().for_each(|scope| self.recompute_scope(scope));
         let since = self.view.revision();
         self.out.push(Effect::Arriving(arrival.node, since));
     }
 
-    fn take_row(&mut self, arrival: &mut Arrival, row: Arc<Row>) {
+    fn apply_row(&mut self, arrival: &mut Arrival, row: Arc<Row>) {
         let (node, number) = (arrival.node, row.number);
         self.clock = self.clock.max(row.claim.stamp.clock);
         let before = self
@@ -805,15 +809,15 @@ impl Replica {
             let skipped = before
                 .rows
                 .range((Excluded(arrival.last), Excluded(number)));
-            arrival.gone.extend(skipped.map(|(_, row)| row.clone()));
+            arrival.removed.extend(skipped.map(|(_, row)| row.clone()));
             before.rows.get(&number)
         });
         arrival.last = number;
         arrival.snapshot.rows.insert(number, row.clone());
         match known {
             Some(known) if known.metadata == row.metadata => {}
-            Some(_) => arrival.other.push(Moved::Replaced(row)),
-            None if self.is_held(&row.claim.key) => arrival.other.push(Moved::Added(row)),
+            Some(_) => arrival.deferred.push(Applied::Replaced(row)),
+            None if self.is_held(&row.claim.key) => arrival.deferred.push(Applied::Added(row)),
             None => self.show(node, row),
         }
     }
@@ -824,7 +828,7 @@ impl Replica {
     }
 
     /// Makes a fully applied snapshot visible.
-    fn complete(&mut self, mut arrival: Arrival, member: Member) {
+    fn complete_arrival(&mut self, mut arrival: Arrival, member: Member) {
         let node = arrival.node;
         let Some(peer) = self.peers.get_mut(&node) else {
             return;
@@ -835,14 +839,14 @@ impl Replica {
         let before = peer.holdings.replace(arrival.snapshot);
         if let Some(before) = &before {
             let behind = before.rows.range((Excluded(arrival.last), Unbounded));
-            arrival.gone.extend(behind.map(|(_, row)| row.clone()));
+            arrival.removed.extend(behind.map(|(_, row)| row.clone()));
         }
         self.out.push(Effect::Arrived);
-        for row in arrival.gone {
-            self.moved(node, Moved::Removed(row, Cause::Unregistered));
+        for row in arrival.removed {
+            self.apply_to_view(node, Applied::Removed(row, Cause::Unregistered));
         }
-        for moved in arrival.other {
-            self.moved(node, moved);
+        for applied in arrival.deferred {
+            self.apply_to_view(node, applied);
         }
         self.emit_synced(member, entries);
         // Schedule a check for missing steps.
@@ -850,7 +854,7 @@ impl Replica {
     }
 
     pub(super) fn emit_synced(&mut self, member: Member, entries: u64) {
-        self.out.push(Effect::Fact(RegistryEvent::PeerSynced {
+        self.out.push(Effect::Emit(RegistryEvent::PeerSynced {
             registry: self.registry.clone(),
             peer: member.node,
             peer_incarnation: member.incarnation,
@@ -869,33 +873,33 @@ impl Replica {
         if departure.rows.len() > self.config.apply_batch_max {
             self.departures.push_back(departure);
         } else {
-            self.let_go(departure, usize::MAX);
+            self.continue_departure(departure, usize::MAX);
         }
     }
 
-    fn let_go(&mut self, mut departure: Departure, most: usize) -> usize {
+    fn continue_departure(&mut self, mut departure: Departure, most: usize) -> usize {
         let node = departure.member.node;
-        let mut gone = 0;
-        while gone < most
+        let mut processed = 0;
+        while processed < most
             && let Some(row) = departure.rows.next()
         {
-            gone += 1;
+            processed += 1;
             self.hide(node, &row, Cause::NodeGone);
         }
         if departure.rows.len() > 0 {
             self.departures.push_front(departure);
-            return gone;
+            return processed;
         }
         for scope in &departure.scopes {
-            self.reconsider(scope);
+            self.recompute_scope(scope);
         }
-        self.out.push(Effect::Fact(RegistryEvent::PeerDropped {
+        self.out.push(Effect::Emit(RegistryEvent::PeerDropped {
             registry: self.registry.clone(),
             peer: node,
             peer_incarnation: departure.member.incarnation,
             entries: departure.entries,
         }));
-        gone
+        processed
     }
 
     /// Returns `true` if the node's rows are still being removed.
@@ -905,14 +909,14 @@ impl Replica {
 
     /// Removes a departed holder of `key` ahead of the incremental removal, so that a new
     /// registration need not wait for it.
-    pub(super) fn free(&mut self, key: &Key) {
+    pub(super) fn evict_departed_holder(&mut self, key: &Key) {
         if self.departures.is_empty() {
             return;
         }
         let holders = self.view.contenders(key).iter();
-        let gone = holders.filter(|it| self.is_departing(it.owner));
-        let gone: Vec<_> = gone.map(|it| (it.owner, it.row.clone())).collect();
-        for (owner, row) in gone {
+        let departed = holders.filter(|it| self.is_departing(it.owner));
+        let departed: Vec<_> = departed.map(|it| (it.owner, it.row.clone())).collect();
+        for (owner, row) in departed {
             self.hide(owner, &row, Cause::NodeGone);
         }
     }

@@ -113,7 +113,7 @@ impl Step {
     }
 
     /// Returns `true` if the step removes a row or a scope.
-    pub(super) const fn takes_away(&self) -> bool {
+    pub(super) const fn is_removal(&self) -> bool {
         match self {
             Self::ScopeClosed { .. } | Self::Removed { .. } => true,
             Self::ScopeOpened { .. } | Self::Registered(_) | Self::Updated { .. } => false,

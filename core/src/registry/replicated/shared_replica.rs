@@ -15,14 +15,14 @@ use super::feed::MemberFeed;
 use super::inspection::{self, PeerStats};
 use super::replica::Replica;
 use super::row::Origin;
-use super::wire::{self, Body, Packet, Seal};
+use super::wire::{self, Body, Codec, Packet};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::membership::{Membership, MembershipConfig};
 use crate::process::{ExitReason, Node, ProcessId};
 use crate::registry::backend::{BackendSpec, SharedHost};
 use crate::registry::data::{Change, Entry};
-use crate::registry::tables::{Hidden, Readers, Revealing, Table};
+use crate::registry::tables::{Hidden, Readers, RevealGuard, Table};
 use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Runtime, Timestamp};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
 
@@ -48,9 +48,9 @@ pub(super) struct Arriving {
 
 /// Values to drop and actions to run after the lock is released.
 #[derive(Default)]
-struct Spent<'a> {
+struct Deferred<'a> {
     /// Blocks readers until dropped.
-    revealing: Option<Revealing<'a>>,
+    revealing: Option<RevealGuard<'a>>,
     batch: Vec<Change>,
     changes: Vec<Change>,
     entries: Vec<Entry>,
@@ -73,7 +73,7 @@ pub(super) struct Shared {
     pub(super) host: SharedHost,
     pub(super) config: Arc<ReplicatedConfig>,
     pub(super) readers: Readers,
-    pub(super) seal: Seal,
+    pub(super) codec: Codec,
     state: Mutex<State>,
     /// Number of callers waiting for the lock.
     waiting: AtomicUsize,
@@ -122,7 +122,7 @@ pub struct Replicated {
 }
 
 /// Creates a feed for each start of the driver.
-type Feeds = Arc<dyn Fn() -> Box<dyn MemberFeed> + Send + Sync>;
+type FeedFactory = Arc<dyn Fn() -> Box<dyn MemberFeed> + Send + Sync>;
 
 impl Replicated {
     /// Maximum message size in bytes, unless a single registration is larger.
@@ -141,11 +141,11 @@ impl Replicated {
     ) -> Result<Self, ReplicatedConfigError> {
         config.validate()?;
         let runtime = AnyRuntime::new(runtime.clone());
-        Ok(Self::valid(host, &runtime, config))
+        Ok(Self::build(host, &runtime, config))
     }
 
     /// Like [`new`](Self::new), for a validated configuration.
-    pub(super) fn valid(host: SharedHost, runtime: &AnyRuntime, config: ReplicatedConfig) -> Self {
+    pub(super) fn build(host: SharedHost, runtime: &AnyRuntime, config: ReplicatedConfig) -> Self {
         let config = Arc::new(config);
         let me = Origin {
             node: host.node(),
@@ -154,12 +154,12 @@ impl Replicated {
             life: runtime.now().0,
         };
         let registry = host.registry().clone();
-        let seal = Seal::of(&registry);
+        let codec = Codec::of(&registry);
         let stream = format!("registry {registry} replicated");
         let (readers, table) = Readers::new(runtime, &stream, &config.indexes);
         let len_max = runtime.payload_len_max().min(Self::MESSAGE_LEN);
-        let room = len_max.saturating_sub(wire::PACKET_LEN);
-        let replica = Replica::new(me, registry, config.clone(), room);
+        let payload_max = len_max.saturating_sub(wire::PACKET_LEN);
+        let replica = Replica::new(me, registry, config.clone(), payload_max);
         let state = Mutex::new(State {
             replica,
             table,
@@ -174,7 +174,7 @@ impl Replicated {
             host,
             config,
             readers,
-            seal,
+            codec,
             state,
             waiting: AtomicUsize::new(0),
         });
@@ -198,13 +198,13 @@ impl Replicated {
         self.driver(id.into(), feed).cast()
     }
 
-    fn driver(&self, id: Label, feed: Feeds) -> ChildSpec {
+    fn driver(&self, id: Label, feed: FeedFactory) -> ChildSpec {
         let shared = self.shared.clone();
         let body = move |context| driver::run(context, shared.clone(), feed());
         ChildSpec::worker(id, body)
             .trap_exit(true)
             .system(true)
-            .acknowledged(driver::START_LIMIT)
+            .acknowledged(driver::START_TIMEOUT)
     }
 
     /// Returns a spec of this backend, for
@@ -230,9 +230,9 @@ impl Replicated {
         Ok(Self::driven(config, feed).cast())
     }
 
-    fn driven(config: ReplicatedConfig, feed: Feeds) -> BackendSpec {
+    fn driven(config: ReplicatedConfig, feed: FeedFactory) -> BackendSpec {
         BackendSpec::driven(move |node: &Node, host| {
-            let backend = Self::valid(host, node.runtime(), config);
+            let backend = Self::build(host, node.runtime(), config);
             let driver = backend.driver("replication".into(), feed);
             (Arc::new(backend), driver)
         })
@@ -257,14 +257,14 @@ impl fmt::Debug for Replicated {
         let state = self.shared.lock();
         f.debug_struct("Replicated")
             .field("origin", &state.replica.me)
-            .field("entries", &state.replica.view.shown())
+            .field("entries", &state.replica.view.visible_count())
             .finish_non_exhaustive()
     }
 }
 
-impl Spent<'_> {
+impl Deferred<'_> {
     /// Queues a change for subscriptions, unless it is still hidden.
-    fn note(&mut self, change: Change, arriving: &mut Option<Arriving>) {
+    fn queue(&mut self, change: Change, arriving: &mut Option<Arriving>) {
         if let Some(Arriving { node, entries }) = arriving {
             match &change {
                 Change::Registered(entry) if entry.process.node == *node => {
@@ -272,8 +272,8 @@ impl Spent<'_> {
                     return;
                 }
                 Change::Unregistered { entry, .. } => {
-                    if let Some(unseen) = entries.remove(&entry.revision) {
-                        self.entries.push(unseen);
+                    if let Some(hidden) = entries.remove(&entry.revision) {
+                        self.entries.push(hidden);
                         return;
                     }
                 }
@@ -298,61 +298,61 @@ impl Shared {
 
     /// Returns `true` if a thread is waiting for the lock. The mutex is unfair: a thread
     /// that keeps reacquiring it starves waiters unless it pauses.
-    pub(super) fn is_awaited(&self) -> bool {
+    pub(super) fn is_contended(&self) -> bool {
         self.waiting.load(Ordering::Relaxed) > 0
     }
 
-    /// Runs `act` on the replica and applies its effects. Messages are queued for the
+    /// Runs `f` on the replica and applies its effects. Messages are queued for the
     /// driver.
-    pub(super) fn step<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> T {
-        self.settle(act, true)
+    pub(super) fn step<T>(&self, f: impl FnOnce(&mut Replica) -> T) -> T {
+        self.step_with(f, true)
     }
 
     /// Like [`step`](Self::step), but does not notify subscriptions.
-    pub(super) fn step_unheard<T>(&self, act: impl FnOnce(&mut Replica) -> T) -> T {
-        self.settle(act, false)
+    pub(super) fn step_silently<T>(&self, f: impl FnOnce(&mut Replica) -> T) -> T {
+        self.step_with(f, false)
     }
 
-    fn settle<T>(&self, act: impl FnOnce(&mut Replica) -> T, heard: bool) -> T {
+    fn step_with<T>(&self, f: impl FnOnce(&mut Replica) -> T, notify: bool) -> T {
         // User-supplied values are dropped after the lock is released, because their
         // destructors can run arbitrary code.
-        let mut spent = Spent::default();
-        let (answer, driver) = {
+        let mut deferred = Deferred::default();
+        let (result, driver) = {
             let mut state = self.lock();
-            let answer = act(&mut state.replica);
+            let result = f(&mut state.replica);
             for effect in state.replica.effects() {
-                self.show(&mut state.table, &effect);
-                self.perform(&mut state, effect, heard, &mut spent);
+                self.apply_to_table(&mut state.table, &effect);
+                self.apply_effect(&mut state, effect, notify, &mut deferred);
             }
-            spent.revealing = None;
-            self.tell(heard, &mut spent);
-            let waited_for = state.replica.has_news() || !state.outbox.is_empty();
-            (answer, waited_for.then(|| state.driver.take()).flatten())
+            deferred.revealing = None;
+            self.deliver_batch(notify, &mut deferred);
+            let has_work = state.replica.has_unsent() || !state.outbox.is_empty();
+            (result, has_work.then(|| state.driver.take()).flatten())
         };
-        for (process, reason) in &spent.exits {
+        for (process, reason) in &deferred.exits {
             self.host.exit(*process, reason);
         }
         if let Some(driver) = driver {
             driver.wake();
         }
-        answer
+        result
     }
 
-    fn perform<'a>(
+    fn apply_effect<'a>(
         &'a self,
         state: &mut State,
         effect: Effect,
-        heard: bool,
-        spent: &mut Spent<'a>,
+        notify: bool,
+        deferred: &mut Deferred<'a>,
     ) {
         // Consecutive changes are delivered as one batch.
         if !matches!(effect, Effect::Change(_)) {
-            spent.revealing = None;
-            self.tell(heard, spent);
+            deferred.revealing = None;
+            self.deliver_batch(notify, deferred);
         }
         let registry = || self.host.registry().clone();
         match effect {
-            Effect::Change(change) => spent.note(change, &mut state.arriving),
+            Effect::Change(change) => deferred.queue(change, &mut state.arriving),
             Effect::Arriving(node, _) => {
                 let entries = BTreeMap::new();
                 state.arriving = Some(Arriving { node, entries });
@@ -360,34 +360,34 @@ impl Shared {
             Effect::Arrived => {
                 let arrived = state.arriving.take().map(|arriving| arriving.entries);
                 let arrived = arrived.into_iter().flat_map(BTreeMap::into_values);
-                spent.batch.extend(arrived.map(Change::Registered));
-                spent.revealing = Some(self.readers.reveal(&mut state.table));
+                deferred.batch.extend(arrived.map(Change::Registered));
+                deferred.revealing = Some(self.readers.reveal(&mut state.table));
             }
-            Effect::Refresh { entry, before } => spent.entries.extend([entry, before]),
-            Effect::OpenScope(scope, keys) if heard => {
+            Effect::Refresh { entry, before } => deferred.entries.extend([entry, before]),
+            Effect::OpenScope(scope, keys) if notify => {
                 self.host.announce(RegistryEvent::ScopeOpened {
                     registry: registry(),
                     scope,
                     keys,
                 });
             }
-            Effect::CloseScope(scope) if heard => {
+            Effect::CloseScope(scope) if notify => {
                 self.host.announce(RegistryEvent::ScopeClosed {
                     registry: registry(),
                     scope,
                 });
             }
             Effect::OpenScope(..) | Effect::CloseScope(_) => {}
-            Effect::Fact(fact) => self.host.announce(fact),
+            Effect::Emit(event) => self.host.announce(event),
             Effect::Warn(what) => state.outbox.warnings.push(what),
-            Effect::Exit(process, reason) => spent.exits.push((process, reason)),
-            Effect::Send(to, body) => self.post(state, vec![to], body),
-            Effect::SendAll(to, body) => self.post(state, to, body),
+            Effect::Exit(process, reason) => deferred.exits.push((process, reason)),
+            Effect::Send(to, body) => self.enqueue(state, vec![to], body),
+            Effect::SendAll(to, body) => self.enqueue(state, to, body),
         }
     }
 
     /// Applies an effect to the readers' table, if it affects it.
-    fn show(&self, table: &mut Table, effect: &Effect) {
+    fn apply_to_table(&self, table: &mut Table, effect: &Effect) {
         match effect {
             Effect::OpenScope(scope, keys) => self.readers.open(table, scope, *keys),
             Effect::CloseScope(scope) => self.readers.close(table, scope),
@@ -404,7 +404,7 @@ impl Shared {
                 self.readers.hide(table, Hidden { node, since });
             }
             Effect::Arrived
-            | Effect::Fact(_)
+            | Effect::Emit(_)
             | Effect::Warn(_)
             | Effect::Exit(..)
             | Effect::Send(..)
@@ -412,27 +412,27 @@ impl Shared {
         }
     }
 
-    fn tell(&self, heard: bool, spent: &mut Spent<'_>) {
-        if heard && !spent.batch.is_empty() {
-            self.host.changed(&spent.batch);
+    fn deliver_batch(&self, notify: bool, deferred: &mut Deferred<'_>) {
+        if notify && !deferred.batch.is_empty() {
+            self.host.changed(&deferred.batch);
         }
-        spent.changes.append(&mut spent.batch);
+        deferred.changes.append(&mut deferred.batch);
     }
 
-    fn post(&self, state: &mut State, to: Vec<NodeId>, body: Body) {
+    fn enqueue(&self, state: &mut State, to: Vec<NodeId>, body: Body) {
         let packet = Packet {
             from: state.replica.me,
             clock: state.replica.clock,
             body,
         };
-        let bytes = self.seal.encode(&packet);
+        let bytes = self.codec.encode(&packet);
         state.outbox.sends.push((to, bytes));
     }
 
     /// Polls until there is something to send.
-    pub(super) fn poll_news(&self, waker: &Waker) -> Poll<()> {
+    pub(super) fn poll_unsent(&self, waker: &Waker) -> Poll<()> {
         let mut state = self.lock();
-        if state.replica.has_news() || !state.outbox.is_empty() {
+        if state.replica.has_unsent() || !state.outbox.is_empty() {
             return Poll::Ready(());
         }
         match &state.driver {
@@ -455,7 +455,7 @@ pub(in crate::registry) fn clustered(
     config: ReplicatedConfig,
 ) -> BackendSpec {
     BackendSpec::driven(move |node: &Node, host| {
-        let backend = Replicated::valid(host, node.runtime(), config);
+        let backend = Replicated::build(host, node.runtime(), config);
         let members = Membership::new(node.runtime(), membership)
             .expect("the configuration of the registry was validated");
         let listener = members.clone();

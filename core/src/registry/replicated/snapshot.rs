@@ -30,8 +30,8 @@ impl Assembly {
     /// Starts a reassembly with `awaited` parts in flight. Returns `None` if `parts` is
     /// zero or too large.
     pub(super) fn new(sender: NodeId, sequence: u64, parts: u32, awaited: usize) -> Option<Self> {
-        let sensible = (1..=PARTS_MAX).contains(&parts);
-        sensible.then(|| Self {
+        let is_valid = (1..=PARTS_MAX).contains(&parts);
+        is_valid.then(|| Self {
             sender,
             sequence,
             parts: vec![None; parts as usize],
@@ -42,10 +42,10 @@ impl Assembly {
     }
 
     /// Stores a part. Returns `true` if it was missing.
-    pub(super) fn take(&mut self, part: u32, records: Vec<Record>) -> bool {
+    pub(super) fn insert(&mut self, part: u32, records: Vec<Record>) -> bool {
         match self.parts.get_mut(part as usize) {
-            Some(place @ None) => {
-                *place = Some(records);
+            Some(slot @ None) => {
+                *slot = Some(records);
                 self.missing -= 1;
                 self.awaited = self.awaited.saturating_sub(1);
                 self.retries = 0;
@@ -60,17 +60,17 @@ impl Assembly {
     }
 
     /// Returns `true` if all requested parts have arrived.
-    pub(super) const fn is_waiting_for_nothing(&self) -> bool {
+    pub(super) const fn has_all_requested(&self) -> bool {
         self.awaited == 0
     }
 
     /// Returns the first `most` missing parts and marks them as requested.
-    pub(super) fn ask(&mut self, most: usize) -> Vec<u32> {
+    pub(super) fn request_missing(&mut self, most: usize) -> Vec<u32> {
         let parts = (0..).zip(&self.parts);
         let missing = parts.filter_map(|(part, records)| records.is_none().then_some(part));
-        let wanted: Vec<_> = missing.take(most).collect();
-        self.awaited = wanted.len();
-        wanted
+        let requested: Vec<_> = missing.take(most).collect();
+        self.awaited = requested.len();
+        requested
     }
 
     /// Counts a retry. Returns `false` if the retries are exhausted.
@@ -87,15 +87,15 @@ impl Assembly {
 
 /// A snapshot split into message-sized parts.
 #[derive(Debug)]
-pub(super) struct Cut {
+pub(super) struct Snapshot {
     pub(super) origin: Origin,
     pub(super) sequence: u64,
     parts: Vec<Vec<Record>>,
-    pub(super) made: Timestamp,
+    pub(super) created_at: Timestamp,
     used: Timestamp,
 }
 
-impl Cut {
+impl Snapshot {
     pub(super) fn part(&self, part: u32) -> Option<&[Record]> {
         self.parts.get(part as usize).map(Vec::as_slice)
     }
@@ -108,20 +108,20 @@ impl Cut {
 
 /// A snapshot that is being split into parts.
 #[derive(Debug)]
-pub(super) struct Cutting {
+pub(super) struct Splitter {
     pub(super) origin: Origin,
     pub(super) sequence: u64,
-    pub(super) made: Timestamp,
+    pub(super) created_at: Timestamp,
     /// The nodes that requested it.
-    pub(super) askers: Vec<NodeId>,
+    pub(super) requesters: Vec<NodeId>,
     records: IntoIter<Record>,
     parts: Vec<Vec<Record>>,
     len_max: usize,
     /// Space remaining in the last part, in bytes.
-    room: usize,
+    space_left: usize,
 }
 
-impl Cutting {
+impl Splitter {
     /// Starts splitting records into parts of at most `len_max` bytes. An oversized record
     /// gets its own part.
     pub(super) fn new(
@@ -129,17 +129,17 @@ impl Cutting {
         sequence: u64,
         records: Vec<Record>,
         len_max: usize,
-        made: Timestamp,
+        created_at: Timestamp,
     ) -> Self {
         Self {
             origin,
             sequence,
-            made,
-            askers: Vec::new(),
+            created_at,
+            requesters: Vec::new(),
             records: records.into_iter(),
             parts: vec![Vec::new()],
             len_max,
-            room: len_max,
+            space_left: len_max,
         }
     }
 
@@ -148,16 +148,16 @@ impl Cutting {
     }
 
     /// Processes up to `most` records, sized by `len`. Returns the number processed.
-    pub(super) fn go_on(&mut self, most: usize, len: impl Fn(&Record) -> usize) -> usize {
+    pub(super) fn advance(&mut self, most: usize, len: impl Fn(&Record) -> usize) -> usize {
         let before = self.records.len();
         for record in self.records.by_ref().take(most) {
             let record = record.without_handle();
             let len = len(&record);
-            if len > self.room && self.parts.last().is_some_and(|part| !part.is_empty()) {
+            if len > self.space_left && self.parts.last().is_some_and(|part| !part.is_empty()) {
                 self.parts.push(Vec::new());
-                self.room = self.len_max;
+                self.space_left = self.len_max;
             }
-            self.room = self.room.saturating_sub(len);
+            self.space_left = self.space_left.saturating_sub(len);
             if let Some(part) = self.parts.last_mut() {
                 part.push(record);
             }
@@ -168,45 +168,45 @@ impl Cutting {
 
 /// A small cache of the snapshots that peers are fetching.
 #[derive(Debug, Default)]
-pub(super) struct Cuts(Vec<Cut>);
+pub(super) struct SnapshotCache(Vec<Snapshot>);
 
-impl Cuts {
+impl SnapshotCache {
     /// The cache capacity. The least recently used snapshot is evicted first.
-    const CUTS_MAX: usize = 8;
+    const CAPACITY: usize = 8;
 
-    /// Returns the newest snapshot of an origin that satisfies `is_good`.
+    /// Returns the newest snapshot of an origin that satisfies `is_usable`.
     pub(super) fn newest(
         &mut self,
         origin: Origin,
         now: Timestamp,
-        is_good: impl Fn(&Cut) -> bool,
-    ) -> Option<&Cut> {
+        is_usable: impl Fn(&Snapshot) -> bool,
+    ) -> Option<&Snapshot> {
         let usable = self.0.iter_mut();
-        let usable = usable.filter(|cut| cut.origin == origin && is_good(cut));
-        let cut = usable.max_by_key(|cut| cut.sequence)?;
-        cut.used = now;
-        Some(cut)
+        let usable = usable.filter(|snapshot| snapshot.origin == origin && is_usable(snapshot));
+        let snapshot = usable.max_by_key(|snapshot| snapshot.sequence)?;
+        snapshot.used = now;
+        Some(snapshot)
     }
 
     /// Caches a completed snapshot.
-    pub(super) fn keep(&mut self, cutting: Cutting) -> &Cut {
-        if self.0.len() >= Self::CUTS_MAX {
-            let oldest = (0..self.0.len()).min_by_key(|place| self.0[*place].used);
+    pub(super) fn insert(&mut self, splitter: Splitter) -> &Snapshot {
+        if self.0.len() >= Self::CAPACITY {
+            let oldest = (0..self.0.len()).min_by_key(|index| self.0[*index].used);
             self.0.remove(oldest.expect("the cache is full"));
         }
-        self.0.push(Cut {
-            origin: cutting.origin,
-            sequence: cutting.sequence,
-            parts: cutting.parts,
-            made: cutting.made,
-            used: cutting.made,
+        self.0.push(Snapshot {
+            origin: splitter.origin,
+            sequence: splitter.sequence,
+            parts: splitter.parts,
+            created_at: splitter.created_at,
+            used: splitter.created_at,
         });
         &self.0[self.0.len() - 1]
     }
 
     /// Evicts the snapshots last used before `limit`.
-    pub(super) fn forget_before(&mut self, limit: Timestamp) {
-        self.0.retain(|cut| cut.used >= limit);
+    pub(super) fn evict_before(&mut self, limit: Timestamp) {
+        self.0.retain(|snapshot| snapshot.used >= limit);
     }
 }
 
@@ -234,32 +234,32 @@ mod tests {
 
     const ORIGIN: Origin = Origin::of(1, 1, 0);
 
-    fn cut_at_once(
-        cuts: &mut Cuts,
+    fn split_at_once(
+        cache: &mut SnapshotCache,
         sequence: u64,
         records: Vec<Record>,
         len: impl Fn(&Record) -> usize,
         now: Timestamp,
-    ) -> &Cut {
-        let mut cutting = Cutting::new(ORIGIN, sequence, records, 6, now);
-        while !cutting.is_complete() {
-            assert_eq!(cutting.go_on(1, &len), 1);
+    ) -> &Snapshot {
+        let mut splitter = Splitter::new(ORIGIN, sequence, records, 6, now);
+        while !splitter.is_complete() {
+            assert_eq!(splitter.advance(1, &len), 1);
         }
-        cuts.keep(cutting)
+        cache.insert(splitter)
     }
 
-    fn cut(cuts: &mut Cuts, sequence: u64, now: u64) -> Vec<Vec<String>> {
+    fn split(cache: &mut SnapshotCache, sequence: u64, now: u64) -> Vec<Vec<String>> {
         let names = ["a", "bb", "ccccc", "dddddddd", "e"];
         let records = names.into_iter().map(record);
         let len = |record: &Record| name(record).len();
-        let cut = cut_at_once(cuts, sequence, records.collect(), len, Timestamp(now));
-        let parts = (0..cut.parts()).filter_map(|part| cut.part(part));
+        let snapshot = split_at_once(cache, sequence, records.collect(), len, Timestamp(now));
+        let parts = (0..snapshot.parts()).filter_map(|part| snapshot.part(part));
         parts.map(|part| part.iter().map(name).collect()).collect()
     }
 
     #[test]
     fn parts_are_as_full_as_they_may_be() {
-        let parts = cut(&mut Cuts::default(), 1, 1);
+        let parts = split(&mut SnapshotCache::default(), 1, 1);
         assert_eq!(
             parts,
             [vec!["a", "bb"], vec!["ccccc"], vec!["dddddddd"], vec!["e"]]
@@ -268,42 +268,47 @@ mod tests {
 
     #[test]
     fn nothing_is_a_snapshot_of_one_empty_part() {
-        let mut cuts = Cuts::default();
-        let cut = cut_at_once(&mut cuts, 0, Vec::new(), |_| 1, Timestamp(0));
-        assert_eq!((cut.parts(), cut.part(0).map(<[_]>::len)), (1, Some(0)));
+        let mut cache = SnapshotCache::default();
+        let snapshot = split_at_once(&mut cache, 0, Vec::new(), |_| 1, Timestamp(0));
+        assert_eq!(
+            (snapshot.parts(), snapshot.part(0).map(<[_]>::len)),
+            (1, Some(0))
+        );
     }
 
     #[test]
     fn the_one_that_nobody_asks_for_goes_first() {
-        let mut cuts = Cuts::default();
-        for sequence in 0..Cuts::CUTS_MAX as u64 {
-            cut(&mut cuts, sequence, sequence);
+        let mut cache = SnapshotCache::default();
+        for sequence in 0..SnapshotCache::CAPACITY as u64 {
+            split(&mut cache, sequence, sequence);
         }
-        let oldest = cuts.newest(ORIGIN, Timestamp(100), |cut| cut.sequence == 0);
+        let oldest = cache.newest(ORIGIN, Timestamp(100), |snapshot| snapshot.sequence == 0);
         assert!(oldest.is_some());
-        cut(&mut cuts, 50, 101);
-        let mut has = |wanted| {
-            let found = cuts.newest(ORIGIN, Timestamp(102), |cut| cut.sequence == wanted);
+        split(&mut cache, 50, 101);
+        let mut has = |requested| {
+            let found = cache.newest(ORIGIN, Timestamp(102), |snapshot| {
+                snapshot.sequence == requested
+            });
             found.is_some()
         };
         assert_eq!([has(0), has(1), has(2), has(50)], [true, false, true, true]);
-        cuts.forget_before(Timestamp(103));
-        assert!(cuts.newest(ORIGIN, Timestamp(104), |_| true).is_none());
+        cache.evict_before(Timestamp(103));
+        assert!(cache.newest(ORIGIN, Timestamp(104), |_| true).is_none());
     }
 
     #[test]
     fn parts_come_together_in_any_order_and_any_number_of_times() {
         let mut assembly = Assembly::new(NodeId(1), 9, 3, 8).expect("three parts are sensible");
-        assert!(assembly.take(2, vec![record("c")]));
-        assert!(!assembly.take(2, vec![record("x")]));
-        assert!(!assembly.take(3, vec![record("x")]));
+        assert!(assembly.insert(2, vec![record("c")]));
+        assert!(!assembly.insert(2, vec![record("x")]));
+        assert!(!assembly.insert(3, vec![record("x")]));
         assert_eq!(
-            (assembly.is_complete(), assembly.ask(8)),
+            (assembly.is_complete(), assembly.request_missing(8)),
             (false, vec![0, 1])
         );
-        assert_eq!(assembly.ask(1), [0]);
-        assert!(assembly.take(0, vec![record("a")]));
-        assert!(assembly.take(1, Vec::new()));
+        assert_eq!(assembly.request_missing(1), [0]);
+        assert!(assembly.insert(0, vec![record("a")]));
+        assert!(assembly.insert(1, Vec::new()));
         assert!(assembly.is_complete());
         let names: Vec<_> = assembly.records().map(|record| name(&record)).collect();
         assert_eq!(names, ["a", "c"]);

@@ -75,7 +75,7 @@ pub(super) struct View {
     resolver: Option<Resolver>,
     scopes: Scopes,
     revision: u64,
-    shown: usize,
+    visible: usize,
     /// Number of entries that became visible, and number removed.
     pub(super) registered: u64,
     pub(super) removed: u64,
@@ -88,7 +88,7 @@ impl View {
             resolver,
             scopes: BTreeMap::new(),
             revision: 0,
-            shown: 0,
+            visible: 0,
             registered: 0,
             removed: 0,
         }
@@ -100,7 +100,7 @@ impl View {
     }
 
     /// Continues the revision numbering of the previous backend.
-    pub(super) fn count_from(&mut self, revision: u64) {
+    pub(super) fn continue_revisions(&mut self, revision: u64) {
         self.revision = self.revision.max(revision);
     }
 
@@ -113,8 +113,8 @@ impl View {
     }
 
     /// Returns the number of visible entries.
-    pub(super) const fn shown(&self) -> usize {
-        self.shown
+    pub(super) const fn visible_count(&self) -> usize {
+        self.visible
     }
 
     /// Returns all rows that claim a name. In a unique scope the winner is first.
@@ -137,7 +137,7 @@ impl View {
         };
         let all = view.names.into_values().flatten();
         let entries: Vec<_> = all.filter_map(|contender| contender.entry()).collect();
-        self.shown -= entries.len();
+        self.visible -= entries.len();
         self.removed += entries.len() as u64;
         let count = entries.len();
         for entry in entries {
@@ -175,7 +175,7 @@ impl View {
         &mut self,
         owner: NodeId,
         row: Arc<Row>,
-        told: bool,
+        notify: bool,
         out: &mut Vec<Effect>,
     ) {
         let number = row.number;
@@ -186,12 +186,12 @@ impl View {
         let old = contender.entry();
         let before = std::mem::replace(&mut contender.row, row);
         let Some(old) = old else { return };
-        if told {
+        if notify {
             contender.revision = Some(revision);
         }
         let entry = contender.entry();
-        self.revision += u64::from(told);
-        out.extend(entry.map(|entry| match told {
+        self.revision += u64::from(notify);
+        out.extend(entry.map(|entry| match notify {
             true => Effect::Change(Change::Updated {
                 entry,
                 before: before.metadata.clone(),
@@ -210,15 +210,15 @@ impl View {
         let Some(contenders) = scope.names.get_mut(&key.name) else {
             return;
         };
-        let Some(place) = contenders.iter().position(|it| it.is(owner, row.number)) else {
+        let Some(index) = contenders.iter().position(|it| it.is(owner, row.number)) else {
             return;
         };
-        let gone = contenders.remove(place);
+        let removed = contenders.remove(index);
         if contenders.is_empty() {
             scope.names.remove(&key.name);
         }
-        if let Some(entry) = gone.entry() {
-            self.shown -= 1;
+        if let Some(entry) = removed.entry() {
+            self.visible -= 1;
             self.removed += 1;
             out.push(Effect::Change(Change::Unregistered { entry, cause }));
             if keys == Keys::Unique {
@@ -229,7 +229,11 @@ impl View {
 
     /// If a row of `owner` has lost a unique name, returns that row, the winner and the
     /// deciding rule.
-    pub(super) fn beaten(&self, owner: NodeId, key: &Key) -> Option<(Arc<Row>, Arc<Row>, Rule)> {
+    pub(super) fn lost_conflict(
+        &self,
+        owner: NodeId,
+        key: &Key,
+    ) -> Option<(Arc<Row>, Arc<Row>, Rule)> {
         let contenders = self.contenders(key);
         let (best, others) = contenders.split_first()?;
         let lost = others.iter().find(|contender| contender.owner == owner)?;
@@ -243,29 +247,29 @@ impl View {
             return;
         };
         for contender in contenders.iter_mut().filter(|it| it.rank.is_none()) {
-            let (rank, asked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
+            let (rank, ranked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
             contender.rank = Some(rank);
-            out.extend(asked.err().map(|what| {
+            out.extend(ranked.err().map(|what| {
                 let (registry, key) = (self.registry.clone(), key.clone());
-                Effect::Fact(RegistryEvent::ResolverFailed {
+                Effect::Emit(RegistryEvent::ResolverFailed {
                     registry,
                     key,
                     what,
                 })
             }));
         }
-        contenders.sort_by(|one, other| versus(one, other).0);
-        let Some(seen) = contenders.iter().position(|it| it.revision.is_some()) else {
+        contenders.sort_by(|one, other| compare(one, other).0);
+        let Some(visible_index) = contenders.iter().position(|it| it.revision.is_some()) else {
             return;
         };
-        if seen == 0 {
+        if visible_index == 0 {
             return;
         }
         let winner = contenders[0].row.claim.process;
-        let (_, rule) = versus(&contenders[0], &contenders[seen]);
-        let hidden = contenders[seen].entry();
-        contenders[seen].revision = None;
-        self.shown -= 1;
+        let (_, rule) = compare(&contenders[0], &contenders[visible_index]);
+        let hidden = contenders[visible_index].entry();
+        contenders[visible_index].revision = None;
+        self.visible -= 1;
         self.removed += 1;
         out.extend(hidden.map(|entry| {
             let cause = Cause::Conflict { winner, rule };
@@ -274,14 +278,14 @@ impl View {
         self.show(key, 0, out);
     }
 
-    /// Makes the contender at index `place` visible, if there is one.
-    fn show(&mut self, key: &Key, place: usize, out: &mut Vec<Effect>) {
+    /// Makes the contender at `index` visible, if there is one.
+    fn show(&mut self, key: &Key, index: usize, out: &mut Vec<Effect>) {
         let contenders = contenders_mut(&mut self.scopes, key);
-        let Some(contender) = contenders.and_then(|them| them.get_mut(place)) else {
+        let Some(contender) = contenders.and_then(|contenders| contenders.get_mut(index)) else {
             return;
         };
         self.revision += 1;
-        self.shown += 1;
+        self.visible += 1;
         self.registered += 1;
         contender.revision = Some(self.revision);
         let entry = contender.entry();
@@ -298,7 +302,7 @@ fn contenders_mut<'a>(scopes: &'a mut Scopes, key: &Key) -> Option<&'a mut Vec<C
     scopes.get_mut(&key.scope)?.names.get_mut(&key.name)
 }
 
-fn versus(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
+fn compare(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
     let (order, rule) = decide(one.ranked_claim(), other.ranked_claim());
     // A process can hold a name twice only on a node that has not yet received the removal
     // of the first row.

@@ -36,11 +36,12 @@ pub(super) enum Body {
     /// A hash of the sender's state. A receiver with a different hash responds with a
     /// digest.
     Summary { hash: u64 },
-    /// The sender's heads. If `answer` is set, the receiver responds with its own digest.
+    /// The sender's heads. If `respond` is set, the receiver responds with its own digest.
     Digest {
         heads: Vec<Head>,
         meta: u64,
-        answer: bool,
+        #[serde(rename = "answer")]
+        respond: bool,
     },
     /// Requests the changes of `of` after the given life and step, or its full state.
     Pull {
@@ -75,9 +76,9 @@ pub(super) enum Body {
 
 /// Encodes and decodes the packets of one registry.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Seal(Envelope);
+pub(super) struct Codec(Envelope);
 
-impl Seal {
+impl Codec {
     pub(super) fn of(registry: &str) -> Self {
         Self(Envelope::new(VERSION, registry))
     }
@@ -130,10 +131,10 @@ mod tests {
 
     #[test]
     fn what_is_encoded_decodes_to_itself() {
-        let seal = Seal::of("names");
-        let decoded = seal.decode(&seal.encode(&delta())).expect("it is ours");
+        let codec = Codec::of("names");
+        let decoded = codec.decode(&codec.encode(&delta())).expect("it is ours");
         assert_eq!(format!("{decoded:?}"), format!("{:?}", delta()));
-        let foreign = Seal::of("other").decode(&seal.encode(&delta()));
+        let foreign = Codec::of("other").decode(&codec.encode(&delta()));
         assert_eq!(foreign.err(), Some(OpenError::OtherGroup));
     }
 
@@ -146,18 +147,18 @@ mod tests {
             parts: u32::MAX,
             records: Vec::new(),
         });
-        assert!(Seal::of("names").encode(&longest).len() <= PACKET_LEN);
+        assert!(Codec::of("names").encode(&longest).len() <= PACKET_LEN);
     }
 
     proptest! {
         #[test]
         fn garbage_is_refused_even_with_a_good_checksum(garbage: Vec<u8>) {
-            let seal = Seal::of("names");
-            prop_assert!(seal.decode(&garbage).is_err());
-            let message = seal.0.seal(&garbage);
+            let codec = Codec::of("names");
+            prop_assert!(codec.decode(&garbage).is_err());
+            let message = codec.0.seal(&garbage);
             // The bytes may happen to be a valid packet, but decoding must not panic.
-            if let Ok(packet) = seal.decode(&message) {
-                prop_assert!(seal.decode(&seal.encode(&packet)).is_ok());
+            if let Ok(packet) = codec.decode(&message) {
+                prop_assert!(codec.decode(&codec.encode(&packet)).is_ok());
             }
         }
     }

@@ -11,11 +11,11 @@ use crate::registry::data::{Entry, Key, Keys};
 
 impl Table {
     /// Checks cheaply that the counters agree. The error describes the mismatch.
-    pub(crate) fn counts_agree(&self) -> Result<(), Label> {
+    pub(crate) fn check_counts(&self) -> Result<(), Label> {
         let scopes = self.scopes.values();
         let names: usize = scopes.clone().map(|scope| scope.names).sum();
         let entries: usize = scopes.map(|scope| scope.rows.len()).sum();
-        let held = self.holdings.len();
+        let held = self.by_holder.len();
         let size = (self.size.names, self.size.rows);
         if (held, size) == (entries, (names, entries)) {
             return Ok(());
@@ -31,7 +31,7 @@ impl Table {
     /// Returns a description of every inconsistency. `lives` returns whether a process may
     /// still hold registrations.
     pub(crate) fn audit(&self, lives: &dyn Fn(ProcessId) -> bool) -> Vec<Label> {
-        let mut problems: Vec<Label> = self.counts_agree().err().into_iter().collect();
+        let mut problems: Vec<Label> = self.check_counts().err().into_iter().collect();
         let mut forward = BTreeSet::new();
         let mut size = Size::default();
         for scope in self.scopes.values() {
@@ -45,20 +45,20 @@ impl Table {
                 forward.insert(id(entry));
             }
             if names.len() != scope.names {
-                let (label, is, says) = (&scope.label, names.len(), scope.names);
-                problems.push(format!("scope {label:?} has {is} names, not {says}").into());
+                let (label, actual, counted) = (&scope.label, names.len(), scope.names);
+                problems.push(format!("scope {label:?} has {actual} names, not {counted}").into());
             }
         }
         if size != self.size {
             problems.push(format!("sizes {:?} where {size:?} is stored", self.size).into());
         }
-        let reverse: BTreeSet<Id<'_>> = self.holdings.iter().map(id).collect();
+        let reverse: BTreeSet<Id<'_>> = self.by_holder.iter().map(id).collect();
         for held in forward.symmetric_difference(&reverse) {
             problems.push(format!("{held:?} is stored on one side only").into());
         }
         let processes: BTreeSet<ProcessId> = reverse.iter().map(|held| held.1).collect();
-        if processes.len() != self.holdings.processes() {
-            let counted = self.holdings.processes();
+        if processes.len() != self.by_holder.processes() {
+            let counted = self.by_holder.processes();
             problems.push(format!("{counted} processes, not {}", processes.len()).into());
         }
         for process in processes.into_iter().filter(|process| !lives(*process)) {
@@ -102,8 +102,8 @@ impl Table {
             problems.push(what.into());
         }
         if index.len() != scope.index.postings() {
-            let (is, says) = (index.len(), scope.index.postings());
-            problems.push(format!("index of {label:?} has {is} pairs, not {says}").into());
+            let (actual, counted) = (index.len(), scope.index.postings());
+            problems.push(format!("index of {label:?} has {actual} pairs, not {counted}").into());
         }
     }
 }

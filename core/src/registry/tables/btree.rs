@@ -5,10 +5,10 @@ use std::mem;
 use std::sync::Arc;
 
 /// Maximum number of items in a node.
-const MOST: usize = 24;
+const ITEMS_MAX: usize = 24;
 
 /// A node with fewer items is merged or rebalanced with a sibling.
-const LEAST: usize = MOST / 3;
+const ITEMS_MIN: usize = ITEMS_MAX / 3;
 
 /// A copy-on-write ordered set with constant-time clones. Clones share all nodes, and a
 /// modification copies only the path to the changed item. An unshared set is modified in
@@ -75,12 +75,12 @@ impl<T: Ord + Clone> Tree<T> {
     /// Removes and returns an item. `order` compares a stored item with the target.
     pub(crate) fn remove(&mut self, order: impl Fn(&T) -> Ordering) -> Option<T> {
         let root = Arc::make_mut(self.root.as_mut()?);
-        let gone = root.remove(&order)?;
+        let removed = root.remove(&order)?;
         self.len -= 1;
         if root.items.is_empty() {
             self.root = root.children.pop();
         }
-        Some(gone)
+        Some(removed)
     }
 
     /// Iterates over all items in order.
@@ -124,16 +124,20 @@ impl<T: Ord + Clone> Node<T> {
         }
         // On an append, split unevenly so that sequential inserts leave full nodes.
         let is_last = at + 1 == self.items.len();
-        let middle = if is_last { MOST - 1 } else { MOST / 2 };
+        let middle = if is_last {
+            ITEMS_MAX - 1
+        } else {
+            ITEMS_MAX / 2
+        };
         (None, self.split(middle))
     }
 
     /// Splits the node at `middle` if it is overfull.
     fn split(&mut self, middle: usize) -> Split<T> {
-        if self.items.len() <= MOST {
+        if self.items.len() <= ITEMS_MAX {
             return None;
         }
-        let mut items = Vec::with_capacity(MOST + 1);
+        let mut items = Vec::with_capacity(ITEMS_MAX + 1);
         items.extend(self.items.drain(middle + 1..));
         let children = match self.children.len() {
             0 => Vec::new(),
@@ -148,14 +152,14 @@ impl<T: Ord + Clone> Node<T> {
             Ok(at) if self.children.is_empty() => Some(self.items.remove(at)),
             Ok(at) => {
                 let before = Arc::make_mut(&mut self.children[at]).pop()?;
-                let gone = mem::replace(&mut self.items[at], before);
-                self.mend(at);
-                Some(gone)
+                let removed = mem::replace(&mut self.items[at], before);
+                self.rebalance(at);
+                Some(removed)
             }
             Err(at) => {
-                let gone = Arc::make_mut(self.children.get_mut(at)?).remove(order)?;
-                self.mend(at);
-                Some(gone)
+                let removed = Arc::make_mut(self.children.get_mut(at)?).remove(order)?;
+                self.rebalance(at);
+                Some(removed)
             }
         }
     }
@@ -165,14 +169,14 @@ impl<T: Ord + Clone> Node<T> {
         let Some(last) = self.children.last_mut() else {
             return self.items.pop();
         };
-        let gone = Arc::make_mut(last).pop();
-        self.mend(self.children.len() - 1);
-        gone
+        let removed = Arc::make_mut(last).pop();
+        self.rebalance(self.children.len() - 1);
+        removed
     }
 
     /// Merges an underfull child with a sibling, and splits the result if it is overfull.
-    fn mend(&mut self, child: usize) {
-        if self.children[child].items.len() >= LEAST {
+    fn rebalance(&mut self, child: usize) {
+        if self.children[child].items.len() >= ITEMS_MIN {
             return;
         }
         let left = child.saturating_sub(1);
@@ -227,7 +231,7 @@ mod tests {
 
     /// Asserts the invariants of a subtree and returns its height.
     fn height(node: &Node<u16>, is_root: bool) -> usize {
-        assert!(!node.items.is_empty() && node.items.len() <= MOST);
+        assert!(!node.items.is_empty() && node.items.len() <= ITEMS_MAX);
         assert!(is_root || node.children.is_empty() || !node.items.is_empty());
         if node.children.is_empty() {
             return 1;
@@ -283,13 +287,13 @@ mod tests {
     #[test]
     fn removing_a_missing_item_beside_a_small_leaf_keeps_the_root() {
         let mut tree = Tree::default();
-        for item in 0..=MOST as u16 {
+        for item in 0..=ITEMS_MAX as u16 {
             tree.insert(item);
         }
         // The two leaves and their separator would now fit into one node.
         assert_eq!(tree.remove(|it| it.cmp(&0)), Some(0));
         assert_eq!(tree.remove(|it| it.cmp(&u16::MAX)), None);
-        check(&tree, &(1..=MOST as u16).collect(), 0);
+        check(&tree, &(1..=ITEMS_MAX as u16).collect(), 0);
     }
 
     #[test]

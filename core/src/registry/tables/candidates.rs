@@ -1,6 +1,6 @@
 //! The candidate set that a query scans.
 
-use super::rows::{Placed, Rows};
+use super::rows::{Rows, SortedEntry};
 use super::visibility::Hidden;
 use crate::registry::data::{Entry, Key, Query};
 
@@ -13,7 +13,7 @@ pub(crate) struct Candidates {
 }
 
 impl Candidates {
-    pub(super) fn of_one(rows: Rows, hidden: Option<Hidden>) -> Self {
+    pub(super) fn single(rows: Rows, hidden: Option<Hidden>) -> Self {
         let parts = vec![rows];
         Self { parts, hidden }
     }
@@ -21,29 +21,29 @@ impl Candidates {
     /// Returns the matches in a scope, sorted by name, process and revision, and truncated
     /// to the query's limit.
     pub(crate) fn select(&self, scope: &str, query: &Query) -> Vec<Entry> {
-        let most = query.most().unwrap_or(usize::MAX);
+        let limit = query.most().unwrap_or(usize::MAX);
         let parts = self.parts.iter();
-        let found = parts.flat_map(|rows| self.meant(rows, scope, query).take(most).cloned());
+        let found = parts.flat_map(|rows| self.matching(rows, scope, query).take(limit).cloned());
         if self.parts.len() == 1 {
             return found.collect();
         }
         // Each part is already sorted, which the stable sort exploits.
-        let mut found: Vec<Placed> = found.map(Placed::new).collect();
+        let mut found: Vec<SortedEntry> = found.map(SortedEntry::new).collect();
         found.sort();
-        found.truncate(most);
-        found.into_iter().map(Placed::into_entry).collect()
+        found.truncate(limit);
+        found.into_iter().map(SortedEntry::into_entry).collect()
     }
 
     /// Returns the number of matches in a scope, capped at the query's limit.
     pub(crate) fn count(&self, scope: &str, query: &Query) -> usize {
-        let most = query.most().unwrap_or(usize::MAX);
+        let limit = query.most().unwrap_or(usize::MAX);
         let parts = self.parts.iter();
-        let found = parts.flat_map(|rows| self.meant(rows, scope, query));
-        found.take(most).count()
+        let found = parts.flat_map(|rows| self.matching(rows, scope, query));
+        found.take(limit).count()
     }
 
     /// Iterates over the matches in a scope.
-    fn meant<'a>(
+    fn matching<'a>(
         &self,
         rows: &'a Rows,
         scope: &str,
@@ -52,13 +52,13 @@ impl Candidates {
         let (exact, hidden) = (query.exact_name(), self.hidden);
         let start = exact.or_else(|| query.name_prefix());
         let rows = rows.from(start.map_or("", |start| start));
-        let near = rows.take_while(move |entry| match (exact, query.name_prefix()) {
+        let in_range = rows.take_while(move |entry| match (exact, query.name_prefix()) {
             (Some(name), _) => entry.key.name == *name,
             (None, Some(prefix)) => entry.key.name.starts_with(&**prefix),
             (None, None) => true,
         });
-        let seen = near.filter(move |entry| hidden.is_none_or(|hidden| !hidden.has(entry)));
-        seen.filter(move |entry| *entry.key.scope == *scope && query.matches(entry))
+        let visible = in_range.filter(move |entry| hidden.is_none_or(|hidden| !hidden.has(entry)));
+        visible.filter(move |entry| *entry.key.scope == *scope && query.matches(entry))
     }
 }
 
@@ -74,7 +74,7 @@ impl FromIterator<Rows> for Candidates {
 }
 
 /// Returns the keys of the registrations, sorted and deduplicated.
-pub(crate) fn keys_held<'a>(held: impl Iterator<Item = &'a Entry>) -> Vec<Key> {
+pub(crate) fn sorted_keys<'a>(held: impl Iterator<Item = &'a Entry>) -> Vec<Key> {
     let mut keys: Vec<Key> = held.map(|entry| entry.key.clone()).collect();
     keys.sort_unstable();
     keys.dedup();

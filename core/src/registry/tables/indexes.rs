@@ -89,13 +89,13 @@ pub(crate) fn terms(value: Option<&Value>) -> impl Iterator<Item = &Value> {
 
 /// All registrations, by holder.
 #[derive(Default)]
-pub(crate) struct Holdings {
+pub(crate) struct HolderIndex {
     /// Contains only processes with at least one registration.
     processes: BTreeMap<ProcessId, Rows>,
     len: usize,
 }
 
-impl Holdings {
+impl HolderIndex {
     pub(crate) fn add(&mut self, entry: &Entry) {
         let rows = self.processes.entry(entry.process).or_default();
         self.len += usize::from(rows.add(entry));

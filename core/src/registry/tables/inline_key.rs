@@ -4,13 +4,13 @@
 ///
 /// Looking up a short key then needs no pointer dereference.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct Image([u8; Self::BYTES]);
+pub(crate) struct InlineKey([u8; Self::BYTES]);
 
-impl Image {
+impl InlineKey {
     const BYTES: usize = 24;
 
     /// The placeholder for keys that do not fit.
-    const CUT: Self = Self([0; Self::BYTES]);
+    const TOO_LONG: Self = Self([0; Self::BYTES]);
 
     /// Returns the image of a key.
     pub(crate) fn of(scope: &str, name: &str) -> Self {
@@ -18,14 +18,14 @@ impl Image {
         let mut bytes = [0; Self::BYTES];
         let (lengths, text) = bytes.split_at_mut(2);
         let Some((left, rest)) = text.split_at_mut_checked(scope.len()) else {
-            return Self::CUT;
+            return Self::TOO_LONG;
         };
         let Some(right) = rest.get_mut(..name.len()) else {
-            return Self::CUT;
+            return Self::TOO_LONG;
         };
         left.copy_from_slice(scope);
         right.copy_from_slice(name);
-        // Both lengths fit in a byte. Adding 1 distinguishes an empty name from `CUT`.
+        // Both lengths fit in a byte. Adding 1 distinguishes an empty name from `TOO_LONG`.
         lengths[0] = scope.len() as u8;
         lengths[1] = name.len() as u8 + 1;
         Self(bytes)
@@ -45,28 +45,39 @@ impl Image {
 mod tests {
     use super::*;
 
-    const TEXT_MAX: usize = Image::BYTES - 2;
+    const TEXT_MAX: usize = InlineKey::BYTES - 2;
 
     fn text(scope: &str, name: &str) -> Option<(Vec<u8>, Vec<u8>)> {
-        let image = Image::of(scope, name);
-        let (scope, name) = image.text()?;
+        let inline = InlineKey::of(scope, name);
+        let (scope, name) = inline.text()?;
         Some((scope.to_vec(), name.to_vec()))
     }
 
     #[test]
     fn a_short_key_is_held_whole_up_to_its_last_byte() {
-        let most = "x".repeat(TEXT_MAX);
-        let halves = most.split_at(TEXT_MAX / 3);
-        for (scope, name) in [("", ""), ("s", "n"), ("", &*most), (&*most, ""), halves] {
+        let longest = "x".repeat(TEXT_MAX);
+        let halves = longest.split_at(TEXT_MAX / 3);
+        for (scope, name) in [
+            ("", ""),
+            ("s", "n"),
+            ("", &*longest),
+            (&*longest, ""),
+            halves,
+        ] {
             assert_eq!(text(scope, name), Some((scope.into(), name.into())));
         }
     }
 
     #[test]
     fn a_longer_key_is_not_held_at_all() {
-        let most = "x".repeat(TEXT_MAX);
-        let long = most.repeat(20);
-        for (scope, name) in [("s", &*most), (&*most, "n"), (&*long, "n"), ("s", &*long)] {
+        let longest = "x".repeat(TEXT_MAX);
+        let long = longest.repeat(20);
+        for (scope, name) in [
+            ("s", &*longest),
+            (&*longest, "n"),
+            (&*long, "n"),
+            ("s", &*long),
+        ] {
             assert_eq!(text(scope, name), None);
         }
     }

@@ -10,8 +10,8 @@ use foldhash::SharedSeed;
 use foldhash::quality::FoldHasher;
 use papaya::{Equivalent, HashMap};
 
-use super::inline_key::Image;
-use super::tombstones::{Leaving, Tombstones};
+use super::inline_key::InlineKey;
+use super::tombstones::{SlotAction, Tombstones};
 use crate::registry::data::Key;
 use crate::runtime::Entropy;
 
@@ -32,15 +32,15 @@ impl Hash for Probe<'_> {
     }
 }
 
-impl Equivalent<Text> for Probe<'_> {
+impl Equivalent<StoredKey> for Probe<'_> {
     #[inline(always)]
-    fn equivalent(&self, other: &Text) -> bool {
+    fn equivalent(&self, other: &StoredKey) -> bool {
         self.hash == other.hash
-            && match other.image.text() {
+            && match other.inline.text() {
                 Some((scope, name)) => {
                     is_same(name, self.name.as_bytes()) && is_same(scope, self.scope.as_bytes())
                 }
-                None => other.is_long(self),
+                None => other.matches_long(self),
             }
     }
 }
@@ -67,55 +67,55 @@ fn is_same(one: &[u8], other: &[u8]) -> bool {
 
 /// Identifies a map slot by hash alone. On a collision it may match either key, so a caller
 /// that wants a tombstone must check the value.
-struct Place(u64);
+struct ByHash(u64);
 
-impl Hash for Place {
+impl Hash for ByHash {
     fn hash<H: Hasher>(&self, state: &mut H) {
         state.write_u64(self.0);
     }
 }
 
-impl Equivalent<Text> for Place {
-    fn equivalent(&self, other: &Text) -> bool {
+impl Equivalent<StoredKey> for ByHash {
+    fn equivalent(&self, other: &StoredKey) -> bool {
         self.0 == other.hash
     }
 }
 
 /// A stored key with its hash. Neither resizing the map nor looking up a short key
 /// dereferences a pointer.
-struct Text {
+struct StoredKey {
     hash: u64,
-    image: Image,
+    inline: InlineKey,
     /// The key, if it is too long for an image.
     long: Option<Box<Key>>,
 }
 
-impl Text {
+impl StoredKey {
     fn new(hash: u64, key: &Key) -> Self {
-        let image = Image::of(&key.scope, &key.name);
+        let inline = InlineKey::of(&key.scope, &key.name);
         Self {
             hash,
-            image,
-            long: image.text().is_none().then(|| Box::new(key.clone())),
+            inline,
+            long: inline.text().is_none().then(|| Box::new(key.clone())),
         }
     }
 
     #[cold]
-    fn is_long(&self, probe: &Probe<'_>) -> bool {
+    fn matches_long(&self, probe: &Probe<'_>) -> bool {
         let key = self.long.as_deref();
         key.is_some_and(|key| *key.name == *probe.name && *key.scope == *probe.scope)
     }
 }
 
-impl PartialEq for Text {
+impl PartialEq for StoredKey {
     fn eq(&self, other: &Self) -> bool {
-        self.hash == other.hash && self.image == other.image && self.long == other.long
+        self.hash == other.hash && self.inline == other.inline && self.long == other.long
     }
 }
 
-impl Eq for Text {}
+impl Eq for StoredKey {}
 
-impl Hash for Text {
+impl Hash for StoredKey {
     fn hash<S: Hasher>(&self, state: &mut S) {
         state.write_u64(self.hash);
     }
@@ -124,16 +124,16 @@ impl Hash for Text {
 /// A value split into a frequently read part and the rest. papaya stores it in one
 /// allocation with its key, so reading a short key touches no other allocation.
 #[repr(C)]
-struct Value<H, V> {
+struct SplitValue<H, V> {
     first: H,
     rest: V,
 }
 
 /// An identity hasher for a precomputed `u64`.
 #[derive(Default)]
-struct Passed(u64);
+struct IdentityHasher(u64);
 
-impl Hasher for Passed {
+impl Hasher for IdentityHasher {
     fn write(&mut self, _: &[u8]) {
         unreachable!("only whole hashes are written");
     }
@@ -152,7 +152,7 @@ impl Hasher for Passed {
 pub(crate) struct KeyMap<H, V> {
     hash: KeyHash,
     /// `None` is a tombstone that reserves the slot for a key that may return.
-    map: HashMap<Text, Option<Value<H, V>>, BuildHasherDefault<Passed>>,
+    map: HashMap<StoredKey, Option<SplitValue<H, V>>, BuildHasherDefault<IdentityHasher>>,
     tombstones: Tombstones,
 }
 
@@ -183,18 +183,18 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
         Some(value.first)
     }
 
-    /// Applies `look` to the rest of the value, if the key is present.
+    /// Applies `f` to the rest of the value, if the key is present.
     #[inline(always)]
-    pub(crate) fn read<T>(&self, probe: Probe<'_>, look: impl FnOnce(&V) -> T) -> Option<T> {
+    pub(crate) fn read<T>(&self, probe: Probe<'_>, f: impl FnOnce(&V) -> T) -> Option<T> {
         let guard = self.map.guard();
         let value = self.map.get(&probe, &guard)?.as_ref()?;
-        Some(look(&value.rest))
+        Some(f(&value.rest))
     }
 
     /// Inserts a value. Returns `true` if it replaced one.
     pub(crate) fn put(&self, hash: u64, key: &Key, first: H, rest: V) -> bool {
-        let value = Some(Value { first, rest });
-        self.has_held(self.map.pin().insert(Text::new(hash, key), value))
+        let value = Some(SplitValue { first, rest });
+        self.held_value(self.map.pin().insert(StoredKey::new(hash, key), value))
     }
 
     /// Reserves capacity for twice the current length, so that the table stays half empty
@@ -203,7 +203,7 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
     ///
     /// Large maps are left to grow incrementally: reserving moves all values at once, and a
     /// smaller table is faster once it exceeds the CPU caches.
-    pub(crate) fn make_room(&self) {
+    pub(crate) fn reserve(&self) {
         const MOVED_AT_ONCE: usize = 1 << 14;
         let len = self.map.len();
         if len <= MOVED_AT_ONCE {
@@ -216,14 +216,14 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
     /// Removes a value. Returns `true` if it was present.
     pub(crate) fn remove(&self, hash: u64, key: &Key) -> bool {
         let map = self.map.pin();
-        let before = self.tombstones.leave(hash, |leaving| match leaving {
-            Leaving::Keep => {
+        let before = self.tombstones.on_removal(hash, |action| match action {
+            SlotAction::Keep => {
                 self.tombstones.add();
-                map.insert(Text::new(hash, key), None)
+                map.insert(StoredKey::new(hash, key), None)
             }
-            Leaving::GiveUp(kept) => {
-                let holds_nothing = |_: &_, value: &Option<Value<H, V>>| value.is_none();
-                let kept = kept.map(|hash| map.remove_if(&Place(hash), holds_nothing));
+            SlotAction::Free(kept) => {
+                let is_tombstone = |_: &_, value: &Option<SplitValue<H, V>>| value.is_none();
+                let kept = kept.map(|hash| map.remove_if(&ByHash(hash), is_tombstone));
                 if let Some(Ok(Some(_))) = kept {
                     self.tombstones.remove();
                 }
@@ -231,16 +231,16 @@ impl<H: Copy + Send + Sync, V: Send + Sync> KeyMap<H, V> {
                 map.remove(&Probe { hash, scope, name })
             }
         });
-        self.has_held(before)
+        self.held_value(before)
     }
 
     /// Returns `true` if the overwritten slot held a value. If it was a tombstone,
     /// decrements the tombstone count.
-    fn has_held(&self, place: Option<&Option<Value<H, V>>>) -> bool {
-        if let Some(None) = place {
+    fn held_value(&self, slot: Option<&Option<SplitValue<H, V>>>) -> bool {
+        if let Some(None) = slot {
             self.tombstones.remove();
         }
-        place.is_some_and(Option::is_some)
+        slot.is_some_and(Option::is_some)
     }
 
     /// Removes all values. Must not run concurrently with writers.

@@ -26,13 +26,13 @@ mod table;
 mod tombstones;
 mod visibility;
 
-pub(crate) use candidates::{Candidates, keys_held};
+pub(crate) use candidates::{Candidates, sorted_keys};
 pub(crate) use key_map::{KeyHash, Probe};
-pub(crate) use names::{Names, Seen};
+pub(crate) use names::{Lookup, Names};
 pub(crate) use readers::{Readers, ScopeKinds, table_reads};
 pub(crate) use rows::Rows;
 pub(crate) use rules::{
     Admits, Batch, Held, NameClaim, Rules, already_registered, keys, unknown_scope,
 };
 pub(crate) use table::Table;
-pub(crate) use visibility::{Hidden, Revealing};
+pub(crate) use visibility::{Hidden, RevealGuard};

@@ -19,7 +19,7 @@ pub(crate) enum Slot {
 }
 
 /// The result of looking up a unique name.
-pub(crate) enum Seen<T> {
+pub(crate) enum Lookup<T> {
     /// The name is registered.
     One(T),
     /// The name is a group.
@@ -56,42 +56,42 @@ impl Names {
 
     /// Returns a snapshot of a group's members.
     pub(crate) fn members(&self, probe: Probe<'_>) -> Members {
-        let seen = self.0.read(probe, |slot| match slot {
+        let found = self.0.read(probe, |slot| match slot {
             Slot::One(_) => Members::default(),
             Slot::Group(members) => members.clone(),
         });
-        seen.unwrap_or_default()
+        found.unwrap_or_default()
     }
 
     /// Checks cheaply that the map has `held` names. The caller must hold all table locks.
-    pub(crate) fn agree(&self, held: usize) -> Result<(), Label> {
+    pub(crate) fn check_len(&self, held: usize) -> Result<(), Label> {
         match self.0.len() {
             same if same == held => Ok(()),
-            seen => Err(format!("{held} names are held, and readers see {seen}").into()),
+            found => Err(format!("{held} names are held, and readers see {found}").into()),
         }
     }
 
     /// Returns the holder of a unique name.
     #[inline(always)]
-    pub(crate) fn holder(&self, probe: Probe<'_>) -> Seen<ProcessId> {
+    pub(crate) fn holder(&self, probe: Probe<'_>) -> Lookup<ProcessId> {
         match self.0.first(probe) {
-            Some(Some(process)) => Seen::One(process),
-            Some(None) => Seen::Group,
-            None => Seen::Nothing,
+            Some(Some(process)) => Lookup::One(process),
+            Some(None) => Lookup::Group,
+            None => Lookup::Nothing,
         }
     }
 
     /// Returns the registration of a unique name.
     #[inline(always)]
-    pub(crate) fn entry(&self, probe: Probe<'_>) -> Seen<Entry> {
+    pub(crate) fn entry(&self, probe: Probe<'_>) -> Lookup<Entry> {
         loop {
-            let seen = self.0.read(probe, |slot| match slot {
-                Slot::One(entry) => entry.upgrade().map(Seen::One),
-                Slot::Group(_) => Some(Seen::Group),
+            let found = self.0.read(probe, |slot| match slot {
+                Slot::One(entry) => entry.upgrade().map(Lookup::One),
+                Slot::Group(_) => Some(Lookup::Group),
             });
-            match seen {
-                None => return Seen::Nothing,
-                Some(Some(seen)) => return seen,
+            match found {
+                None => return Lookup::Nothing,
+                Some(Some(found)) => return found,
                 // The entry was removed or replaced concurrently. The map is updated before
                 // the entry is dropped, so the retry sees the new state.
                 Some(None) => {}
@@ -102,11 +102,11 @@ impl Names {
     /// Returns all registrations of a key, sorted by process and revision.
     pub(crate) fn entries(&self, probe: Probe<'_>) -> Vec<Entry> {
         loop {
-            let seen = self.0.read(probe, |slot| match slot {
+            let found = self.0.read(probe, |slot| match slot {
                 Slot::One(entry) => entry.upgrade().map(|entry| vec![entry]),
                 Slot::Group(members) => members.iter().map(WeakEntry::upgrade).collect(),
             });
-            match seen {
+            match found {
                 None => return Vec::new(),
                 Some(Some(entries)) => return entries,
                 // Concurrent removal: retry, as in `entry`.

@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use super::key_map::{KeyHash, KeyMap, Probe};
-use super::names::{Names, Seen};
-use super::rules::{is_a_group, unknown_scope};
+use super::names::{Lookup, Names};
+use super::rules::{unknown_scope, unsupported_on_group};
 use super::table::Table;
-use super::visibility::{Hidden, Revealing, Visibility};
+use super::visibility::{Hidden, RevealGuard, Visibility};
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{Entry, Key, Keys, RegistryError};
@@ -35,7 +35,7 @@ impl ScopeKinds {
     ) -> Result<Option<T>, RegistryError> {
         match self.get(scope) {
             Some(Keys::Unique) => Ok(None),
-            Some(Keys::Duplicate) => Err(is_a_group(operation)),
+            Some(Keys::Duplicate) => Err(unsupported_on_group(operation)),
             None => Err(unknown_scope(scope)),
         }
     }
@@ -88,42 +88,44 @@ impl Readers {
         name: &str,
     ) -> Result<Option<ProcessId>, RegistryError> {
         let probe = self.names.map().probe(scope, name);
-        let (seen, hidden) = self.visibility.look(|| self.names.holder(probe));
-        let seen = match hidden {
-            None => seen,
-            Some(_) => self.holder_seen(probe),
+        let (found, hidden) = self.visibility.filtered(|| self.names.holder(probe));
+        let found = match hidden {
+            None => found,
+            Some(_) => self.visible_holder(probe),
         };
-        match seen {
-            Seen::One(process) => Ok(Some(process)),
-            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "whereis"),
+        match found {
+            Lookup::One(process) => Ok(Some(process)),
+            Lookup::Group | Lookup::Nothing => self.scopes.missing(scope, "whereis"),
         }
     }
 
     /// Returns the visible holder of a name while some entries are hidden.
     #[cold]
-    fn holder_seen(&self, probe: Probe<'_>) -> Seen<ProcessId> {
-        let (seen, hidden) = self.visibility.look(|| self.names.entry(probe));
-        match seen {
-            Seen::One(entry) if hidden.is_some_and(|hidden| hidden.has(&entry)) => Seen::Nothing,
-            Seen::One(entry) => Seen::One(entry.process),
-            Seen::Group => Seen::Group,
-            Seen::Nothing => Seen::Nothing,
+    fn visible_holder(&self, probe: Probe<'_>) -> Lookup<ProcessId> {
+        let (found, hidden) = self.visibility.filtered(|| self.names.entry(probe));
+        match found {
+            Lookup::One(entry) if hidden.is_some_and(|hidden| hidden.has(&entry)) => {
+                Lookup::Nothing
+            }
+            Lookup::One(entry) => Lookup::One(entry.process),
+            Lookup::Group => Lookup::Group,
+            Lookup::Nothing => Lookup::Nothing,
         }
     }
 
     pub(crate) fn entry(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
         let probe = self.names.map().probe(scope, name);
-        let (seen, hidden) = self.visibility.look(|| self.names.entry(probe));
-        match seen {
-            Seen::One(entry) if hidden.is_some_and(|hidden| hidden.has(&entry)) => Ok(None),
-            Seen::One(entry) => Ok(Some(entry)),
-            Seen::Group | Seen::Nothing => self.scopes.missing(scope, "lookup"),
+        let (found, hidden) = self.visibility.filtered(|| self.names.entry(probe));
+        match found {
+            Lookup::One(entry) if hidden.is_some_and(|hidden| hidden.has(&entry)) => Ok(None),
+            Lookup::One(entry) => Ok(Some(entry)),
+            Lookup::Group | Lookup::Nothing => self.scopes.missing(scope, "lookup"),
         }
     }
 
     pub(crate) fn entries(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
         let probe = self.names.map().probe(scope, name);
-        let (mut entries, hidden) = self.visibility.look(|| self.names.entries(probe));
+        let (mut entries, hidden) = self.visibility.filtered(|| self.names.entries(probe));
         if let Some(hidden) = hidden {
             entries.retain(|entry| !hidden.has(entry));
         }
@@ -135,8 +137,8 @@ impl Readers {
 
     /// Checks that the readers' map has as many names as the table. Requires the table's
     /// lock.
-    pub(crate) fn agree(&self, table: &Table) -> Result<(), Label> {
-        self.names.agree(table.names_held())
+    pub(crate) fn check_len(&self, table: &Table) -> Result<(), Label> {
+        self.names.check_len(table.name_count())
     }
 
     /// Opens a scope. Requires the table's lock.
@@ -166,7 +168,7 @@ impl Readers {
 
     /// Reveals the hidden registrations when the returned guard is dropped, and blocks
     /// readers until then. Requires the table's lock.
-    pub(crate) fn reveal(&self, table: &mut Table) -> Revealing<'_> {
+    pub(crate) fn reveal(&self, table: &mut Table) -> RevealGuard<'_> {
         table.hidden = None;
         self.visibility.reveal()
     }
@@ -201,10 +203,10 @@ macro_rules! table_reads {
             &self,
             scope: &str,
             query: &Query,
-            act: &mut dyn FnMut(),
+            f: &mut dyn FnMut(),
         ) -> Result<Vec<Entry>, RegistryError> {
             // The lock is held only while the candidates are copied.
-            let candidates = self.shared.lock().table.frozen(scope, query, act)?;
+            let candidates = self.shared.lock().table.frozen(scope, query, f)?;
             Ok(candidates.select(scope, query))
         }
 
@@ -214,7 +216,7 @@ macro_rules! table_reads {
                 (table.held_by(process), table.hidden)
             };
             let is_visible = |entry: &&Entry| hidden.is_none_or(|hidden| !hidden.has(entry));
-            keys_held(held.iter().filter(is_visible))
+            sorted_keys(held.iter().filter(is_visible))
         }
     };
 }

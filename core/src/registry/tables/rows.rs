@@ -8,17 +8,17 @@ use crate::registry::data::Entry;
 
 /// A registration with an inline prefix of its name as the sort key.
 #[derive(Clone)]
-pub(crate) struct Placed {
-    start: Start,
+pub(crate) struct SortedEntry {
+    prefix: Prefix,
     entry: Entry,
 }
 
 /// The first bytes of a string as zero-padded big-endian integers. Prefixes that differ
 /// sort like their strings.
-type Start = [u64; 3];
+type Prefix = [u64; 3];
 
-fn start_of(text: &str) -> Start {
-    let mut bytes = [0; size_of::<Start>()];
+fn prefix_of(text: &str) -> Prefix {
+    let mut bytes = [0; size_of::<Prefix>()];
     let len = text.len().min(bytes.len());
     bytes[..len].copy_from_slice(&text.as_bytes()[..len]);
     let (numbers, _) = bytes.as_chunks();
@@ -26,10 +26,10 @@ fn start_of(text: &str) -> Start {
     std::array::from_fn(|_| numbers.next().unwrap_or_default())
 }
 
-impl Placed {
+impl SortedEntry {
     pub(super) fn new(entry: Entry) -> Self {
-        let start = start_of(&entry.key.name);
-        Self { start, entry }
+        let prefix = prefix_of(&entry.key.name);
+        Self { prefix, entry }
     }
 
     pub(super) fn into_entry(self) -> Entry {
@@ -37,10 +37,10 @@ impl Placed {
     }
 }
 
-impl Ord for Placed {
+impl Ord for SortedEntry {
     /// Compares by name, scope, process and revision.
     fn cmp(&self, other: &Self) -> Ordering {
-        self.start.cmp(&other.start).then_with(|| {
+        self.prefix.cmp(&other.prefix).then_with(|| {
             let (one, other) = (&*self.entry, &*other.entry);
             let names = one.key.name.cmp(&other.key.name);
             let scopes = || one.key.scope.cmp(&other.key.scope);
@@ -50,19 +50,19 @@ impl Ord for Placed {
     }
 }
 
-impl PartialOrd for Placed {
+impl PartialOrd for SortedEntry {
     fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
         Some(self.cmp(other))
     }
 }
 
-impl PartialEq for Placed {
+impl PartialEq for SortedEntry {
     fn eq(&self, other: &Self) -> bool {
         self.cmp(other).is_eq()
     }
 }
 
-impl Eq for Placed {}
+impl Eq for SortedEntry {}
 
 /// A persistent set of registrations in result order: by name, process and revision, and
 /// across scopes by name first. Clones are cheap and unaffected by later changes.
@@ -76,7 +76,7 @@ pub(crate) enum Rows {
     /// A single registration. Most processes have one name, which needs no tree.
     One(Entry),
     /// A non-empty tree.
-    Many(Tree<Placed>),
+    Many(Tree<SortedEntry>),
 }
 
 impl Rows {
@@ -87,13 +87,13 @@ impl Rows {
             Self::One(known) if is_same(known, entry) => return false,
             Self::One(_) => {
                 let mut tree = Tree::default();
-                tree.insert(Placed::new(entry.clone()));
+                tree.insert(SortedEntry::new(entry.clone()));
                 if let Self::One(known) = mem::take(self) {
-                    tree.insert(Placed::new(known));
+                    tree.insert(SortedEntry::new(known));
                 }
                 *self = Self::Many(tree);
             }
-            Self::Many(tree) => return tree.insert(Placed::new(entry.clone())).is_none(),
+            Self::Many(tree) => return tree.insert(SortedEntry::new(entry.clone())).is_none(),
         }
         true
     }
@@ -105,8 +105,8 @@ impl Rows {
             Self::One(known) if !is_same(known, entry) => return false,
             Self::One(_) => *self = Self::Nothing,
             Self::Many(tree) => {
-                let placed = Placed::new(entry.clone());
-                if tree.remove(|other| other.cmp(&placed)).is_none() {
+                let sorted = SortedEntry::new(entry.clone());
+                if tree.remove(|other| other.cmp(&sorted)).is_none() {
                     return false;
                 }
                 if tree.is_empty() {
@@ -142,16 +142,16 @@ impl Rows {
             Self::Nothing => (None, None),
             Self::One(entry) => (Some(entry), None),
             Self::Many(tree) => {
-                let start = start_of(text);
-                let rows = tree.from(|placed| {
-                    let texts = || (*placed.entry.key.name).cmp(text);
-                    placed.start.cmp(&start).then_with(texts)
+                let prefix = prefix_of(text);
+                let rows = tree.from(|sorted| {
+                    let texts = || (*sorted.entry.key.name).cmp(text);
+                    sorted.prefix.cmp(&prefix).then_with(texts)
                 });
                 (None, Some(rows))
             }
         };
         let one = one.filter(|entry| *entry.key.name >= *text);
-        let many = many.into_iter().flatten().map(|placed| &placed.entry);
+        let many = many.into_iter().flatten().map(|sorted| &sorted.entry);
         one.into_iter().chain(many)
     }
 }
@@ -186,10 +186,10 @@ mod tests {
             }
             let texts: Vec<&str> = texts.iter().map(|text| &**text).collect();
             prop_assert_eq!(names(rows.iter()), texts.clone());
-            let (before, behind): (Vec<_>, Vec<_>) = texts.into_iter().partition(|it| *it < &*from);
-            prop_assert_eq!(names(rows.from(&from)), behind.clone());
-            let mut left = before.len() + behind.len();
-            for text in before.iter().chain(&behind) {
+            let (before, after): (Vec<_>, Vec<_>) = texts.into_iter().partition(|it| *it < &*from);
+            prop_assert_eq!(names(rows.from(&from)), after.clone());
+            let mut left = before.len() + after.len();
+            for text in before.iter().chain(&after) {
                 prop_assert!(rows.remove(&entry(text, Metadata::new())));
                 prop_assert!(!rows.remove(&entry(text, Metadata::new())));
                 left -= 1;

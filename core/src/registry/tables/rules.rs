@@ -58,16 +58,16 @@ impl Rules {
 
     /// Checks that the caller may register the process. `admits` returns whether it is
     /// alive.
-    pub(crate) fn may_register(
+    pub(crate) fn check_register(
         &self,
-        wanted: &Registration,
+        request: &Registration,
         admits: impl FnOnce(ProcessId) -> bool,
     ) -> Result<(), RegistryError> {
-        let process = wanted.process;
+        let process = request.process;
         if process.node != self.node {
             return Err(RegistryError::NotLocal { process });
         }
-        self.may_change(&wanted.key, process, wanted.by)?;
+        self.check_owner(&request.key, process, request.by)?;
         // A process of an earlier incarnation is dead.
         if process.incarnation != self.incarnation || !admits(process) {
             return Err(RegistryError::NoProcess { process });
@@ -78,7 +78,7 @@ impl Rules {
     /// Returns the registration that a removal targets, if the caller may remove it.
     /// `named` looks up a unique name, and `joined` a process's oldest membership in a
     /// group.
-    pub(crate) fn removed<T: Held>(
+    pub(crate) fn check_removal<T: Held>(
         &self,
         keys: Keys,
         removal: &Removal,
@@ -97,8 +97,8 @@ impl Rules {
                     key: key.clone(),
                     process,
                 })?;
-                self.may_change(key, process, removal.by)?;
-                self.is_local(process)?;
+                self.check_owner(key, process, removal.by)?;
+                self.check_local(process)?;
                 Ok(member)
             }
         }
@@ -106,7 +106,7 @@ impl Rules {
 
     /// Returns the registration that an update targets, if the caller may modify it.
     /// `named` looks up a unique name.
-    pub(crate) fn updated<T: Held>(
+    pub(crate) fn check_update<T: Held>(
         &self,
         keys: Keys,
         update: &Update,
@@ -132,19 +132,19 @@ impl Rules {
     ) -> Result<T, RegistryError> {
         let held = held.ok_or_else(|| RegistryError::NotRegistered { key: key.clone() })?;
         let holder = held.holder();
-        self.may_change(key, holder, by)?;
+        self.check_owner(key, holder, by)?;
         if expected.is_some_and(|expected| expected != holder) {
             return Err(RegistryError::Changed {
                 key: key.clone(),
                 actual: held.metadata().clone(),
             });
         }
-        self.is_local(holder)?;
+        self.check_local(holder)?;
         Ok(held)
     }
 
     /// Checks that the caller may modify a registration of `holder`.
-    fn may_change(
+    fn check_owner(
         &self,
         key: &Key,
         holder: ProcessId,
@@ -160,7 +160,7 @@ impl Rules {
         Ok(())
     }
 
-    fn is_local(&self, process: ProcessId) -> Result<(), RegistryError> {
+    fn check_local(&self, process: ProcessId) -> Result<(), RegistryError> {
         if (process.node, process.incarnation) == (self.node, self.incarnation) {
             Ok(())
         } else {
@@ -185,14 +185,14 @@ pub(crate) enum NameClaim {
 impl NameClaim {
     /// Classifies a single registration. `holder` looks up the holder of its unique name.
     pub(crate) fn of(
-        wanted: &Registration,
+        request: &Registration,
         keys: Keys,
         holder: impl FnOnce() -> Option<ProcessId>,
     ) -> Self {
         match keys {
             Keys::Duplicate => Self::New,
             Keys::Unique => match holder() {
-                Some(holder) if holder == wanted.process => Self::Own,
+                Some(holder) if holder == request.process => Self::Own,
                 Some(holder) => Self::Held(holder),
                 None => Self::New,
             },
@@ -208,18 +208,18 @@ impl<'a> Batch<'a> {
     /// Classifies the next row. See [`NameClaim::of`].
     pub(crate) fn claim(
         &mut self,
-        wanted: &'a Registration,
+        request: &'a Registration,
         keys: Keys,
         holder: impl FnOnce() -> Option<ProcessId>,
     ) -> NameClaim {
         if keys == Keys::Unique {
-            match self.0.insert(&wanted.key, wanted.process) {
-                Some(earlier) if earlier == wanted.process => return NameClaim::Own,
+            match self.0.insert(&request.key, request.process) {
+                Some(earlier) if earlier == request.process => return NameClaim::Own,
                 Some(earlier) => return NameClaim::Excluded(earlier),
                 None => {}
             }
         }
-        NameClaim::of(wanted, keys, holder)
+        NameClaim::of(request, keys, holder)
     }
 }
 
@@ -247,7 +247,7 @@ pub(crate) fn unknown_scope(scope: &str) -> RegistryError {
 }
 
 /// Returns the error for a unique-name operation on a group.
-pub(crate) fn is_a_group(operation: &str) -> RegistryError {
+pub(crate) fn unsupported_on_group(operation: &str) -> RegistryError {
     RegistryError::Unsupported {
         operation: operation.into(),
         why: "a group has no single holder".into(),

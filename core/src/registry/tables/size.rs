@@ -2,10 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::inline_key::Image;
+use super::inline_key::InlineKey;
 use super::members::Member;
 use super::names::Slot;
-use super::rows::{Placed, Rows};
+use super::rows::{Rows, SortedEntry};
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{EntryParts, Key, Keys, Metadata, Value};
@@ -32,7 +32,7 @@ const COUNTS: usize = 16;
 const SLOT: usize = 16;
 
 /// Size of a name: its map node, its slot, and the reference counts of its string.
-const NAME: usize = size_of::<Image>()
+const NAME: usize = size_of::<InlineKey>()
     + 2 * size_of::<u64>()
     + size_of::<Option<ProcessId>>()
     + size_of::<Slot>()
@@ -41,14 +41,16 @@ const NAME: usize = size_of::<Image>()
 
 /// Size of a registration: its shared allocation, and its entries in the scope's tree and
 /// the holder index.
-const ROW: usize =
-    COUNTS + size_of::<EntryParts>() + size_of::<Placed>() * 3 / 2 + in_tree::<(ProcessId, Rows)>();
+const ROW: usize = COUNTS
+    + size_of::<EntryParts>()
+    + size_of::<SortedEntry>() * 3 / 2
+    + in_tree::<(ProcessId, Rows)>();
 
 /// Size of a group member in the readers' view.
 const MEMBER: usize = size_of::<Member>() * 3 / 2;
 
 /// Size of an index posting, for a value with several registrations.
-const POSTING: usize = size_of::<Placed>() * 3 / 2;
+const POSTING: usize = size_of::<SortedEntry>() * 3 / 2;
 
 /// Size of an indexed value's tree entry.
 const VALUE: usize = in_tree::<(Value, Rows)>();

@@ -9,10 +9,10 @@ use std::mem;
 use std::sync::Arc;
 
 use super::candidates::Candidates;
-use super::indexes::{Holdings, Index};
+use super::indexes::{HolderIndex, Index};
 use super::key_map::Probe;
 use super::members::Members;
-use super::names::{Names, Seen, Slot};
+use super::names::{Lookup, Names, Slot};
 use super::rows::Rows;
 use super::rules::keys;
 use super::size::Size;
@@ -25,7 +25,7 @@ use crate::registry::data::{Entry, Key, Keys, Query, RegistryError, WeakEntry};
 pub(crate) struct Table {
     pub(super) names: Names,
     pub(crate) scopes: BTreeMap<Label, Scope>,
-    pub(crate) holdings: Holdings,
+    pub(crate) by_holder: HolderIndex,
     pub(super) size: Size,
     /// Registrations not yet visible to queries. Single-name readers must hide them too.
     pub(crate) hidden: Option<Hidden>,
@@ -39,7 +39,7 @@ impl Table {
         Self {
             names,
             scopes: BTreeMap::new(),
-            holdings: Holdings::default(),
+            by_holder: HolderIndex::default(),
             size: Size::default(),
             hidden: None,
             indexed,
@@ -67,12 +67,12 @@ impl Table {
 
     /// Closes a scope and returns its registrations in order.
     pub(crate) fn close_scope(&mut self, label: &str) -> Vec<Entry> {
-        let gone = self.entries_of(label);
-        for entry in &gone {
-            self.remove_found(entry);
+        let removed = self.entries_of(label);
+        for entry in &removed {
+            self.remove_existing(entry);
         }
         self.scopes.remove(label);
-        gone
+        removed
     }
 
     /// Removes all registrations and scopes, and clears the readers' map, which other
@@ -81,8 +81,8 @@ impl Table {
         self.names.map().clear();
         self.size = Size::default();
         self.hidden = None;
-        let holdings = mem::take(&mut self.holdings);
-        (mem::take(&mut self.scopes), holdings)
+        let by_holder = mem::take(&mut self.by_holder);
+        (mem::take(&mut self.scopes), by_holder)
     }
 
     /// Returns a scope by name.
@@ -105,16 +105,16 @@ impl Table {
     /// Returns the holder of a unique name.
     pub(crate) fn holder(&self, probe: Probe<'_>) -> Option<ProcessId> {
         match self.names.holder(probe) {
-            Seen::One(process) => Some(process),
-            Seen::Group | Seen::Nothing => None,
+            Lookup::One(process) => Some(process),
+            Lookup::Group | Lookup::Nothing => None,
         }
     }
 
     /// Returns the registration of a unique name.
     pub(crate) fn entry(&self, probe: Probe<'_>) -> Option<Entry> {
         match self.names.entry(probe) {
-            Seen::One(entry) => Some(entry),
-            Seen::Group | Seen::Nothing => None,
+            Lookup::One(entry) => Some(entry),
+            Lookup::Group | Lookup::Nothing => None,
         }
     }
 
@@ -150,10 +150,10 @@ impl Table {
             scope.names += 1;
             self.size.add_name(key);
             if self.size.names.is_power_of_two() {
-                self.names.map().make_room();
+                self.names.map().reserve();
             }
         }
-        self.holdings.add(entry);
+        self.by_holder.add(entry);
     }
 
     /// Replaces the registration of a unique name with another of the same holder.
@@ -178,8 +178,8 @@ impl Table {
         scope.index.add(entry);
         self.size.remove_row(scope.keys, &before.metadata);
         self.size.add_row(scope.keys, &entry.metadata);
-        self.holdings.remove(before);
-        self.holdings.add(entry);
+        self.by_holder.remove(before);
+        self.by_holder.add(entry);
     }
 
     /// Removes and returns a registration, or returns `None` if it does not exist.
@@ -192,7 +192,7 @@ impl Table {
         if (found.process, found.revision) != (process, revision) {
             return None;
         }
-        self.remove_found(&found);
+        self.remove_existing(&found);
         Some(found)
     }
 
@@ -201,24 +201,24 @@ impl Table {
     /// # Panics
     ///
     /// Panics if the registration is not in the table.
-    pub(crate) fn remove_found(&mut self, entry: &Entry) {
-        self.withdraw(entry);
-        self.holdings.remove(entry);
+    pub(crate) fn remove_existing(&mut self, entry: &Entry) {
+        self.unlink(entry);
+        self.by_holder.remove(entry);
     }
 
     /// Removes all registrations of a process and returns them, sorted by key.
     pub(crate) fn remove_process(&mut self, process: ProcessId) -> Vec<Entry> {
-        let held = self.holdings.take(process);
-        let mut gone: Vec<Entry> = held.iter().cloned().collect();
-        gone.sort_by(|one, other| (&one.key, one.revision).cmp(&(&other.key, other.revision)));
-        for entry in &gone {
-            self.withdraw(entry);
+        let held = self.by_holder.take(process);
+        let mut removed: Vec<Entry> = held.iter().cloned().collect();
+        removed.sort_by(|one, other| (&one.key, one.revision).cmp(&(&other.key, other.revision)));
+        for entry in &removed {
+            self.unlink(entry);
         }
-        gone
+        removed
     }
 
     /// Removes a registration from all structures except the holder index.
-    fn withdraw(&mut self, entry: &Entry) {
+    fn unlink(&mut self, entry: &Entry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
         let scope = scope.expect("the scope of a registration exists");
@@ -228,15 +228,15 @@ impl Table {
             Keys::Duplicate => self.names.members(probe).without(entry),
         };
         if rest.is_empty() {
-            let gone = self.names.map().remove(probe.hash, key);
-            assert!(gone, "{key} was found under the same lock");
+            let removed = self.names.map().remove(probe.hash, key);
+            assert!(removed, "{key} was found under the same lock");
             scope.names -= 1;
             self.size.remove_name(key);
         } else {
             self.names.put_group(probe.hash, key, rest);
         }
-        let gone = scope.rows.remove(entry);
-        assert!(gone, "{key} must be registered to {}", entry.process);
+        let removed = scope.rows.remove(entry);
+        assert!(removed, "{key} must be registered to {}", entry.process);
         scope.index.remove(entry);
         self.size.remove_row(scope.keys, &entry.metadata);
     }
@@ -256,7 +256,7 @@ impl Table {
             return scope.rows.clone();
         }
         if let Some(process) = query.holder() {
-            return self.holdings.of(process);
+            return self.by_holder.of(process);
         }
         let equal = query.equalities();
         let found = equal.filter_map(|(field, value)| scope.index.find(field, value));
@@ -267,35 +267,35 @@ impl Table {
         }
     }
 
-    /// Calls `act`, then returns the [`candidates`](Self::candidates). For backends with a
+    /// Calls `f`, then returns the [`candidates`](Self::candidates). For backends with a
     /// single table.
     pub(crate) fn frozen(
         &self,
         scope: &str,
         query: &Query,
-        act: impl FnOnce(),
+        f: impl FnOnce(),
     ) -> Result<Candidates, RegistryError> {
         keys(self, scope)?;
-        act();
-        Ok(Candidates::of_one(
+        f();
+        Ok(Candidates::single(
             self.candidates(scope, query),
             self.hidden,
         ))
     }
 
     /// Returns the number of registered names.
-    pub(crate) fn names_held(&self) -> usize {
+    pub(crate) fn name_count(&self) -> usize {
         self.scopes.values().map(|scope| scope.names).sum()
     }
 
     /// Returns the numbers of registrations and of distinct holders.
     pub(crate) fn counts(&self) -> (usize, usize) {
-        (self.holdings.len(), self.holdings.processes())
+        (self.by_holder.len(), self.by_holder.processes())
     }
 
     /// Returns a snapshot of a process's registrations.
     pub(crate) fn held_by(&self, process: ProcessId) -> Rows {
-        self.holdings.of(process)
+        self.by_holder.of(process)
     }
 
     /// Returns the approximate memory use, in bytes.

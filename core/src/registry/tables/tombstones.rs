@@ -11,54 +11,54 @@ use crate::sync::Mutex;
 /// and forces a rebuild of the whole map. A key removed for the second time therefore keeps
 /// its slot as a tombstone, until another key in the same bucket here is removed.
 pub(crate) struct Tombstones {
-    last: Box<[Mutex<Last>]>,
+    last: Box<[Mutex<LastRemoved>]>,
     count: AtomicUsize,
 }
 
 /// The most recently removed key of a bucket.
 #[derive(Default)]
-struct Last {
+struct LastRemoved {
     hash: Option<u64>,
     /// Whether a tombstone was left. The key may have been reinserted since.
     kept: bool,
 }
 
 /// The action for the slot of a removed key.
-pub(crate) enum Leaving {
+pub(crate) enum SlotAction {
     /// Leave a tombstone.
     Keep,
     /// Free the slot, and also the slot of the key with this hash if it is still a
     /// tombstone.
-    GiveUp(Option<u64>),
+    Free(Option<u64>),
 }
 
 impl Tombstones {
-    const TURNS: u64 = 256;
+    const BUCKETS: u64 = 256;
 
     pub(crate) fn new() -> Self {
         Self {
-            last: (0..Self::TURNS).map(|_| Mutex::default()).collect(),
+            last: (0..Self::BUCKETS).map(|_| Mutex::default()).collect(),
             count: AtomicUsize::new(0),
         }
     }
 
-    /// Chooses the action for a removed key, and runs `act` with it under the bucket's
+    /// Chooses the action for a removed key, and runs `f` with it under the bucket's
     /// lock.
-    pub(crate) fn leave<T>(&self, hash: u64, act: impl FnOnce(Leaving) -> T) -> T {
-        let turn = &self.last[(hash % Self::TURNS) as usize];
-        let mut last = turn.lock();
+    pub(crate) fn on_removal<T>(&self, hash: u64, f: impl FnOnce(SlotAction) -> T) -> T {
+        let bucket = &self.last[(hash % Self::BUCKETS) as usize];
+        let mut last = bucket.lock();
         if last.hash == Some(hash) {
             last.kept = true;
-            return act(Leaving::Keep);
+            return f(SlotAction::Keep);
         }
         let before = std::mem::replace(
             &mut *last,
-            Last {
+            LastRemoved {
                 hash: Some(hash),
                 kept: false,
             },
         );
-        act(Leaving::GiveUp(before.hash.filter(|_| before.kept)))
+        f(SlotAction::Free(before.hash.filter(|_| before.kept)))
     }
 
     /// Counts a new tombstone.

@@ -56,26 +56,26 @@ impl Visibility {
     }
 
     /// Blocks readers until the returned guard is dropped, then reveals all entries.
-    pub(crate) fn reveal(&self) -> Revealing<'_> {
-        let waits = self.revealing.write();
+    pub(crate) fn reveal(&self) -> RevealGuard<'_> {
+        let guard = self.revealing.write();
         self.node.store(REVEALING, Ordering::Release);
-        Revealing {
+        RevealGuard {
             visibility: self,
-            _waits: waits,
+            _guard: guard,
         }
     }
 
-    /// Returns the result of `look` and the filter to apply to it.
+    /// Returns the result of `read` and the filter to apply to it.
     #[inline(always)]
-    pub(crate) fn look<T>(&self, look: impl Fn() -> T) -> (T, Option<Hidden>) {
+    pub(crate) fn filtered<T>(&self, read: impl Fn() -> T) -> (T, Option<Hidden>) {
         loop {
-            let seen = look();
+            let result = read();
             // Load after the lookup: an entry that was hidden when inserted is either still
             // hidden or has been revealed.
             match self.node.load(Ordering::Acquire) {
-                NOTHING => return (seen, None),
+                NOTHING => return (result, None),
                 REVEALING => self.wait(),
-                node => return (seen, Some(self.hidden(node))),
+                node => return (result, Some(self.hidden(node))),
             }
         }
     }
@@ -96,12 +96,12 @@ impl Visibility {
 }
 
 /// A guard that blocks readers.
-pub(crate) struct Revealing<'a> {
+pub(crate) struct RevealGuard<'a> {
     visibility: &'a Visibility,
-    _waits: RwLockWriteGuard<'a, ()>,
+    _guard: RwLockWriteGuard<'a, ()>,
 }
 
-impl Drop for Revealing<'_> {
+impl Drop for RevealGuard<'_> {
     fn drop(&mut self) {
         self.visibility.node.store(NOTHING, Ordering::Release);
     }

@@ -139,15 +139,15 @@ impl Backend for FaultyBackend {
         self.inner.scopes()
     }
 
-    fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
-        self.write(|inner| inner.register(wanted))
+    fn register(&self, request: Registration) -> Answer<Result<Registered, RegistryError>> {
+        self.write(|inner| inner.register(request))
     }
 
     fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
-        self.faults.respond(self.inner.register_all(wanted))
+        self.faults.respond(self.inner.register_all(requests))
     }
 
     fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>> {
@@ -202,9 +202,9 @@ impl Backend for FaultyBackend {
         &self,
         scope: &str,
         query: &Query,
-        act: &mut dyn FnMut(),
+        f: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError> {
-        let found = self.inner.frozen(scope, query, act)?;
+        let found = self.inner.frozen(scope, query, f)?;
         let next = self.faults.after_snapshot.lock().unwrap().take();
         if let Some((key, process)) = next {
             let registration = Registration::new(key.scope, key.name, process);

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use super::fixture::{LIMIT, for_all_backends};
 use crate::registry::data::RegistryError;
-use crate::registry::facade::{Claim, KeyLocks};
+use crate::registry::facade::{KeyLocks, LockRequest};
 use crate::runtime::Clock;
 
 const MILLISECOND: Duration = Duration::from_millis(1);
@@ -77,7 +77,7 @@ fn granted_claim_dropped_unpolled_passes_the_lock_on() {
     let [first, second, third] = &claims[..] else {
         panic!("three were made");
     };
-    let granted = |claim: &Option<Claim>| {
+    let granted = |claim: &Option<LockRequest>| {
         let claim = claim.as_ref().unwrap();
         let mut context = std::task::Context::from_waker(std::task::Waker::noop());
         std::pin::pin!(claim.granted())

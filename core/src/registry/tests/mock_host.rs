@@ -140,12 +140,12 @@ pub(crate) fn done<T>(answer: Answer<T>) -> T {
 }
 
 /// Returns a registration for a name in scope `s`.
-pub(crate) fn wanted(name: &str, holder: u64) -> Registration {
+pub(crate) fn named(name: &str, holder: u64) -> Registration {
     Registration::new("s", name, process(holder))
 }
 
 /// Returns a registration for a group in scope `g`.
-pub(crate) fn joined(name: &str, member: u64) -> Registration {
+pub(crate) fn joining(name: &str, member: u64) -> Registration {
     Registration::new("g", name, process(member))
 }
 

@@ -267,9 +267,9 @@ impl Pair {
     /// Switches to another local backend, transparently to readers and subscribers.
     async fn switch(&mut self, node: &Node<TestRuntime>, kind: Kind, settings: &Settings) {
         let successor = kind.make(node, self.fixture.clone(), settings).await;
-        let transfer = self.backend.export().unwrap();
-        assert_eq!(successor.import(transfer.clone()), Ok(()));
-        assert_eq!(successor.export(), Ok(transfer));
+        let snapshot = self.backend.export().unwrap();
+        assert_eq!(successor.import(snapshot.clone()), Ok(()));
+        assert_eq!(successor.export(), Ok(snapshot));
         self.backend.retire();
         self.backend = successor;
         self.check();

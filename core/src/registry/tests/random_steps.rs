@@ -59,9 +59,9 @@ pub(super) fn holder() -> impl Strategy<Value = u64> {
 pub(super) fn registration() -> impl Strategy<Value = Registration> {
     (scope(), select(&NAMES[..]), holder(), metadata(), 0..8_u64).prop_map(
         |(scope, name, holder, metadata, by)| {
-            let wanted = Registration::new(scope, name, process(holder)).metadata(metadata);
+            let request = Registration::new(scope, name, process(holder)).metadata(metadata);
             // Mostly on its own behalf.
-            if by == 0 { wanted.by(None) } else { wanted }
+            if by == 0 { request.by(None) } else { request }
         },
     )
 }

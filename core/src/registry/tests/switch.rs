@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
-use super::mock_host::{both, done, process, wanted};
+use super::mock_host::{both, done, named, process};
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
@@ -313,7 +313,7 @@ fn who_reads_the_first_backend_while_it_is_replaced_reads_the_next() {
     let backends = backends.map(|(_, backend)| Arc::new(backend) as Arc<dyn Backend>);
     let backends: Vec<_> = backends.collect();
     for backend in &backends {
-        done(backend.register(wanted("a", 1))).unwrap();
+        done(backend.register(named("a", 1))).unwrap();
     }
     let [first, next] = &*backends else {
         panic!("there are two");

@@ -24,15 +24,15 @@ impl Filter {
     }
 
     /// Returns `true` if the entry matches the query, or matched it before this change.
-    pub(crate) fn concerns(&self, change: &Change) -> bool {
+    pub(crate) fn matches_change(&self, change: &Change) -> bool {
         let entry = change.entry();
         if self.scope != entry.key.scope {
             return false;
         }
-        let means_it = self.query.matches(entry);
+        let matches = self.query.matches(entry);
         match change {
-            Change::Registered(_) | Change::Unregistered { .. } => means_it,
-            Change::Updated { before, .. } => means_it || self.query.matches_with(entry, before),
+            Change::Registered(_) | Change::Unregistered { .. } => matches,
+            Change::Updated { before, .. } => matches || self.query.matches_with(entry, before),
         }
     }
 }
@@ -54,24 +54,24 @@ mod tests {
             entry: entry("a/1", now.clone()),
             before: before.clone(),
         };
-        assert!(filter.concerns(&updated(&one, &two)));
-        assert!(filter.concerns(&updated(&two, &one)));
-        assert!(!filter.concerns(&updated(&two, &two)));
-        assert!(filter.concerns(&Change::Registered(entry("a/1", one.clone()))));
-        assert!(!filter.concerns(&Change::Registered(entry("a/1", two.clone()))));
+        assert!(filter.matches_change(&updated(&one, &two)));
+        assert!(filter.matches_change(&updated(&two, &one)));
+        assert!(!filter.matches_change(&updated(&two, &two)));
+        assert!(filter.matches_change(&Change::Registered(entry("a/1", one.clone()))));
+        assert!(!filter.matches_change(&Change::Registered(entry("a/1", two.clone()))));
         let cause = Cause::Exited;
-        let gone = |metadata| Change::Unregistered {
+        let removed = |metadata| Change::Unregistered {
             entry: entry("a/1", metadata),
             cause: cause.clone(),
         };
-        assert!(filter.concerns(&gone(one)));
-        assert!(!filter.concerns(&gone(two)));
+        assert!(filter.matches_change(&removed(one)));
+        assert!(!filter.matches_change(&removed(two)));
     }
 
     #[test]
     fn equal_names_in_another_scope_are_another_matter() {
         let filter = Filter::new("t".into(), Query::all()).unwrap();
-        assert!(!filter.concerns(&Change::Registered(entry("a/1", Metadata::new()))));
+        assert!(!filter.matches_change(&Change::Registered(entry("a/1", Metadata::new()))));
     }
 
     #[test]

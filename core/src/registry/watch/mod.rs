@@ -14,5 +14,5 @@ mod routes;
 
 pub(super) use filter::Filter;
 pub(super) use hub::Hub;
-pub(super) use queue::{FILTERS_MAX, Queue, Slot, SlotFor, Taken};
+pub(super) use queue::{FILTERS_MAX, Polled, Queue, Slot, SlotSearch};
 pub use queue::{Notice, Snapshot};

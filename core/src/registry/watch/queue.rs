@@ -42,25 +42,25 @@ pub enum Notice {
     },
 }
 
-/// The index of a filter within a subscription: a bit position in [`Concerned`].
+/// The index of a filter within a subscription: a bit position in [`FilterMask`].
 pub(crate) type Slot = u32;
 
 /// A bitmask of the filters that a change matches.
-type Concerned = u64;
+type FilterMask = u64;
 
 /// Maximum number of filters per subscription.
-pub(crate) const FILTERS_MAX: usize = Concerned::BITS as usize;
+pub(crate) const FILTERS_MAX: usize = FilterMask::BITS as usize;
 
 enum Item {
-    Found {
+    Snapshot {
         slot: Slot,
         missed: Option<u64>,
         snapshot: Snapshot,
     },
-    Changes(Vec<(Concerned, Change)>),
+    Changes(Vec<(FilterMask, Change)>),
 }
 
-struct Slotted {
+struct FilterState {
     filter: Filter,
     /// False from an overflow until the resync snapshot.
     live: bool,
@@ -68,7 +68,7 @@ struct Slotted {
 
 #[derive(Default)]
 struct State {
-    filters: BTreeMap<Slot, Slotted>,
+    filters: BTreeMap<Slot, FilterState>,
     items: VecDeque<Item>,
     /// Number of changes in `items`.
     queued: usize,
@@ -87,14 +87,14 @@ pub(crate) struct Queue {
 }
 
 /// The result of polling a queue.
-pub(crate) enum Taken {
+pub(crate) enum Polled {
     Notice(Notice),
     /// This filter needs a new snapshot.
     Stale(Slot, Filter),
     /// The queue is empty, and the waker was registered.
-    Nothing,
+    Pending,
     /// The queue is empty and closed.
-    End,
+    Closed,
 }
 
 impl Queue {
@@ -107,20 +107,20 @@ impl Queue {
     }
 
     /// Returns a free slot for a filter, unless the filter is already present.
-    pub(crate) fn slot_for(&self, filter: &Filter) -> SlotFor {
+    pub(crate) fn find_slot(&self, filter: &Filter) -> SlotSearch {
         let state = self.state.lock();
         let mut known = state.filters.iter();
-        if known.any(|(_, slotted)| slotted.filter == *filter) {
-            return SlotFor::Known;
+        if known.any(|(_, entry)| entry.filter == *filter) {
+            return SlotSearch::Existing;
         }
-        let free = (0..Concerned::BITS).find(|slot| !state.filters.contains_key(slot));
-        free.map_or(SlotFor::None, SlotFor::Free)
+        let free = (0..FilterMask::BITS).find(|slot| !state.filters.contains_key(slot));
+        free.map_or(SlotSearch::Full, SlotSearch::Free)
     }
 
     /// Adds a filter or reactivates a stale one, and queues a placeholder snapshot ahead of
     /// all later changes. Must be called while matching entries cannot change. For a stale
     /// filter, returns the number of missed batches.
-    pub(crate) fn begin(&self, slot: Slot, filter: &Filter) -> Option<u64> {
+    pub(crate) fn begin_snapshot(&self, slot: Slot, filter: &Filter) -> Option<u64> {
         let mut state = self.state.lock();
         let snapshot = Snapshot {
             scope: filter.scope.clone(),
@@ -129,13 +129,13 @@ impl Queue {
         };
         let stale = state.filters.insert(
             slot,
-            Slotted {
+            FilterState {
                 filter: filter.clone(),
                 live: true,
             },
         );
         let missed = stale.map(|_| std::mem::take(&mut state.missed));
-        state.items.push_back(Item::Found {
+        state.items.push_back(Item::Snapshot {
             slot,
             missed,
             snapshot,
@@ -143,18 +143,18 @@ impl Queue {
         missed
     }
 
-    /// Fills in the snapshot queued by [`begin`](Self::begin). It cannot have been
-    /// consumed, because the subscriber is the caller. If an overflow has dropped it, the
-    /// filter is resynchronized later.
-    pub(crate) fn found(&self, slot: Slot, entries: Vec<Entry>) {
+    /// Fills in the snapshot queued by [`begin_snapshot`](Self::begin_snapshot). It cannot
+    /// have been consumed, because the subscriber is the caller. If an overflow has dropped
+    /// it, the filter is resynchronized later.
+    pub(crate) fn fill_snapshot(&self, slot: Slot, entries: Vec<Entry>) {
         let mut state = self.state.lock();
-        let began = state.items.iter_mut().rev().find_map(|item| match item {
-            Item::Found {
+        let placeholder = state.items.iter_mut().rev().find_map(|item| match item {
+            Item::Snapshot {
                 slot: of, snapshot, ..
             } => (*of == slot).then_some(snapshot),
             Item::Changes(_) => None,
         });
-        if let Some(snapshot) = began {
+        if let Some(snapshot) = placeholder {
             snapshot.entries = entries;
         }
     }
@@ -164,22 +164,22 @@ impl Queue {
         let mut state = self.state.lock();
         let state = &mut *state;
         let mut filters = state.filters.iter();
-        let Some((&gone, _)) = filters.find(|(_, slotted)| slotted.filter == *filter) else {
+        let Some((&removed, _)) = filters.find(|(_, entry)| entry.filter == *filter) else {
             return false;
         };
-        state.filters.remove(&gone);
+        state.filters.remove(&removed);
         for item in &mut state.items {
             if let Item::Changes(changes) = item {
                 let before = changes.len();
-                changes.retain_mut(|(concerned, _)| {
-                    *concerned &= !(1 << gone);
-                    *concerned != 0
+                changes.retain_mut(|(mask, _)| {
+                    *mask &= !(1 << removed);
+                    *mask != 0
                 });
                 state.queued -= before - changes.len();
             }
         }
         state.items.retain(|item| match item {
-            Item::Found { slot, .. } => *slot != gone,
+            Item::Snapshot { slot, .. } => *slot != removed,
             Item::Changes(changes) => !changes.is_empty(),
         });
         true
@@ -188,7 +188,7 @@ impl Queue {
     pub(crate) fn filters(&self) -> Vec<Filter> {
         let state = self.state.lock();
         let filters = state.filters.values();
-        filters.map(|slotted| slotted.filter.clone()).collect()
+        filters.map(|entry| entry.filter.clone()).collect()
     }
 
     /// Queues the changes that match this subscriber's filters. Never waits.
@@ -197,16 +197,16 @@ impl Queue {
         let mut missed = false;
         let mut batch = Vec::new();
         for change in changes {
-            let mut concerned = 0;
+            let mut mask = 0;
             let mut stale = false;
-            for (slot, slotted) in &state.filters {
-                if slotted.filter.concerns(change) {
-                    stale |= !slotted.live;
-                    concerned |= Concerned::from(slotted.live) << slot;
+            for (slot, entry) in &state.filters {
+                if entry.filter.matches_change(change) {
+                    stale |= !entry.live;
+                    mask |= FilterMask::from(entry.live) << slot;
                 }
             }
-            if concerned != 0 {
-                batch.push((concerned, change.clone()));
+            if mask != 0 {
+                batch.push((mask, change.clone()));
             } else {
                 missed |= stale;
             }
@@ -225,21 +225,21 @@ impl Queue {
     }
 
     /// Takes the next item, or registers the waker if there is none.
-    pub(crate) fn take(&self, waker: &Waker) -> Taken {
+    pub(crate) fn take(&self, waker: &Waker) -> Polled {
         let mut state = self.state.lock();
         // Resync before delivering queued items, so that a busy filter cannot starve a
         // stale one.
         let mut filters = state.filters.iter();
-        if let Some((slot, slotted)) = filters.find(|(_, slotted)| !slotted.live)
+        if let Some((slot, entry)) = filters.find(|(_, entry)| !entry.live)
             && !state.closed
         {
-            return Taken::Stale(*slot, slotted.filter.clone());
+            return Polled::Stale(*slot, entry.filter.clone());
         }
         match state.items.pop_front() {
-            Some(Item::Found {
+            Some(Item::Snapshot {
                 missed, snapshot, ..
             }) => {
-                return Taken::Notice(match missed {
+                return Polled::Notice(match missed {
                     None => Notice::Snapshot(snapshot),
                     Some(missed) => Notice::Resync { snapshot, missed },
                 });
@@ -247,18 +247,18 @@ impl Queue {
             Some(Item::Changes(changes)) => {
                 state.queued -= changes.len();
                 let changes = changes.into_iter().map(|(_, change)| change);
-                return Taken::Notice(Notice::Changes(changes.collect()));
+                return Polled::Notice(Notice::Changes(changes.collect()));
             }
             None => {}
         }
         if state.closed {
-            return Taken::End;
+            return Polled::Closed;
         }
         match &state.waker {
             Some(known) if known.will_wake(waker) => {}
             _ => state.waker = Some(waker.clone()),
         }
-        Taken::Nothing
+        Polled::Pending
     }
 
     /// Closes the queue. Queued items can still be taken.
@@ -270,13 +270,13 @@ impl Queue {
 }
 
 /// The result of finding a slot for a filter.
-pub(crate) enum SlotFor {
+pub(crate) enum SlotSearch {
     /// The filter is already present.
-    Known,
+    Existing,
     /// This slot is free.
     Free(Slot),
     /// All [`FILTERS_MAX`] slots are in use.
-    None,
+    Full,
 }
 
 impl State {
@@ -285,8 +285,8 @@ impl State {
         let batches = batches.filter(|item| matches!(item, Item::Changes(_)));
         self.missed += 1 + batches.count() as u64;
         self.queued = 0;
-        for slotted in self.filters.values_mut() {
-            slotted.live = false;
+        for entry in self.filters.values_mut() {
+            entry.live = false;
         }
     }
 }

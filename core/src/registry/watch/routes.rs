@@ -11,15 +11,15 @@ use crate::process::ProcessId;
 use crate::registry::data::Change;
 
 /// Queues by the name or prefix of their filters, with one entry per filter.
-type ByText = BTreeMap<Label, Vec<Arc<Queue>>>;
+type QueuesByName = BTreeMap<Label, Vec<Arc<Queue>>>;
 
 /// The routes of one scope.
 #[derive(Default)]
 struct ScopeRoutes {
     /// Filters with an exact name, by that name.
-    named: ByText,
+    named: QueuesByName,
     /// All other filters, by name prefix.
-    starts: ByText,
+    prefixes: QueuesByName,
 }
 
 /// The routes of all filters of a registry.
@@ -34,7 +34,7 @@ impl Routes {
     /// Routes changes that match a filter to a queue.
     pub(super) fn connect(&mut self, filter: &Filter, queue: &Arc<Queue>) {
         let scope = self.scopes.entry(filter.scope.clone()).or_default();
-        let (queues, text) = scope.of(filter);
+        let (queues, text) = scope.route_of(filter);
         queues.entry(text).or_default().push(queue.clone());
     }
 
@@ -43,17 +43,17 @@ impl Routes {
         let Some(scope) = self.scopes.get_mut(&filter.scope) else {
             return false;
         };
-        let (queues, text) = scope.of(filter);
-        let gone = queues
+        let (queues, text) = scope.route_of(filter);
+        let removed = queues
             .get_mut(&text)
             .is_some_and(|queues| remove_one(queues, queue));
         if queues.get(&text).is_some_and(Vec::is_empty) {
             queues.remove(&text);
         }
-        if scope.named.is_empty() && scope.starts.is_empty() {
+        if scope.named.is_empty() && scope.prefixes.is_empty() {
             self.scopes.remove(&filter.scope);
         }
-        gone
+        removed
     }
 
     /// Returns the queues that the changes may match, deduplicated and oldest first.
@@ -63,7 +63,7 @@ impl Routes {
             let key = &change.entry().key;
             if let Some(scope) = self.scopes.get(&key.scope) {
                 let named = scope.named.get(&key.name).into_iter();
-                let found = named.chain(starts_of(&scope.starts, &key.name));
+                let found = named.chain(prefixes_of(&scope.prefixes, &key.name));
                 queues.extend(found.flatten().map(AsRef::as_ref));
             }
         }
@@ -100,11 +100,11 @@ impl Routes {
 
 impl ScopeRoutes {
     /// Returns the map and the key under which a filter is routed.
-    fn of(&mut self, filter: &Filter) -> (&mut ByText, Label) {
+    fn route_of(&mut self, filter: &Filter) -> (&mut QueuesByName, Label) {
         match (filter.query.exact_name(), filter.query.name_prefix()) {
             (Some(name), _) => (&mut self.named, name.clone()),
-            (None, Some(start)) => (&mut self.starts, start.clone()),
-            (None, None) => (&mut self.starts, Label::from("")),
+            (None, Some(prefix)) => (&mut self.prefixes, prefix.clone()),
+            (None, None) => (&mut self.prefixes, Label::from("")),
         }
     }
 }
@@ -114,14 +114,14 @@ impl ScopeRoutes {
 /// The greatest key not above the name is either such a prefix, or bounds the remaining
 /// matches by its common prefix with the name. Few other keys are therefore visited,
 /// regardless of the map's size.
-fn starts_of<'a, T>(texts: &'a BTreeMap<Label, T>, name: &str) -> impl Iterator<Item = &'a T> {
+fn prefixes_of<'a, T>(texts: &'a BTreeMap<Label, T>, name: &str) -> impl Iterator<Item = &'a T> {
     let mut rest = Some(name);
     std::iter::from_fn(move || {
         while let Some(upto) = rest {
             let (text, found) = texts
                 .range::<str, _>((Unbounded, Included(upto)))
                 .next_back()?;
-            let shared = shared_start(text, upto);
+            let shared = common_prefix(text, upto);
             if shared.len() == text.len() {
                 let mut shorter = shared.chars();
                 rest = shorter.next_back().map(|_| shorter.as_str());
@@ -134,7 +134,7 @@ fn starts_of<'a, T>(texts: &'a BTreeMap<Label, T>, name: &str) -> impl Iterator<
 }
 
 /// Returns the longest common prefix of two strings.
-fn shared_start<'a>(one: &str, other: &'a str) -> &'a str {
+fn common_prefix<'a>(one: &str, other: &'a str) -> &'a str {
     let pairs = one.chars().zip(other.chars());
     let same = pairs.take_while(|(one, other)| one == other);
     &other[..same.map(|(char, _)| char.len_utf8()).sum()]
@@ -162,10 +162,10 @@ mod tests {
         ) {
             let texts: BTreeMap<Label, String> =
                 texts.into_iter().map(|it| (Label::from(&*it), it)).collect();
-            let found: Vec<&String> = starts_of(&texts, &name).collect();
+            let found: Vec<&String> = prefixes_of(&texts, &name).collect();
             let all = texts.values().rev();
-            let sought: Vec<&String> = all.filter(|text| name.starts_with(&***text)).collect();
-            prop_assert_eq!(found, sought);
+            let expected: Vec<&String> = all.filter(|text| name.starts_with(&***text)).collect();
+            prop_assert_eq!(found, expected);
         }
     }
 }

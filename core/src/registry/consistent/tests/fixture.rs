@@ -4,7 +4,7 @@ use std::future::Future;
 use std::time::Duration;
 
 use crate::process::{Node, ProcessId, ProcessSpec};
-use crate::registry::consistent::encoding::{Naming, Row, encoded};
+use crate::registry::consistent::encoding::{KeyLayout, Row, encoded};
 use crate::registry::consistent::{Consistent, ConsistentConfig};
 use crate::registry::data::{Key, Keys, Metadata, Query, Registration, RegistryError};
 use crate::registry::{
@@ -95,8 +95,8 @@ impl Scene {
 
     pub(super) async fn register(&self, name: &str) -> Result<ProcessId, RegistryError> {
         let process = self.process();
-        let wanted = Registration::new("s", name, process);
-        self.registry.register(wanted).await.map(|_| process)
+        let request = Registration::new("s", name, process);
+        self.registry.register(request).await.map(|_| process)
     }
 
     pub(super) fn holder(&self, name: &str) -> Option<ProcessId> {
@@ -119,19 +119,19 @@ impl Scene {
             metadata: Metadata::new(),
             priority: 0,
         };
-        let place = Naming::new(&"names".into()).name(&Key::new("s", name));
-        self.store.put(place, encoded(&row)).await.unwrap();
+        let store_key = KeyLayout::new(&"names".into()).name(&Key::new("s", name));
+        self.store.put(store_key, encoded(&row)).await.unwrap();
         process
     }
 
     pub(super) async fn in_store(&self, name: &str) -> bool {
-        let place = Naming::new(&"names".into()).name(&Key::new("s", name));
-        self.store.get(place).await.unwrap().is_some()
+        let store_key = KeyLayout::new(&"names".into()).name(&Key::new("s", name));
+        self.store.get(store_key).await.unwrap().is_some()
     }
 
     /// Returns the number of keys that the registry has in the store.
     pub(super) async fn rows(&self) -> usize {
-        let all = Read::new(Naming::new(&"names".into()).all());
+        let all = Read::new(KeyLayout::new(&"names".into()).all());
         self.store.read(all).await.unwrap().entries.len()
     }
 
@@ -183,8 +183,8 @@ impl Scene {
     }
 
     pub(super) async fn register_in(&self, scope: &str, name: &str, process: ProcessId) {
-        let wanted = Registration::new(scope, name, process);
-        self.registry.register(wanted).await.unwrap();
+        let request = Registration::new(scope, name, process);
+        self.registry.register(request).await.unwrap();
     }
 }
 

@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::fixture::{LIMIT, TTL, WITHIN, play};
 use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
 use crate::registry::Notice;
-use crate::registry::consistent::encoding::Naming;
+use crate::registry::consistent::encoding::KeyLayout;
 use crate::registry::consistent::{ConsistentConfig, OnLoss};
 use crate::registry::data::{Cause, Change, Key, Registration, RegistryError, Removal};
 use crate::runtime::timeout;
@@ -29,8 +29,8 @@ fn a_name_that_another_node_holds_is_refused_until_that_node_lets_go() {
         let removal = Removal::new("s", "k");
         let not_ours = scene.registry.unregister(removal).await.map(drop);
         assert_eq!(not_ours, Err(RegistryError::NotLocal { process: holder }));
-        let place = Naming::new(&"names".into()).name(&key);
-        scene.store.delete(KeyRange::key(place)).await.unwrap();
+        let store_key = KeyLayout::new(&"names".into()).name(&key);
+        scene.store.delete(KeyRange::key(store_key)).await.unwrap();
         let own = scene.register("k").await.unwrap();
         assert_eq!(scene.holder("k"), Some(own));
         scene.sound();
@@ -59,8 +59,8 @@ fn who_hands_over_lets_others_have_its_names_and_takes_none() {
 fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
     play(&ConsistentConfig::default(), |scene| async move {
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
-        let wanted = Registration::new("s", "a", scene.process()).address(&address);
-        scene.registry.register(wanted).await.unwrap();
+        let request = Registration::new("s", "a", scene.process()).address(&address);
+        scene.registry.register(request).await.unwrap();
         drop(address);
         let to_memory = scene.registry.switch_to(scene.memory(), WITHIN);
         to_memory.await.unwrap();
@@ -175,13 +175,13 @@ fn a_name_of_the_dead_leaves_the_store_and_so_do_those_of_a_driver_that_is_stopp
 fn a_process_that_ends_while_its_registration_is_under_way_leaves_nothing() {
     play(&ConsistentConfig::default(), |scene| async move {
         let process = scene.process();
-        let wanted = Registration::new("s", "k", process);
+        let request = Registration::new("s", "k", process);
         let (registry, node) = (scene.registry.clone(), scene.node.clone());
         let asking = scene
             .node
             .start(ProcessSpec::new("asking"), move |_context| async move {
                 // The registration may be ordered before or after the exit.
-                drop(registry.register(wanted).await);
+                drop(registry.register(request).await);
             });
         let asking = asking.unwrap();
         node.kill(process);
@@ -198,8 +198,8 @@ fn a_process_that_ends_while_its_registration_is_under_way_leaves_nothing() {
 fn a_change_whose_caller_has_gone_before_its_turn_is_withdrawn() {
     play(&ConsistentConfig::default(), |scene| async move {
         let process = scene.process();
-        let wanted = Registration::new("s", "k", process);
-        let mut asked = Box::pin(scene.registry.register(wanted));
+        let request = Registration::new("s", "k", process);
+        let mut asked = Box::pin(scene.registry.register(request));
         let mut task = std::task::Context::from_waker(std::task::Waker::noop());
         assert!(asked.as_mut().poll(&mut task).is_pending());
         drop(asked);

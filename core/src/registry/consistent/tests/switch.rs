@@ -30,9 +30,9 @@ fn everything_moves_there_and_back_and_nobody_who_watches_notices() {
         let process = scene.process();
         let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
         let metadata = Metadata::new().with("role", "leader");
-        let wanted = Registration::new("s", "a", process).priority(3);
-        let wanted = wanted.metadata(metadata).address(&address);
-        registry.register(wanted).await.unwrap();
+        let request = Registration::new("s", "a", process).priority(3);
+        let request = request.metadata(metadata).address(&address);
+        registry.register(request).await.unwrap();
         for number in 0..70 {
             scene
                 .register_in("s", &format!("many/{number}"), process)
@@ -232,8 +232,8 @@ fn nothing_is_lost_while_a_registry_under_load_goes_there_and_back() {
                 let mut held: Vec<Label> = Vec::new();
                 for step in 0..30_u64 {
                     let name: Label = format!("{number}/{step}").into();
-                    let wanted = Registration::new("s", &name, context.id());
-                    registry.register(wanted).await.unwrap();
+                    let request = Registration::new("s", &name, context.id());
+                    registry.register(request).await.unwrap();
                     held.push(name);
                     if step % 3 == number % 3 {
                         let removal = Removal::new("s", held.remove(0)).of(context.id());

@@ -147,8 +147,8 @@ async fn write(
         let metadata = Metadata::new().with("n", round as i64);
         match round % 3 {
             1 => {
-                let wanted = Registration::new("s", "a", holder).metadata(metadata);
-                fixture.registry.register(wanted).await.unwrap();
+                let request = Registration::new("s", "a", holder).metadata(metadata);
+                fixture.registry.register(request).await.unwrap();
             }
             2 => {
                 let update = Update::replace("s", "a", metadata);
@@ -196,8 +196,8 @@ fn a_dead_holder_never_blocks() {
                 let name = format!("{number}");
                 for round in 0..ROUNDS {
                     let holder = fixture.idler();
-                    let wanted = Registration::new("s", name.clone(), holder);
-                    let entry = fixture.registry.register(wanted).await.unwrap().entry;
+                    let request = Registration::new("s", name.clone(), holder);
+                    let entry = fixture.registry.register(request).await.unwrap().entry;
                     let joined = Registration::new("g", "all", holder);
                     fixture.registry.register(joined).await.unwrap();
                     let (other, leaver) = (fixture.clone(), name.clone());
@@ -237,8 +237,8 @@ fn a_process_that_ends_while_it_is_registered_leaves_nothing() {
             let registering = fixture.clone();
             let beside = fixture.worker(async move {
                 for name in 0..5 {
-                    let wanted = Registration::new("s", format!("{round}/{name}"), holder);
-                    match registering.registry.register(wanted).await {
+                    let request = Registration::new("s", format!("{round}/{name}"), holder);
+                    match registering.registry.register(request).await {
                         Ok(_) => {}
                         Err(RegistryError::NoProcess { process }) => assert_eq!(process, holder),
                         Err(error) => panic!("{error}"),

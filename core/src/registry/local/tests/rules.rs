@@ -6,19 +6,19 @@ use crate::registry::data::{
     Cause, Change, Handle, Key, Metadata, MetadataUpdate, Query, RegistryError, Removal, Update,
 };
 use crate::registry::local::LocalOptions;
-use crate::registry::tests::mock_host::{assert_sound, both, done, joined, process, wanted};
+use crate::registry::tests::mock_host::{assert_sound, both, done, joining, named, process};
 
 #[test]
 fn a_name_has_one_holder_and_the_others_learn_who() {
     for (fixture, backend) in both(&LocalOptions::new()) {
-        let first = done(backend.register(wanted("a", 1))).unwrap();
+        let first = done(backend.register(named("a", 1))).unwrap();
         assert!(first.fresh);
         assert_eq!(backend.whereis("s", "a"), Ok(Some(process(1))));
         assert_eq!(backend.lookup("s", "a"), Ok(Some(first.entry.clone())));
         assert_eq!(backend.held_by(process(1)), [Key::new("s", "a")]);
         fixture.told().facts.clear();
 
-        let refused = done(backend.register(wanted("a", 2)));
+        let refused = done(backend.register(named("a", 2)));
         let holder = process(1);
         let key = Key::new("s", "a");
         let held = RegistryError::AlreadyRegistered { key, holder };
@@ -38,10 +38,10 @@ fn a_name_has_one_holder_and_the_others_learn_who() {
 fn the_end_of_a_holder_finds_all_that_it_holds_and_leaves_no_note_of_it() {
     for (fixture, backend) in both(&LocalOptions::new()) {
         for name in 0..100 {
-            done(backend.register(wanted(&format!("{name}"), name % 9))).unwrap();
+            done(backend.register(named(&format!("{name}"), name % 9))).unwrap();
         }
         fixture.told().dying.insert(process(9));
-        let refused = done(backend.register(wanted("late", 9)));
+        let refused = done(backend.register(named("late", 9)));
         assert_eq!(
             refused,
             Err(RegistryError::NoProcess {
@@ -63,9 +63,9 @@ fn the_end_of_a_holder_finds_all_that_it_holds_and_leaves_no_note_of_it() {
 #[test]
 fn a_name_that_is_registered_again_keeps_its_priority() {
     for (_, backend) in both(&LocalOptions::new()) {
-        done(backend.register(wanted("a", 1).priority(3))).unwrap();
+        done(backend.register(named("a", 1).priority(3))).unwrap();
         let metadata = Metadata::new().with("tier", 2);
-        let again = wanted("a", 1).metadata(metadata).priority(7);
+        let again = named("a", 1).metadata(metadata).priority(7);
         assert!(!done(backend.register(again)).unwrap().fresh);
         let exported = backend.export().unwrap();
         let priorities = exported.entries.iter().map(|it| it.entry.priority);
@@ -76,11 +76,11 @@ fn a_name_that_is_registered_again_keeps_its_priority() {
 #[test]
 fn refusals_leave_no_trace() {
     for (_, backend) in both(&LocalOptions::new().indexed("tier")) {
-        done(backend.register(wanted("a", 1))).unwrap();
+        done(backend.register(named("a", 1))).unwrap();
         let before = backend.stats();
         for other in 2..1000 {
             let metadata = Metadata::new().with("tier", other as i64);
-            let refused = done(backend.register(wanted("a", other).metadata(metadata)));
+            let refused = done(backend.register(named("a", other).metadata(metadata)));
             assert!(refused.is_err());
         }
         let after = backend.stats();
@@ -94,7 +94,7 @@ fn refusals_leave_no_trace() {
 fn an_end_is_told_as_one_batch_a_partition() {
     for (fixture, backend) in both(&LocalOptions::new()) {
         for number in 0..100 {
-            done(backend.register(wanted(&format!("n{number}"), 1))).unwrap();
+            done(backend.register(named(&format!("n{number}"), 1))).unwrap();
         }
         let partitions = backend.stats().partitions.len();
         fixture.told().batches.clear();
@@ -121,9 +121,9 @@ fn an_end_is_told_as_one_batch_a_partition() {
 fn registering_again_replaces_metadata_and_handle() {
     for (fixture, backend) in both(&LocalOptions::new().indexed("tier")) {
         let tier = |tier: i64| Metadata::new().with("tier", tier);
-        let one = wanted("a", 1).metadata(tier(1)).handle(Handle::new(1_u8));
+        let one = named("a", 1).metadata(tier(1)).handle(Handle::new(1_u8));
         let first = done(backend.register(one)).unwrap().entry;
-        let two = wanted("a", 1).metadata(tier(2)).handle(Handle::new(2_u8));
+        let two = named("a", 1).metadata(tier(2)).handle(Handle::new(2_u8));
         let again = done(backend.register(two)).unwrap();
         assert!(!again.fresh);
         assert!(again.entry.revision > first.revision);
@@ -143,7 +143,7 @@ fn registering_again_replaces_metadata_and_handle() {
             before: tier(1),
         };
         assert_eq!(fixture.changes()[1..], [updated]);
-        done(backend.register(wanted("a", 1).metadata(tier(2)))).unwrap();
+        done(backend.register(named("a", 1).metadata(tier(2)))).unwrap();
         assert!(
             fixture.changes().is_empty(),
             "nothing that is told has changed"
@@ -155,10 +155,10 @@ fn registering_again_replaces_metadata_and_handle() {
 #[test]
 fn owner_only_lets_nobody_else_change_anything() {
     for (_, backend) in both(&LocalOptions::new().owner_only()) {
-        let foreign = done(backend.register(wanted("a", 1).by(Some(process(2)))));
+        let foreign = done(backend.register(named("a", 1).by(Some(process(2)))));
         assert!(matches!(foreign, Err(RegistryError::NotOwner { .. })));
-        done(backend.register(wanted("a", 1))).unwrap();
-        done(backend.register(joined("a", 1))).unwrap();
+        done(backend.register(named("a", 1))).unwrap();
+        done(backend.register(joining("a", 1))).unwrap();
         let by_nobody = [
             done(backend.unregister(Removal::new("s", "a"))).err(),
             done(backend.unregister(Removal::new("s", "a").of(process(2)))).err(),
@@ -179,7 +179,7 @@ fn owner_only_lets_nobody_else_change_anything() {
 #[test]
 fn an_update_that_panics_or_makes_too_much_changes_nothing() {
     for (fixture, backend) in both(&LocalOptions::new()) {
-        done(backend.register(wanted("a", 1))).unwrap();
+        done(backend.register(named("a", 1))).unwrap();
         fixture.changes();
         let panics = MetadataUpdate::With(Box::new(|_| panic!("no")));
         let error = done(backend.update(Update::new("s", "a", panics)));
@@ -203,14 +203,14 @@ fn an_update_that_panics_or_makes_too_much_changes_nothing() {
 #[test]
 fn a_batch_happens_whole_or_not_at_all() {
     for (fixture, backend) in both(&LocalOptions::new().entries_max(5)) {
-        done(backend.register(wanted("taken", 9))).unwrap();
+        done(backend.register(named("taken", 9))).unwrap();
         fixture.changes();
         let rows = |last: &str| {
             vec![
-                wanted("a", 1),
-                joined("b", 1),
-                wanted("c", 2),
-                wanted(last, 2),
+                named("a", 1),
+                joining("b", 1),
+                named("c", 2),
+                named(last, 2),
             ]
         };
         let refused = done(backend.register_all(rows("taken")));
@@ -218,7 +218,7 @@ fn a_batch_happens_whole_or_not_at_all() {
             refused,
             Err((3, RegistryError::AlreadyRegistered { .. }))
         ));
-        let twice = done(backend.register_all(vec![wanted("x", 1), wanted("x", 2)]));
+        let twice = done(backend.register_all(vec![named("x", 1), named("x", 2)]));
         assert!(matches!(
             twice,
             Err((1, RegistryError::AlreadyRegistered { .. }))
@@ -228,7 +228,7 @@ fn a_batch_happens_whole_or_not_at_all() {
         let registered = done(backend.register_all(rows("d"))).unwrap();
         assert_eq!(registered.len(), 4);
         assert_eq!(fixture.told().batches.len(), 1);
-        let full = done(backend.register(wanted("e", 3)));
+        let full = done(backend.register(named("e", 3)));
         assert!(matches!(
             full,
             Err(RegistryError::LimitReached { limit: 5, .. })
@@ -244,8 +244,8 @@ fn a_query_looks_through_one_instant_and_holds_nothing_up() {
         let tier = Metadata::new().with("tier", 1);
         for number in 0..100 {
             let name = format!("a/{number:02}");
-            let wanted = wanted(&name, 1 + number % 2).metadata(tier.clone());
-            done(backend.register(wanted)).unwrap();
+            let request = named(&name, 1 + number % 2).metadata(tier.clone());
+            done(backend.register(request)).unwrap();
         }
         let queries = [
             Query::all(),
@@ -265,8 +265,8 @@ fn a_query_looks_through_one_instant_and_holds_nothing_up() {
             assert_eq!(Ok(candidates.select("s", &query)), before);
             assert_eq!(Ok(candidates.count("s", &query)), before.map(|it| it.len()));
             for entry in gone {
-                let wanted = wanted(&entry.key.name, 2).metadata(tier.clone());
-                done(backend.register(wanted)).unwrap();
+                let request = named(&entry.key.name, 2).metadata(tier.clone());
+                done(backend.register(request)).unwrap();
             }
         }
         assert_sound(&backend);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use crate::registry::Backend;
 use crate::registry::data::{Key, Metadata, RegistryError, Removal, Update, Value};
 use crate::registry::local::LocalOptions;
-use crate::registry::tests::mock_host::{assert_sound, both, done, process, wanted};
+use crate::registry::tests::mock_host::{assert_sound, both, done, named, process};
 
 /// A barrier that starts each round on all threads together.
 struct Rounds(AtomicU64);
@@ -30,9 +30,9 @@ fn of_racers_that_begin_together_one_wins() {
         let race = |racer: u64| {
             let mut won = Vec::new();
             for name in 0..NAMES {
-                let wanted = wanted(&format!("{name}"), racer);
+                let request = named(&format!("{name}"), racer);
                 rounds.begin(name, THREADS);
-                match done(backend.register(wanted)) {
+                match done(backend.register(request)) {
                     Ok(_) => won.push(name),
                     Err(RegistryError::AlreadyRegistered { holder, .. }) => {
                         let name = format!("{name}");
@@ -67,7 +67,7 @@ fn of_racers_that_begin_together_one_wins() {
 fn an_update_leaves_no_gap() {
     const UPDATES: i64 = 10_000;
     for (_, backend) in both(&LocalOptions::new().indexed("n")) {
-        done(backend.register(wanted("a", 1))).unwrap();
+        done(backend.register(named("a", 1))).unwrap();
         let running = AtomicBool::new(true);
         std::thread::scope(|scope| {
             scope.spawn(|| {
@@ -95,8 +95,8 @@ fn an_update_leaves_no_gap() {
 #[test]
 fn the_end_of_a_holder_waits_for_no_partition_that_holds_nothing_of_it() {
     for (_, backend) in both(&LocalOptions::new()) {
-        done(backend.register(wanted("a", 1))).unwrap();
-        let own = backend.number_of(&Key::new("s", "a"));
+        done(backend.register(named("a", 1))).unwrap();
+        let own = backend.index_of(&Key::new("s", "a"));
         let partitions = backend.partitions.iter().enumerate();
         let others = partitions.filter(|(number, _)| *number != own);
         let others: Vec<_> = others.map(|(_, partition)| partition.lock()).collect();
@@ -132,7 +132,7 @@ fn an_end_right_after_the_holder_was_admitted_is_not_missed() {
                 backend.process_exited(process(1));
                 exited.send(()).ok();
             });
-            done(backend.register(wanted("a", 1))).unwrap();
+            done(backend.register(named("a", 1))).unwrap();
         });
         assert_eq!(backend.whereis("s", "a"), Ok(None));
         assert_eq!(backend.holders.len(), 0);

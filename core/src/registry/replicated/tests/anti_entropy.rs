@@ -4,13 +4,13 @@ use std::time::Duration;
 
 use super::network::{Flight, Network, SCOPE};
 use crate::event::RegistryEvent;
-use crate::registry::replicated::inspection::laggards;
-use crate::registry::replicated::wire::{Body, Seal};
+use crate::registry::replicated::inspection::lagging_peers;
+use crate::registry::replicated::wire::{Body, Codec};
 use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
 use crate::runtime::NodeId;
 
 fn body(flight: &Flight) -> Body {
-    let packet = Seal::of("names").decode(&flight.bytes);
+    let packet = Codec::of("names").decode(&flight.bytes);
     packet.expect("it was one of ours").body
 }
 
@@ -224,7 +224,7 @@ fn a_flood_of_one_peer_is_cut_and_caught_up_with() {
     let replica = network.replica(2);
     let peer = &replica.peers[&NodeId(1)];
     assert_eq!((peer.pending.len(), peer.overflowed), (3, true));
-    assert_eq!(laggards(replica, network.now).1, [NodeId(1)]);
+    assert_eq!(lagging_peers(replica, network.now).1, [NodeId(1)]);
     network.flights.push(first);
     network.settle();
     let replica = network.replica(2);
@@ -243,7 +243,7 @@ fn lagging_for_long_is_noticed() {
     network.flights.clear();
     let late = |network: &Network| {
         let replica = network.replica(2);
-        !laggards(replica, network.now).0.is_empty()
+        !lagging_peers(replica, network.now).0.is_empty()
     };
     assert!(!late(&network));
     network.pass(Duration::from_secs(11));

@@ -71,8 +71,8 @@ fn a_higher_priority_wins_over_an_earlier_claim_and_stays_as_it_was_first() {
     network.split(&[1]);
     let first = network.claim(1, "k");
     let second = network.process(2);
-    let wanted = Registration::new(SCOPE, "k", second).priority(1);
-    network.ask(2, wanted).expect("free there");
+    let request = Registration::new(SCOPE, "k", second).priority(1);
+    network.ask(2, request).expect("free there");
     // Registering again does not weaken the claim: others may have yielded already.
     network
         .ask(2, Registration::new(SCOPE, "k", second))
@@ -122,7 +122,7 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
     let winner = network.claim(2, "k");
     network.heal();
     // Nodes 1 and 2 are not connected yet; node 3 is connected to both.
-    let meet = |network: &mut Network, other: u32| {
+    let exchange = |network: &mut Network, other: u32| {
         for node in [3, other] {
             network.flush(node);
             network.tick(node);
@@ -133,12 +133,12 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
         }
     };
     for _ in 0..8 {
-        meet(&mut network, 1);
-        meet(&mut network, 2);
+        exchange(&mut network, 1);
+        exchange(&mut network, 2);
     }
     assert_eq!(network.holder(3, "k"), Some(winner));
     network.unregister(2, SCOPE, "k").expect("its own");
-    meet(&mut network, 2);
+    exchange(&mut network, 2);
     assert_eq!(network.holder(3, "k"), Some(loser));
     network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), network.holder(1, "k"));

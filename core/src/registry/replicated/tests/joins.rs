@@ -11,7 +11,7 @@ use crate::registry::Backend as _;
 use crate::registry::data::{Keys, Query, Registration, RegistryError};
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
-use crate::registry::replicated::wire::{Body, Packet, Seal};
+use crate::registry::replicated::wire::{Body, Codec, Packet};
 use crate::registry::replicated::{MemberUpdate, Origin, Replicated, ReplicatedConfig};
 use crate::registry::tests::mock_host::{done, host, process};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
@@ -99,7 +99,9 @@ fn the_names_of_a_node_that_goes_go_little_by_little_and_are_free_for_whoever_as
     let gone = network.member(1);
     network.crash(1);
     let now = network.now;
-    network.act(2, |replica| replica.member(MemberUpdate::Down(gone), now));
+    network.act(2, |replica| {
+        replica.update_members(MemberUpdate::Down(gone), now)
+    });
     assert!(advance(&mut network, 2));
     assert_eq!(network.site(2).seen.len(), NAMES - BATCH);
     let process = network.claim(2, "k99");
@@ -148,16 +150,16 @@ fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
         incarnation,
         ..early
     };
-    for news in [MemberUpdate::Down(early), MemberUpdate::Up(late)] {
-        network.tell(1, news);
+    for update in [MemberUpdate::Down(early), MemberUpdate::Up(late)] {
+        network.tell(1, update);
     }
     network.round();
     assert_eq!(network.holder(1, "k"), None);
     // A stale update has no effect.
     network.tell(1, MemberUpdate::Up(early));
     assert_eq!(network.holder(1, "k"), None);
-    for news in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
-        network.tell(1, news);
+    for update in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
+        network.tell(1, update);
     }
     network.deliver_all();
     assert_eq!(network.holder(1, "k"), Some(process));
@@ -183,24 +185,24 @@ fn owner(names: usize) -> Replica {
             incarnation,
             local: number as u64,
         };
-        let wanted = Registration::new("s", format!("k{number}"), process);
-        assert!(replica.register(wanted, &|_| true).is_ok());
+        let request = Registration::new("s", format!("k{number}"), process);
+        assert!(replica.register(request, &|_| true).is_ok());
     }
-    replica.member(MemberUpdate::All(vec![member(1)]), Timestamp(1));
+    replica.update_members(MemberUpdate::All(vec![member(1)]), Timestamp(1));
     replica.effects();
     replica
 }
 
 /// Exchanges messages until none remain, yielding to other threads in between.
 fn bring(backend: &Replicated, owner: &mut Replica) {
-    let (shared, seal, now) = (&backend.shared, Seal::of("names"), Timestamp(1));
+    let (shared, codec, now) = (&backend.shared, Codec::of("names"), Timestamp(1));
     loop {
         let sent = std::mem::take(&mut shared.lock().outbox.sends);
         if sent.is_empty() {
             return;
         }
         for (_, bytes) in sent {
-            owner.receive(seal.decode(&bytes).expect("it is ours"), now);
+            owner.receive(codec.decode(&bytes).expect("it is ours"), now);
         }
         while owner.advance(64, now) {}
         for effect in owner.effects() {
@@ -211,7 +213,7 @@ fn bring(backend: &Replicated, owner: &mut Replica) {
             let packet = Packet { from, clock, body };
             shared.step(|replica| replica.receive(packet, now));
             while shared.step(|replica| replica.advance(64, now)) {
-                if shared.is_awaited() {
+                if shared.is_contended() {
                     std::thread::park_timeout(Duration::from_millis(1));
                 }
             }
@@ -257,8 +259,8 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
             scope.spawn(|| {
                 while !over.load(Ordering::Acquire) {
                     let number = registered.load(Ordering::Relaxed);
-                    let wanted = Registration::new("s", format!("own{number}"), process(1));
-                    let answer = done(backend.register(wanted)).expect("free");
+                    let request = Registration::new("s", format!("own{number}"), process(1));
+                    let answer = done(backend.register(request)).expect("free");
                     assert!(answer.fresh);
                     let seen = backend.whereis("s", &format!("own{number}"));
                     assert_eq!(seen, Ok(Some(process(1))));
@@ -266,7 +268,7 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                 }
             });
             let (shared, all) = (&backend.shared, MemberUpdate::All(vec![member(2)]));
-            shared.step(|replica| replica.member(all, Timestamp(1)));
+            shared.step(|replica| replica.update_members(all, Timestamp(1)));
             let before = registered.load(Ordering::Relaxed);
             bring(&backend, &mut owner);
             let during = registered.load(Ordering::Relaxed) - before;

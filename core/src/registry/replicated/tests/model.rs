@@ -98,12 +98,12 @@ impl Network {
             let Some(replica) = &site.replica else {
                 continue;
             };
-            if replica.is_moving() {
+            if replica.has_bulk_work() {
                 continue;
             }
             let problems = audit(replica, &|row| site.alive.contains(&row.claim.process));
             assert!(problems.is_empty(), "n{node}: {problems:#?}");
-            assert_eq!(site.seen.len(), replica.view.shown());
+            assert_eq!(site.seen.len(), replica.view.visible_count());
         }
     }
 }
@@ -201,9 +201,9 @@ impl Network {
                 let node = node_of(node);
                 if self.is_up(node) {
                     let process = self.process(node);
-                    let wanted = Registration::new(SCOPE, name_of(name), process);
+                    let request = Registration::new(SCOPE, name_of(name), process);
                     // Rejected if the name is held or the scope is closed.
-                    drop(self.ask(node, wanted.priority(i32::from(*priority))));
+                    drop(self.ask(node, request.priority(i32::from(*priority))));
                 }
             }
             Ask::Join { node, name } => {

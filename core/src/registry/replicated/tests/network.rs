@@ -13,7 +13,7 @@ use crate::registry::data::{
 };
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
-use crate::registry::replicated::wire::{Body, Packet, Seal};
+use crate::registry::replicated::wire::{Body, Codec, Packet};
 use crate::registry::replicated::{MemberUpdate, Origin, ReplicatedConfig};
 use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
 
@@ -156,9 +156,9 @@ impl Network {
         self.tell(node, MemberUpdate::All(members));
     }
 
-    pub(super) fn tell(&mut self, node: u32, news: MemberUpdate) {
+    pub(super) fn tell(&mut self, node: u32, update: MemberUpdate) {
         let now = self.now;
-        self.act(node, |replica| replica.member(news, now));
+        self.act(node, |replica| replica.update_members(update, now));
         self.advance(node, self.dawdles);
     }
 
@@ -264,7 +264,7 @@ impl Network {
                 let arrived = arrived.into_values().map(Change::Registered);
                 arrived.for_each(|change| self.site(node).see(change));
             }
-            Effect::Fact(fact) => self.site(node).facts.push(fact),
+            Effect::Emit(fact) => self.site(node).facts.push(fact),
             Effect::Warn(what) => self.site(node).warnings.push(what),
             Effect::Exit(process, _) => self.exit(process),
             Effect::Send(to, body) => self.send(node, &[to], body),
@@ -282,7 +282,7 @@ impl Network {
             clock,
             body,
         };
-        let bytes = Seal::of("names").encode(&packet);
+        let bytes = Codec::of("names").encode(&packet);
         for to in to {
             self.sent = (self.sent.0 + 1, self.sent.1 + bytes.len());
             let bytes = bytes.clone();
@@ -309,7 +309,7 @@ impl Network {
         if lost || self.cut.contains(&link) || !self.is_up(flight.to) {
             return None;
         }
-        let packet = Seal::of("names").decode(&flight.bytes);
+        let packet = Codec::of("names").decode(&flight.bytes);
         let packet = packet.expect("it was one of ours");
         let now = self.now;
         self.act(flight.to, |replica| replica.receive(packet, now));
@@ -427,18 +427,18 @@ impl Network {
         name: &str,
     ) -> Result<ProcessId, RegistryError> {
         let process = self.process(node);
-        let wanted = Registration::new(scope, name, process);
-        self.ask(node, wanted).map(|_| process)
+        let request = Registration::new(scope, name, process);
+        self.ask(node, request).map(|_| process)
     }
 
     pub(super) fn ask(
         &mut self,
         node: u32,
-        wanted: Registration,
+        request: Registration,
     ) -> Result<Registered, RegistryError> {
         let alive = self.site(node).alive.clone();
         self.on(node, |replica| {
-            replica.register(wanted, &|process| alive.contains(&process))
+            replica.register(request, &|process| alive.contains(&process))
         })
     }
 

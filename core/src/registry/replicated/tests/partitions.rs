@@ -133,7 +133,7 @@ fn a_snapshot_that_is_older_than_what_was_known_is_not_taken() {
     let now = network.now;
     let one = network.member(1);
     network.act(1, |replica| {
-        replica.answer_pull(NodeId(2), one, None, now);
+        replica.serve_pull(NodeId(2), one, None, now);
     });
     let late = network.flights.clone();
     assert!(!late.is_empty());
@@ -355,13 +355,13 @@ fn what_moves_to_another_replica_of_its_node_keeps_the_age_of_its_claim() {
     let mut network = Network::of(2);
     let holder = network.claim(1, "k");
     network.settle();
-    let transfer = network.act(1, |replica| export(replica));
+    let snapshot = network.act(1, |replica| export(replica));
     network.act(1, Replica::end);
     network.deliver_all();
     network.claim(2, "k");
     network.replace(1);
     network.site(1).alive.insert(holder);
-    let imported = network.act(1, |replica| import(replica, transfer.expect("it is up")));
+    let imported = network.act(1, |replica| import(replica, snapshot.expect("it is up")));
     assert_eq!(imported, Some(Ok(())));
     network.introduce(1);
     network.settle();

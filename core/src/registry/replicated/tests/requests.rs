@@ -35,14 +35,14 @@ fn registering_again_replaces_metadata_and_handle_in_place() {
     let mut network = Network::of(2);
     let process = network.claim(1, "k");
     network.changes(1);
-    let wanted = Registration::new(SCOPE, "k", process).handle(Handle::new(7_u32));
-    let same = network.ask(1, wanted.clone()).expect("its own name");
+    let request = Registration::new(SCOPE, "k", process).handle(Handle::new(7_u32));
+    let same = network.ask(1, request.clone()).expect("its own name");
     assert!(!same.fresh && network.changes(1).is_empty());
     assert_eq!(
         same.entry.handle.as_ref().and_then(|it| it.get().copied()),
         Some(7_u32)
     );
-    let other = wanted.metadata(Metadata::new().with("a", 1));
+    let other = request.metadata(Metadata::new().with("a", 1));
     let updated = network.ask(1, other).expect("its own name");
     assert!(updated.entry.revision > same.entry.revision);
     assert!(matches!(network.changes(1)[..], [Change::Updated { .. }]));
@@ -77,9 +77,9 @@ fn a_batch_happens_as_a_whole_or_not_at_all() {
     network.claim(2, "b");
     network.settle();
     let process = network.process(1);
-    let wanted = |name| Registration::new(SCOPE, name, process);
+    let request = |name| Registration::new(SCOPE, name, process);
     let all = |network: &mut Network, names: &[&'static str]| {
-        let batch = names.iter().map(|name| wanted(*name)).collect();
+        let batch = names.iter().map(|name| request(*name)).collect();
         network.on(1, |replica| replica.register_all(batch, &|_| true))
     };
     network.changes(1);
@@ -100,9 +100,9 @@ fn a_batch_happens_as_a_whole_or_not_at_all() {
 fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
     let mut network = Network::of(2);
     let process = network.process(1);
-    let wanted = Registration::new(GROUPS, "g", process);
-    let first = network.ask(1, wanted.clone()).expect("a group");
-    let second = network.ask(1, wanted).expect("once more");
+    let request = Registration::new(GROUPS, "g", process);
+    let first = network.ask(1, request.clone()).expect("a group");
+    let second = network.ask(1, request).expect("once more");
     network.settle();
     assert_eq!(network.site(2).seen.len(), 2);
     let leave = |network: &mut Network| {
@@ -129,8 +129,8 @@ fn taking_away_what_matches_takes_own_registrations_only() {
     let process = network.process(1);
     for (name, tier) in [("a", 1), ("b", 2), ("c", 2)] {
         let metadata = Metadata::new().with("tier", tier);
-        let wanted = Registration::new(SCOPE, name, process).metadata(metadata);
-        network.ask(1, wanted).expect("free");
+        let request = Registration::new(SCOPE, name, process).metadata(metadata);
+        network.ask(1, request).expect("free");
     }
     network.claim(2, "d");
     network.settle();
@@ -219,14 +219,14 @@ fn what_is_exported_is_imported_by_the_next_life_under_the_eyes_of_the_others() 
     network.claim(2, "far");
     network.settle();
     let replica = network.replica(1);
-    let transfer = export(replica);
-    assert_eq!((transfer.entries.len(), transfer.remote_entries), (1, 1));
+    let snapshot = export(replica);
+    assert_eq!((snapshot.entries.len(), snapshot.remote_entries), (1, 1));
     network.act(1, Replica::end);
     network.deliver_all();
     assert_eq!(network.holder(2, "k"), None, "that life has ended");
     network.replace(1);
     network.site(1).alive.insert(process);
-    let imported = network.act(1, |replica| import(replica, transfer));
+    let imported = network.act(1, |replica| import(replica, snapshot));
     assert_eq!(imported, Some(Ok(())));
     network.heal_and_settle();
     assert_eq!(network.holder(2, "k"), Some(process));
