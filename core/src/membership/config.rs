@@ -298,13 +298,13 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_presets_make_sense() {
+    fn presets_are_valid() {
         assert_eq!(MembershipConfig::lan("c").validate(), Ok(()));
         assert_eq!(MembershipConfig::fast("c").validate(), Ok(()));
     }
 
     #[test]
-    fn each_number_that_makes_no_sense_is_named() {
+    fn out_of_range_field_is_named() {
         let lan = || MembershipConfig::lan("c");
         let second = Duration::from_secs(1);
         let field = |config: MembershipConfig| match config.validate() {
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn the_other_rules_have_errors_of_their_own() {
+    fn other_invalid_settings_have_their_own_errors() {
         let lan = || MembershipConfig::lan("c");
         assert_eq!(
             MembershipConfig::lan("").validate(),

@@ -119,7 +119,7 @@ impl RateLimiter {
     }
 
     /// Takes one token. Returns `false` if none is left, or if a low-priority packet would
-    /// use the half reserved for vital packets.
+    /// use the half reserved for high-priority packets.
     fn take(&mut self, now: Timestamp, priority: Priority) -> bool {
         let since = u64::try_from(now.since(self.refilled_at).as_nanos()).unwrap_or(u64::MAX);
         self.refilled_at = self.refilled_at.max(now);
@@ -151,14 +151,14 @@ mod tests {
     }
 
     #[test]
-    fn a_burst_is_one_seconds_worth_and_half_of_it_is_for_what_is_vital() {
+    fn half_of_the_burst_is_reserved_for_high_priority() {
         let mut limiter = RateLimiter::new(10, Timestamp::ZERO);
         assert_eq!(drain(&mut limiter, 0, Priority::Low), 5);
         assert_eq!(drain(&mut limiter, 0, Priority::High), 5);
     }
 
     #[test]
-    fn sends_come_back_evenly_and_do_not_pile_up() {
+    fn tokens_refill_evenly_up_to_the_burst() {
         let mut limiter = RateLimiter::new(10, Timestamp::ZERO);
         assert_eq!(drain(&mut limiter, 0, Priority::High), 10);
         assert_eq!(drain(&mut limiter, SECOND / 10 - 1, Priority::High), 0);

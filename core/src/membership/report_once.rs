@@ -83,7 +83,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_problem_is_reported_once_until_the_peer_is_heard_from() {
+    fn problem_is_reported_once_until_the_peer_sends_a_valid_message() {
         let mut reports = ReportOnce::default();
         let (two, three) = (NodeId(2), NodeId(3));
         assert!(reports.raise(Problem::Foreign(two)));
@@ -95,7 +95,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_is_heard_of_may_not_be_reachable() {
+    fn peer_stays_unreachable_while_sends_to_it_fail() {
         let mut reports = ReportOnce::default();
         let (peer, quiet_period) = (NodeId(2), Duration::from_nanos(10));
         assert!(reports.record_send_failure(peer, Timestamp(1)));
@@ -109,7 +109,7 @@ mod tests {
     }
 
     #[test]
-    fn reports_have_a_bound() {
+    fn tracked_problems_are_bounded() {
         let mut reports = ReportOnce::default();
         let raised = (0..10_000).filter(|node| reports.raise(Problem::Foreign(NodeId(*node))));
         assert_eq!(raised.count(), ReportOnce::REPORTED_MAX);

@@ -250,7 +250,7 @@ mod tests {
     }
 
     #[test]
-    fn suspicion_and_its_refutation_are_told_although_the_protocol_keeps_silent() {
+    fn suspicion_and_refutation_are_derived_from_the_table() {
         let two = identity(2, 1, 0);
         let changes = changes_of(&[
             &[row(two, State::Alive)],
@@ -273,7 +273,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_takes_the_place_of_the_old_at_once() {
+    fn restart_replaces_the_old_incarnation_immediately() {
         let changes = changes_of(&[
             &[row(identity(2, 1, 3), State::Suspect)],
             &[row(identity(2, 2, 0), State::Alive)],
@@ -286,7 +286,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_is_seen_only_by_those_who_had_taken_the_member_for_dead() {
+    fn renewal_is_reported_only_if_the_member_was_down() {
         let renewed = row(identity(2, 1, 1), State::Alive);
         let alive = changes_of(&[
             &[row(identity(2, 1, 0), State::Alive)],
@@ -298,7 +298,7 @@ mod tests {
     }
 
     #[test]
-    fn a_departure_is_not_a_death() {
+    fn graceful_leave_is_reported_as_left() {
         let two = identity(2, 1, 0);
         let changes = changes_of(&[
             &[row(two, State::Alive)],
@@ -308,7 +308,7 @@ mod tests {
     }
 
     #[test]
-    fn who_was_never_up_does_not_go_down() {
+    fn member_that_was_never_up_is_not_reported_down() {
         let two = identity(2, 1, 0);
         assert_eq!(
             changes_of(&[&[row(two, State::Down)], &[]]),
@@ -317,13 +317,13 @@ mod tests {
     }
 
     #[test]
-    fn the_own_node_is_not_its_own_peer() {
+    fn local_node_is_not_a_peer() {
         let own = Identity::new(OWN, Incarnation(1), 0);
         assert_eq!(changes_of(&[&[row(own, State::Down)]]), vec![vec![]]);
     }
 
     #[test]
-    fn an_earlier_start_stays_outdated_when_the_node_is_forgotten() {
+    fn earlier_incarnation_stays_outdated_after_the_node_is_forgotten() {
         let mut roster = Roster::new(OWN);
         roster.update(&[&row(identity(2, 3, 5), State::Suspect)]);
         let later = |roster: &Roster, node, incarnation| {
@@ -338,7 +338,7 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_start_that_outranks_the_later_one_takes_its_place() {
+    fn earlier_incarnation_with_a_higher_rank_replaces_the_later_one() {
         let mut roster = Roster::new(OWN);
         let (early, late) = (identity(2, 3, 0), identity(2, 9, 4));
         roster.update(&[&row(late, State::Alive)]);
@@ -355,7 +355,7 @@ mod tests {
     }
 
     #[test]
-    fn the_table_comes_back_as_it_was_taken_in() {
+    fn table_round_trips() {
         let mut roster = Roster::new(OWN);
         let table = vec![
             foca::Member::new(identity(2, 1, 4), 3, State::Suspect),

@@ -127,14 +127,14 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_at_once_if_there_is_nobody_to_tell() {
+    fn leave_without_members_completes_immediately() {
         let leaving = leaving(0);
         assert_eq!(leaving.next_deadline(), None);
         assert!(leaving.is_acknowledged());
     }
 
     #[test]
-    fn it_is_over_when_enough_have_answered() {
+    fn leave_completes_after_enough_acknowledgements() {
         let mut leaving = leaving(10);
         let notified = leaving.handle_timeout(Timestamp::ZERO);
         assert_eq!(notified.len(), 3);
@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn it_is_over_without_an_answer_after_the_last_round() {
+    fn unacknowledged_leave_ends_after_the_last_round() {
         let mut leaving = leaving(2);
         for round in 0..GracefulLeave::ROUNDS {
             let now = leaving.next_deadline().unwrap();
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn who_cannot_be_told_is_not_waited_for() {
+    fn unreachable_member_is_not_awaited() {
         let mut leaving = leaving(2);
         leaving.give_up(NodeId(2));
         leaving.acknowledge(NodeId(3));

@@ -49,7 +49,7 @@ impl Fixture {
 
     /// Advances to the next deadline and returns the packets sent.
     fn handle_timeout(&mut self) -> Vec<Packet> {
-        self.now = self.protocol.next_deadline().expect("something is due");
+        self.now = self.protocol.next_deadline().expect("a timer is set");
         let mut effects = Effects::default();
         let result = self.protocol.handle_timeout(self.now, &mut effects);
         assert!(result.is_ok(), "{result:?}");
@@ -113,7 +113,7 @@ fn packets(effects: &Effects) -> Vec<Packet> {
 }
 
 #[test]
-fn h01_others_are_asked_to_probe_before_anyone_is_suspected() {
+fn indirect_probes_precede_suspicion() {
     let mut fixture = Fixture::among(8);
     let period = fixture.config.probe_period;
     let (probed_at, target, number) = fixture.first_probe();
@@ -139,7 +139,7 @@ fn h01_others_are_asked_to_probe_before_anyone_is_suspected() {
 }
 
 #[test]
-fn h01_an_answer_through_another_saves_from_suspicion() {
+fn indirect_ack_prevents_suspicion() {
     let mut fixture = Fixture::among(8);
     let period = fixture.config.probe_period;
     let (probed_at, target, probe_number) = fixture.first_probe();
@@ -158,7 +158,7 @@ fn h01_an_answer_through_another_saves_from_suspicion() {
 }
 
 #[test]
-fn h02_a_suspicion_is_refuted_once_and_an_old_one_not_again() {
+fn each_suspicion_is_refuted_once() {
     let mut fixture = Fixture::among(4);
     let own = fixture.own();
     let suspected = |refutations| {
@@ -177,7 +177,7 @@ fn h02_a_suspicion_is_refuted_once_and_an_old_one_not_again() {
 }
 
 #[test]
-fn an_accused_member_is_asked_again_until_the_verdict() {
+fn suspect_is_challenged_until_the_suspicion_expires() {
     let mut fixture = Fixture::among(3);
     let period = fixture.config.probe_period;
     let (probed_at, target, _) = fixture.first_probe();
@@ -202,7 +202,7 @@ fn an_accused_member_is_asked_again_until_the_verdict() {
 }
 
 #[test]
-fn one_answer_to_a_challenge_clears_the_accused() {
+fn response_to_a_challenge_clears_the_suspicion() {
     let mut fixture = Fixture::among(3);
     let period = fixture.config.probe_period;
     let (probed_at, target, _) = fixture.first_probe();
@@ -215,7 +215,7 @@ fn one_answer_to_a_challenge_clears_the_accused() {
 }
 
 #[test]
-fn who_begins_anew_suspects_nobody_it_would_not_judge() {
+fn restored_suspects_are_reset_to_alive() {
     let table = vec![member(2, State::Suspect), member(3, State::Down)];
     let fixture = Fixture::new(MembershipConfig::fast("test"), table);
     assert_eq!(fixture.state_of(2), Some(State::Alive));
@@ -223,7 +223,7 @@ fn who_begins_anew_suspects_nobody_it_would_not_judge() {
 }
 
 #[test]
-fn who_is_suspected_by_others_is_asked_now_and_then() {
+fn member_suspected_by_another_node_is_challenged() {
     let mut fixture = Fixture::among(3);
     let suspicion = member(3, State::Suspect);
     fixture.receive(&Packet::new(identity(2), fixture.own(), Message::Gossip).with(suspicion));
@@ -237,7 +237,7 @@ fn who_is_suspected_by_others_is_asked_now_and_then() {
 }
 
 #[test]
-fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
+fn node_declared_dead_rejoins_and_retracts_its_verdicts() {
     let mut table = vec![member(2, State::Alive), member(3, State::Down)];
     table.push(foca::Member::new(identity(4).departing(), 0, State::Down));
     let mut fixture = Fixture::new(MembershipConfig::fast("test"), table);
@@ -271,7 +271,7 @@ fn h04_who_was_taken_for_dead_comes_back_and_takes_its_verdicts_back() {
 }
 
 #[test]
-fn h05_old_news_does_not_mark_a_restarted_member() {
+fn stale_update_does_not_affect_a_restarted_member() {
     let mut fixture = Fixture::among(3);
     let own = fixture.own();
     let new = Identity::new(NodeId(3), Incarnation(2), 0);
@@ -282,7 +282,7 @@ fn h05_old_news_does_not_mark_a_restarted_member() {
 }
 
 #[test]
-fn h07_seeking_stays_within_its_fan_out_however_many_are_missing() {
+fn seeking_stays_within_its_fanout() {
     for missing in [1, 10, 100] {
         let alive = (2..=50).map(|node| member(node, State::Alive));
         let dead = (51..51 + missing).map(|node| member(node, State::Down));
@@ -316,7 +316,7 @@ fn h07_seeking_stays_within_its_fan_out_however_many_are_missing() {
 }
 
 #[test]
-fn what_exceeds_the_limit_of_members_is_left_out() {
+fn nodes_beyond_the_member_limit_are_removed_from_a_packet() {
     let config = MembershipConfig::fast("test").members_max(3);
     let fixture = Fixture::new(
         config,
@@ -337,7 +337,7 @@ fn what_exceeds_the_limit_of_members_is_left_out() {
 }
 
 #[test]
-fn h12_no_packet_is_longer_than_the_limit() {
+fn packets_stay_within_the_size_limit() {
     let len_max = MembershipConfig::MESSAGE_LEN_MIN + 32;
     let packet_len_max = len_max - ENVELOPE_LEN;
     let config = MembershipConfig::fast("test").message_len_max(len_max);

@@ -69,7 +69,7 @@ pub(crate) struct TimerQueue {
 impl TimerQueue {
     /// Sets a timer, replacing any timer in its slot, which belongs to an obsolete
     /// protocol state. The first timeout of a suspicion is kept instead, so that repeated
-    /// accusations do not postpone it.
+    /// suspicions do not postpone it.
     pub(crate) fn set(&mut self, at: Timestamp, timer: Timer) {
         let slot = Slot::of(&timer);
         if let Some(present) = self.slots.get(&slot).copied() {
@@ -179,7 +179,7 @@ mod tests {
     }
 
     #[test]
-    fn timers_come_in_order_and_not_before_their_time() {
+    fn timers_fire_in_order_and_not_early() {
         let mut timers = TimerQueue::default();
         timers.set(at(2), Timer::Seek);
         timers.set(at(1), Timer::Challenge);
@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn one_of_each_kind_is_kept_the_latest() {
+    fn later_timer_replaces_one_of_the_same_kind() {
         let mut timers = TimerQueue::default();
         for token in 0..50 {
             let probe = Timer::Protocol(foca::Timer::ProbeRandomMember(token));
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn another_accusation_does_not_put_a_verdict_off() {
+    fn repeated_suspicion_does_not_postpone_its_timeout() {
         let mut timers = TimerQueue::default();
         timers.set(at(4), suspicion_timeout(2, 0, 7));
         timers.set(at(6), suspicion_timeout(2, 0, 7));
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn a_verdict_of_a_state_that_has_passed_gives_way() {
+    fn obsolete_suspicion_timeout_is_replaced() {
         let mut timers = TimerQueue::default();
         timers.set(at(4), suspicion_timeout(2, 0, 7));
         timers.set(at(6), suspicion_timeout(2, 0, 8));
@@ -237,7 +237,7 @@ mod tests {
     }
 
     #[test]
-    fn time_in_which_the_node_did_not_run_does_not_count() {
+    fn pause_postpones_all_timers() {
         let mut timers = TimerQueue::default();
         timers.set(at(1), Timer::Seek);
         timers.set(at(4), suspicion_timeout(2, 0, 7));

@@ -97,7 +97,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_sealed_opens_to_itself(name: String, packet: Vec<u8>) {
+        fn sealed_packet_round_trips(name: String, packet: Vec<u8>) {
             let envelope = Envelope::new(1, &name);
             let message = envelope.seal(&packet);
             prop_assert_eq!(message.len(), ENVELOPE_LEN + packet.len());
@@ -105,7 +105,7 @@ mod tests {
         }
 
         #[test]
-        fn one_changed_bit_is_noticed(packet: Vec<u8>, bit: prop::sample::Index) {
+        fn flipped_bit_is_detected(packet: Vec<u8>, bit: prop::sample::Index) {
             let envelope = Envelope::new(1, "ours");
             let mut message = envelope.seal(&packet);
             let bit = bit.index(message.len() * 8);
@@ -114,13 +114,13 @@ mod tests {
         }
 
         #[test]
-        fn garbage_never_opens(garbage: Vec<u8>) {
+        fn garbage_is_rejected(garbage: Vec<u8>) {
             prop_assert!(Envelope::new(1, "ours").open(&garbage).is_err());
         }
     }
 
     #[test]
-    fn each_refusal_says_why() {
+    fn error_identifies_the_mismatch() {
         let (ours, theirs) = (Envelope::new(1, "ours"), Envelope::new(1, "theirs"));
         let mut message = theirs.seal(b"packet");
         assert_eq!(ours.open(&message), Err(OpenError::OtherGroup));

@@ -155,7 +155,7 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_wins_over_the_renewals_of_one_epoch() {
+    fn restart_outranks_renewals_of_the_same_epoch() {
         let old = identity(1, 0xFFFF);
         let new = identity(2, 0);
         assert!(new.win_addr_conflict(&old));
@@ -163,7 +163,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_wins_over_what_it_renews_and_over_its_departure() {
+    fn renewal_outranks_the_previous_identity_and_its_departure() {
         let old = identity(1, 4);
         let renewed = old.renewed().unwrap();
         assert_eq!(renewed, identity(1, 5));
@@ -173,7 +173,7 @@ mod tests {
     }
 
     #[test]
-    fn any_start_can_outrank_any_other() {
+    fn any_incarnation_can_outrank_any_other() {
         let starts = [
             (1, 0),
             (1, 7),
@@ -198,7 +198,7 @@ mod tests {
     }
 
     #[test]
-    fn who_departs_or_has_used_up_its_generations_is_not_renewed() {
+    fn departing_or_exhausted_identity_is_not_renewed() {
         assert_eq!(identity(1, 0).departing().renewed(), None);
         assert_eq!(identity(1, u32::MAX).renewed(), None);
     }

@@ -193,14 +193,14 @@ mod tests {
 
     proptest! {
         #[test]
-        fn what_is_encoded_decodes_to_itself(packet in packets()) {
+        fn packet_round_trips(packet in packets()) {
             let bytes = packet.encode(LEN_MAX).unwrap();
             prop_assert!(bytes.len() <= LEN_MAX);
             prop_assert_eq!(Packet::decode(&bytes), Ok(packet));
         }
 
         #[test]
-        fn a_packet_that_was_cut_or_grew_is_refused(packet in packets(), cut: prop::sample::Index) {
+        fn truncated_or_extended_packet_is_rejected(packet in packets(), cut: prop::sample::Index) {
             let bytes = packet.encode(LEN_MAX).unwrap();
             let cut = cut.index(bytes.len());
             prop_assert!(Packet::decode(&bytes[..cut]).is_err());
@@ -209,7 +209,7 @@ mod tests {
         }
 
         #[test]
-        fn garbage_is_refused_or_a_packet_but_never_a_panic(garbage: Vec<u8>) {
+        fn decoding_garbage_does_not_panic(garbage: Vec<u8>) {
             if let Ok(packet) = Packet::decode(&garbage) {
                 prop_assert_eq!(packet.encode(garbage.len().max(LEN_MAX)).unwrap(), garbage);
             }
@@ -217,7 +217,7 @@ mod tests {
     }
 
     #[test]
-    fn what_does_not_fit_is_not_written() {
+    fn oversized_packet_is_not_encoded() {
         let identity = Identity::new(NodeId(1), Incarnation(1), 0);
         let mut packet = Packet::new(identity, identity, Message::Gossip);
         for _ in 0..8 {

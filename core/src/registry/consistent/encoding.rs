@@ -145,7 +145,7 @@ mod tests {
     use crate::testing::read_damaged;
 
     #[test]
-    fn every_key_is_read_as_what_it_was_written_for() {
+    fn keys_round_trip() {
         let layout = KeyLayout::new(&"r".into());
         let key = Key::new("s/x", "a/b*");
         let registration = |keys| Some(DecodedKey::Registration(key.clone(), keys));
@@ -161,7 +161,7 @@ mod tests {
     }
 
     #[test]
-    fn registries_of_which_one_begins_like_the_other_share_no_key() {
+    fn names_with_a_common_prefix_have_distinct_keys() {
         let (short, long) = (KeyLayout::new(&"r".into()), KeyLayout::new(&"rn".into()));
         let key = Key::new("s", "k");
         assert!(!short.all().contains(&long.name(&key)));
@@ -171,7 +171,7 @@ mod tests {
     }
 
     #[test]
-    fn damaged_rows_are_refused_or_read_without_a_panic() {
+    fn decoding_a_damaged_row_does_not_panic() {
         let row = Row {
             process: ProcessId {
                 node: NodeId(1),

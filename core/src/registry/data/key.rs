@@ -60,7 +60,7 @@ mod tests {
     }
 
     #[test]
-    fn any_text_is_a_name_unless_it_is_empty_too_long_or_ends_like_a_prefix() {
+    fn key_is_rejected_if_empty_too_long_or_ending_in_the_separator() {
         assert_eq!(error_of("s", "*"), None);
         assert_eq!(error_of("s", "_ $1 %"), None);
         assert_eq!(error_of("s", "a/b"), None);

@@ -234,7 +234,7 @@ mod tests {
     use crate::registry::tests::mock_host::entry;
 
     #[test]
-    fn all_tests_must_pass() {
+    fn query_matches_only_if_all_conditions_hold() {
         let metadata = Metadata::new()
             .with("tier", 2)
             .with("roles", vec!["a", "b"]);
@@ -269,7 +269,7 @@ mod tests {
     }
 
     #[test]
-    fn what_makes_no_sense_is_refused_by_name() {
+    fn invalid_query_is_rejected() {
         let invalid = [
             Query::all().limit(0),
             Query::all().is("", 1),

@@ -33,7 +33,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn what_a_node_claims_before_it_has_heard_of_others_is_later() {
+    fn stamp_of_an_isolated_node_orders_last() {
         let stamp = |alone, clock| Stamp { alone, clock };
         assert!(stamp(false, 900) < stamp(true, 1));
         assert!(stamp(true, 1) < stamp(true, 2));

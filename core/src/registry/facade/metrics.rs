@@ -191,7 +191,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn every_operation_has_a_meter_of_its_own() {
+    fn each_operation_has_its_own_counters() {
         let metrics = Metrics::default();
         for (index, operation) in Operation::ALL.into_iter().enumerate() {
             assert_eq!(operation as usize, index);
@@ -203,7 +203,7 @@ mod tests {
     }
 
     #[test]
-    fn a_refusal_is_no_failure() {
+    fn rejections_and_failures_are_counted_separately() {
         let metrics = Metrics::default();
         let scope = "s".into();
         let rejection = RegistryError::UnknownScope { scope };
@@ -216,7 +216,7 @@ mod tests {
     }
 
     #[test]
-    fn one_in_so_many_is_timed() {
+    fn immediate_calls_are_timed_at_the_sampling_interval() {
         let metrics = Metrics::default();
         let timed = (0..2 * OperationStats::SAMPLED).filter(|_| {
             let timed = metrics.should_time(Operation::Update);

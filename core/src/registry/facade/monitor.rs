@@ -269,13 +269,13 @@ mod tests {
     }
 
     #[test]
-    fn a_backend_that_flaps_changes_no_verdict() {
+    fn flapping_backend_keeps_its_status() {
         assert_eq!(statuses(3, "uhuuhuuhdd"), "HHHHHHHHHH");
         assert_eq!(statuses(2, "uuhuhuhu"), "HUUUUUUU");
     }
 
     #[test]
-    fn looks_in_a_row_that_say_otherwise_change_it_to_what_all_of_them_bear_out() {
+    fn streak_changes_the_status_to_the_nearest_observed_one() {
         assert_eq!(statuses(3, "uuuhhh"), "HHUUUH");
         assert_eq!(statuses(3, "uduuuu"), "HHDDDU");
         assert_eq!(statuses(1, "uhd"), "UHD");
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn the_worse_of_what_is_said_and_what_is_seen_counts() {
+    fn worse_of_reported_and_observed_status_applies() {
         let reported = |status| BackendHealth::new(status, "reported", 0);
         let limit = Duration::from_millis(50);
         let status = |health, window| observe(&reported(health), window, limit).status;
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn one_slow_operation_does_not_hide_among_fast_ones() {
+    fn window_reports_the_slowest_operation() {
         let stats = |operation, timed: u32, mean_ms| OperationStats {
             operation,
             count: timed.into(),

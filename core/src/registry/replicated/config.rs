@@ -214,7 +214,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_default_makes_sense_and_a_zero_is_named() {
+    fn default_is_valid_and_a_zero_field_is_named() {
         assert_eq!(ReplicatedConfig::default().validate(), Ok(()));
         let none = ReplicatedConfig {
             pulls_max: 0,

@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn each_rule_decides_where_those_before_it_do_not() {
+    fn each_rule_breaks_ties_of_the_previous_ones() {
         let plain = claim(2, 0, 5);
         assert_eq!(winner([&plain, &claim(1, 0, 5)], None), (1, Rule::Identity));
         assert_eq!(winner([&plain, &claim(1, 0, 6)], None), (2, Rule::Earlier));
@@ -154,7 +154,7 @@ mod tests {
     }
 
     #[test]
-    fn a_resolver_that_panics_ranks_the_claim_below_all_others() {
+    fn resolver_panic_ranks_the_claim_last() {
         let panicking = Resolver::new(|claim| {
             assert!(claim.process.node.0 != 1, "not this one");
             0
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn where_the_resolver_always_panics_the_default_rules_apply() {
+    fn default_rules_apply_if_the_resolver_always_panics() {
         let broken = Resolver::new(|_| panic!("broken"));
         let claims = [&claim(1, 0, 7), &claim(2, 0, 3)];
         assert_eq!(winner(claims, Some(&broken)), (2, Rule::Earlier));
@@ -179,7 +179,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_rule_is_a_total_order(a in claims(), b in claims(), c in claims(), ranked: bool) {
+        fn claims_are_totally_ordered(a in claims(), b in claims(), c in claims(), ranked: bool) {
             let resolver = ranked.then(|| Resolver::new(|claim| claim.stamp.clock % 2));
             let rank = |claim| Rank::of(claim, resolver.as_ref()).0;
             let order = |one, other| decide((one, rank(one)), (other, rank(other))).0;

@@ -97,7 +97,7 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
     }
 }
 
-/// Loads what another backend of this node has exported.
+/// Loads the state exported by another backend of this node.
 pub(super) fn import(
     replica: &mut Replica,
     snapshot: BackendSnapshot,

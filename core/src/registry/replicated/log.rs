@@ -94,7 +94,7 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_numbered_from_one_and_found_by_number() {
+    fn steps_are_numbered_from_one() {
         let mut log = Log::new(10, 10_000);
         assert_eq!((log.last(), log.retains_after(0)), (0, true));
         (1..=3).for_each(|row| log.push(removed(row)));
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_steps_go_when_there_are_too_many_or_too_much() {
+    fn oldest_steps_are_evicted_at_either_limit() {
         for mut log in [Log::new(2, 10_000), Log::new(10, 130)] {
             (1..=5).for_each(|row| log.push(removed(row)));
             assert_eq!(log.last(), 5);

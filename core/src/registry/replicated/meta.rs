@@ -137,7 +137,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_order_and_any_repetition_gives_the_same(
+        fn merge_is_commutative_and_idempotent(
             writes in writes(),
             order in any::<prop::sample::Index>(),
         ) {
@@ -152,7 +152,7 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_wins_over_what_it_deleted_and_stays() {
+    fn tombstone_wins_over_an_earlier_write() {
         let written = |clock, value| Written {
             stamp: Stamp {
                 alone: false,
@@ -169,7 +169,7 @@ mod tests {
         assert_eq!((meta.get("f"), meta.was_written("f")), (None, true));
     }
     #[test]
-    fn two_lives_of_a_node_that_wrote_at_the_same_stamp_are_told_apart() {
+    fn equal_stamps_are_ordered_by_origin() {
         let written = |life| Written {
             stamp: Stamp {
                 alone: true,

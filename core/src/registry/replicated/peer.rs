@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn an_origin_is_past_known_or_new() {
+    fn origin_is_classified_as_stale_known_or_new() {
         let mut peer = Peer::new(origin(2, 0).member());
         assert_eq!(peer.compare(origin(2, 0)), OriginStatus::New);
         peer.reset_for(origin(2, 5));
@@ -291,17 +291,17 @@ mod tests {
     }
 
     #[test]
-    fn a_newer_start_is_no_member_until_the_cluster_says_so() {
+    fn newer_incarnation_is_down_until_membership_reports_it() {
         let mut peer = peer(3);
         peer.up = true;
         peer.reset_for(origin(1, 6));
-        assert!(peer.up, "another life of the same start");
+        assert!(peer.up, "another life of the same incarnation");
         peer.reset_for(origin(2, 1));
         assert!(!peer.up && peer.holdings.is_none() && peer.high_water == 0);
     }
 
     #[test]
-    fn steps_wait_for_those_before_them() {
+    fn out_of_order_steps_are_buffered() {
         let mut peer = peer(3);
         peer.buffer(5, steps(2), 10);
         assert!(peer.next_step().is_none());
@@ -319,7 +319,7 @@ mod tests {
     }
 
     #[test]
-    fn too_many_waiting_steps_cost_the_last_ones() {
+    fn full_buffer_drops_the_latest_steps() {
         let mut peer = peer(0);
         peer.buffer(3, steps(4), 3);
         assert!(peer.overflowed);
@@ -330,7 +330,7 @@ mod tests {
     }
 
     #[test]
-    fn a_peer_that_goes_leaves_its_mark() {
+    fn dropping_the_state_keeps_the_high_water_mark() {
         let mut peer = peer(7);
         assert!(!peer.discard_applied());
         assert!(peer.drop_state().is_some());

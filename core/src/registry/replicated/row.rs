@@ -162,7 +162,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_later_start_and_a_later_life_are_greater() {
+    fn origins_are_ordered_by_incarnation_then_life() {
         let origin = |incarnation, life| Origin::of(1, incarnation, life);
         assert!(origin(1, 9) < origin(2, 1));
         assert!(origin(2, 1) < origin(2, 2));

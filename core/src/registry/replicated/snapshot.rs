@@ -258,7 +258,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_are_as_full_as_they_may_be() {
+    fn parts_are_filled_up_to_the_limit() {
         let parts = split(&mut SnapshotCache::default(), 1, 1);
         assert_eq!(
             parts,
@@ -267,7 +267,7 @@ mod tests {
     }
 
     #[test]
-    fn nothing_is_a_snapshot_of_one_empty_part() {
+    fn empty_snapshot_has_one_empty_part() {
         let mut cache = SnapshotCache::default();
         let snapshot = split_at_once(&mut cache, 0, Vec::new(), |_| 1, Timestamp(0));
         assert_eq!(
@@ -277,7 +277,7 @@ mod tests {
     }
 
     #[test]
-    fn the_one_that_nobody_asks_for_goes_first() {
+    fn least_recently_used_snapshot_is_evicted() {
         let mut cache = SnapshotCache::default();
         for sequence in 0..SnapshotCache::CAPACITY as u64 {
             split(&mut cache, sequence, sequence);
@@ -297,8 +297,8 @@ mod tests {
     }
 
     #[test]
-    fn parts_come_together_in_any_order_and_any_number_of_times() {
-        let mut assembly = Assembly::new(NodeId(1), 9, 3, 8).expect("three parts are sensible");
+    fn reordered_and_duplicate_parts_are_reassembled() {
+        let mut assembly = Assembly::new(NodeId(1), 9, 3, 8).expect("three parts are valid");
         assert!(assembly.insert(2, vec![record("c")]));
         assert!(!assembly.insert(2, vec![record("x")]));
         assert!(!assembly.insert(3, vec![record("x")]));
@@ -315,7 +315,7 @@ mod tests {
     }
 
     #[test]
-    fn a_snapshot_of_no_or_of_countless_parts_is_none() {
+    fn invalid_part_count_is_rejected() {
         assert!(Assembly::new(NodeId(1), 1, 0, 8).is_none());
         assert!(Assembly::new(NodeId(1), 1, u32::MAX, 8).is_none());
     }

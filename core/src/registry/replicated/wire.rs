@@ -130,16 +130,18 @@ mod tests {
     }
 
     #[test]
-    fn what_is_encoded_decodes_to_itself() {
+    fn packet_round_trips() {
         let codec = Codec::of("names");
-        let decoded = codec.decode(&codec.encode(&delta())).expect("it is ours");
+        let decoded = codec
+            .decode(&codec.encode(&delta()))
+            .expect("the packet is valid");
         assert_eq!(format!("{decoded:?}"), format!("{:?}", delta()));
         let foreign = Codec::of("other").decode(&codec.encode(&delta()));
         assert_eq!(foreign.err(), Some(OpenError::OtherGroup));
     }
 
     #[test]
-    fn nothing_but_steps_and_records_needs_much_room() {
+    fn packet_overhead_is_within_its_bound() {
         let longest = packet(Body::Part {
             origin: delta().from,
             sequence: u64::MAX,
@@ -152,7 +154,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn garbage_is_refused_even_with_a_good_checksum(garbage: Vec<u8>) {
+        fn garbage_with_a_valid_checksum_does_not_panic(garbage: Vec<u8>) {
             let codec = Codec::of("names");
             prop_assert!(codec.decode(&garbage).is_err());
             let message = codec.0.seal(&garbage);

@@ -238,7 +238,7 @@ mod tests {
         }
         assert_eq!(node.children.len(), node.items.len() + 1);
         let heights: BTreeSet<usize> = node.children.iter().map(|it| height(it, false)).collect();
-        assert_eq!(heights.len(), 1, "all leaves lie equally deep");
+        assert_eq!(heights.len(), 1, "all leaves have the same depth");
         heights.first().map_or(0, |height| height + 1)
     }
 
@@ -256,7 +256,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn it_is_a_set_of_which_copies_stay_as_they_were(
+        fn tree_matches_a_reference_set_and_clones_are_unaffected(
             steps in proptest::collection::vec((any::<bool>(), 0_u16..1500, 0_u8..60), 0..3000),
             ascending in 0_u16..1500,
         ) {
@@ -297,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn what_was_removed_is_kept_by_copies_alone() {
+    fn removed_item_is_retained_only_by_clones() {
         let mut tree = Tree::default();
         let items: Vec<Arc<u32>> = (0..5_000).map(Arc::new).collect();
         for item in &items {

@@ -12,7 +12,7 @@ impl InlineKey {
     /// The placeholder for keys that do not fit.
     const TOO_LONG: Self = Self([0; Self::BYTES]);
 
-    /// Returns the image of a key.
+    /// Stores a key inline, or returns the placeholder if it does not fit.
     pub(crate) fn of(scope: &str, name: &str) -> Self {
         let (scope, name) = (scope.as_bytes(), name.as_bytes());
         let mut bytes = [0; Self::BYTES];
@@ -54,7 +54,7 @@ mod tests {
     }
 
     #[test]
-    fn a_short_key_is_held_whole_up_to_its_last_byte() {
+    fn short_key_is_stored_inline() {
         let longest = "x".repeat(TEXT_MAX);
         let halves = longest.split_at(TEXT_MAX / 3);
         for (scope, name) in [
@@ -69,7 +69,7 @@ mod tests {
     }
 
     #[test]
-    fn a_longer_key_is_not_held_at_all() {
+    fn long_key_is_not_stored_inline() {
         let longest = "x".repeat(TEXT_MAX);
         let long = longest.repeat(20);
         for (scope, name) in [

@@ -86,7 +86,7 @@ impl Equivalent<StoredKey> for ByHash {
 struct StoredKey {
     hash: u64,
     inline: InlineKey,
-    /// The key, if it is too long for an image.
+    /// The key, if it is too long to be stored inline.
     long: Option<Box<Key>>,
 }
 
@@ -306,7 +306,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn keys_that_come_and_go_are_held_when_they_are_there(
+        fn inserts_and_removals_match_a_reference_map(
             steps in proptest::collection::vec((any::<bool>(), 0_u16..600), 0..2500),
             often in 0_u16..20,
             long in any::<bool>(),
@@ -335,7 +335,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_that_comes_and_goes_keeps_one_place_until_others_go() {
+    fn repeatedly_removed_key_keeps_one_tombstone() {
         let map = KeyMap::new(KeyHash::new(&Seeded(7), "keys"));
         let cycle = |name: &str| {
             let key = Key::new("scope", name);

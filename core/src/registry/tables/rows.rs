@@ -175,7 +175,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn they_are_in_the_order_of_their_texts(
+        fn rows_are_sorted_by_name(
             texts in proptest::collection::btree_set("[a\0\u{ff}]{0,28}", 0..40),
             from in "[a\0\u{ff}]{0,26}",
         ) {

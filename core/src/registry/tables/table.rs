@@ -142,7 +142,7 @@ impl Table {
                 (first, self.names.put_group(probe.hash, key, all))
             }
         };
-        assert_ne!(held_before, first, "{key} was held already");
+        assert_ne!(held_before, first, "{key} was already registered");
         scope.rows.add(entry);
         scope.index.add(entry);
         self.size.add_row(scope.keys, &entry.metadata);

@@ -37,7 +37,7 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) fn late(&self, late: bool) {
+    pub(super) fn delay_responses(&self, late: bool) {
         self.late.store(late, Ordering::SeqCst);
         let waiting = std::mem::take(&mut *self.waiting.lock().unwrap());
         waiting.into_iter().for_each(Waker::wake);

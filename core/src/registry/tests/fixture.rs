@@ -100,7 +100,7 @@ impl Fixture {
         }
     }
 
-    /// A process that waits for ever.
+    /// Starts a process that never exits on its own.
     pub(super) fn idle_process(&self) -> ProcessId {
         let spec = ProcessSpec::new("idler");
         let body = |_context| std::future::pending::<()>();
@@ -170,15 +170,15 @@ impl Fixture {
         F::Output: Send + 'static,
     {
         let result = Arc::new(Mutex::new(None));
-        let place = result.clone();
+        let slot = result.clone();
         let body = |context: Context<TestRuntime>| {
             let work = work(context.id());
             async move {
                 let output = work.await;
-                *place.lock().unwrap() = Some(output);
+                *slot.lock().unwrap() = Some(output);
             }
         };
-        let process = self.node.start(ProcessSpec::new("beside"), body).unwrap();
+        let process = self.node.start(ProcessSpec::new("task"), body).unwrap();
         let node = self.node.clone();
         JoinHandle {
             node,

@@ -10,15 +10,15 @@ use crate::registry::{Registry, RegistryConfig};
 use crate::supervision::{ChildSpec, Strategy, Supervisor, SupervisorSpec};
 
 /// Returns the removed names with their causes, in order.
-fn gone(fixture: &Fixture) -> Vec<(String, Cause)> {
+fn removed(fixture: &Fixture) -> Vec<(String, Cause)> {
     let events = fixture.events().into_iter();
-    let gone = events.filter_map(|event| {
+    let removed = events.filter_map(|event| {
         let RegistryEvent::NameUnregistered { key, cause, .. } = event else {
             return None;
         };
         Some((key.to_string(), cause))
     });
-    gone.collect()
+    removed.collect()
 }
 
 #[test]
@@ -28,7 +28,7 @@ fn dropped_registry_unregisters_every_name() {
         fixture.register("groups", "b", process).await;
         let (node, faults) = (fixture.node.clone(), fixture.faults.clone());
         drop(fixture.registry.clone());
-        assert_eq!(gone(&fixture), []);
+        assert_eq!(removed(&fixture), []);
         drop(fixture.registry);
         let config = RegistryConfig::new();
         let registry = Registry::start(&node, "other", config).await.unwrap();
@@ -38,7 +38,7 @@ fn dropped_registry_unregisters_every_name() {
             faults,
         };
         let closed = |key: &str| (key.to_owned(), Cause::ScopeClosed);
-        assert_eq!(gone(&fixture), [closed("groups:b"), closed("names:a")]);
+        assert_eq!(removed(&fixture), [closed("groups:b"), closed("names:a")]);
     });
 }
 
@@ -52,7 +52,7 @@ fn supervised_registry_outlives_its_handles() {
         kept.register(registration).await.unwrap();
         drop(kept);
         fixture.kill(process).await;
-        assert_eq!(gone(&fixture), [("names:a".to_owned(), Cause::Exited)]);
+        assert_eq!(removed(&fixture), [("names:a".to_owned(), Cause::Exited)]);
         assert!(fixture.node.stop(LIMIT).await);
     });
 }
@@ -102,7 +102,7 @@ fn name_resolves_to_the_new_process_after_a_restart() {
                     held_by = restarted.unwrap();
                     break;
                 }
-                one_step().await;
+                yield_now().await;
             }
         }
         let found = fixture
@@ -127,7 +127,7 @@ fn started(event: &Event) -> Option<ProcessId> {
 }
 
 /// Yields once.
-async fn one_step() {
+async fn yield_now() {
     let mut polled = false;
     std::future::poll_fn(|context| {
         if std::mem::replace(&mut polled, true) {

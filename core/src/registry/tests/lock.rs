@@ -75,7 +75,7 @@ fn granted_claim_dropped_unpolled_passes_the_lock_on() {
     let key = crate::registry::RegistryKey::new("s", "a");
     let claims: Vec<_> = (0..3).map(|_| locks.claim(key.clone()).ok()).collect();
     let [first, second, third] = &claims[..] else {
-        panic!("three were made");
+        panic!("expected three requests");
     };
     let granted = |claim: &Option<LockRequest>| {
         let claim = claim.as_ref().unwrap();

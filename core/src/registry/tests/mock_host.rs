@@ -12,7 +12,7 @@ use crate::registry::{Answer, Backend, Host, Local, SharedHost};
 use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
 use crate::sync::Mutex;
 
-/// Random streams of one seed.
+/// An entropy source whose streams all have one seed.
 pub(crate) struct Seeded(pub(crate) u8);
 
 impl Entropy for Seeded {
@@ -22,33 +22,33 @@ impl Entropy for Seeded {
 }
 
 #[derive(Default)]
-pub(crate) struct Told {
+pub(crate) struct HostState {
     pub(crate) dying: BTreeSet<ProcessId>,
     pub(crate) dead: BTreeSet<ProcessId>,
     pub(crate) batches: Vec<Vec<Change>>,
-    pub(crate) facts: Vec<RegistryEvent>,
+    pub(crate) events: Vec<RegistryEvent>,
     /// Called once, after it was decided whether a process is admitted.
-    pub(crate) once_decided: Option<Box<dyn FnOnce() + Send>>,
+    pub(crate) after_admission: Option<Box<dyn FnOnce() + Send>>,
 }
 
 /// The mock host. Every process of node 1 is alive until the test marks it dead.
-pub(crate) struct Fixture {
+pub(crate) struct MockHost {
     name: Label,
-    told: Mutex<Told>,
+    state: Mutex<HostState>,
 }
 
-impl Fixture {
-    pub(crate) fn told(&self) -> MutexGuard<'_, Told> {
-        self.told.lock()
+impl MockHost {
+    pub(crate) fn state(&self) -> MutexGuard<'_, HostState> {
+        self.state.lock()
     }
 
     /// Returns all changes since the last call, flattened.
     pub(crate) fn changes(&self) -> Vec<Change> {
-        std::mem::take(&mut self.told().batches).concat()
+        std::mem::take(&mut self.state().batches).concat()
     }
 }
 
-impl Host for Fixture {
+impl Host for MockHost {
     fn registry(&self) -> &Label {
         &self.name
     }
@@ -62,8 +62,8 @@ impl Host for Fixture {
     }
 
     fn admits(&self, process: ProcessId) -> bool {
-        let admitted = self.lives(process) && !self.told().dying.contains(&process);
-        let then = self.told().once_decided.take();
+        let admitted = self.lives(process) && !self.state().dying.contains(&process);
+        let then = self.state().after_admission.take();
         if let Some(then) = then {
             then();
         }
@@ -71,20 +71,20 @@ impl Host for Fixture {
     }
 
     fn lives(&self, process: ProcessId) -> bool {
-        !self.told().dead.contains(&process)
+        !self.state().dead.contains(&process)
     }
 
     fn changed(&self, changes: &[Change]) {
         assert!(!changes.is_empty(), "a batch without a change");
-        self.told().batches.push(changes.to_vec());
+        self.state().batches.push(changes.to_vec());
     }
 
     fn announce(&self, event: RegistryEvent) {
-        self.told().facts.push(event);
+        self.state().events.push(event);
     }
 
     fn exit(&self, process: ProcessId, reason: &ExitReason) {
-        panic!("a local backend asks {process} to exit: {reason:?}");
+        panic!("a local backend sent {process} an exit signal: {reason:?}");
     }
 }
 
@@ -110,24 +110,24 @@ pub(crate) fn entry(name: &str, metadata: Metadata) -> Entry {
 }
 
 /// Returns a new mock host, and the same host for a backend.
-pub(crate) fn host() -> (Arc<Fixture>, SharedHost) {
-    let fixture = Arc::new(Fixture {
+pub(crate) fn host() -> (Arc<MockHost>, SharedHost) {
+    let host = Arc::new(MockHost {
         name: "names".into(),
-        told: Mutex::default(),
+        state: Mutex::default(),
     });
-    (fixture.clone(), fixture)
+    (host.clone(), host)
 }
 
 /// Both backends on fresh hosts, with a unique scope `s` and a group scope `g`.
-pub(crate) fn both(options: &LocalOptions) -> Vec<(Arc<Fixture>, Local)> {
+pub(crate) fn local_backends(options: &LocalOptions) -> Vec<(Arc<MockHost>, Local)> {
     let (one, other) = (host(), host());
     let memory = Local::memory(one.1, &Seeded(1), options.clone());
     let partitioned = Local::partitioned(other.1, &Seeded(2), options.clone(), 8);
     let backends = vec![(one.0, memory), (other.0, partitioned)];
     for (_, backend) in &backends {
-        assert_eq!(done(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
+        assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
         assert_eq!(
-            done(backend.open_scope(&"g".into(), Keys::Duplicate)),
+            ready(backend.open_scope(&"g".into(), Keys::Duplicate)),
             Ok(())
         );
     }
@@ -135,8 +135,8 @@ pub(crate) fn both(options: &LocalOptions) -> Vec<(Arc<Fixture>, Local)> {
 }
 
 /// Unwraps a result, which a local backend returns immediately.
-pub(crate) fn done<T>(answer: Answer<T>) -> T {
-    answer.now().expect("a local backend answers at once")
+pub(crate) fn ready<T>(result: Answer<T>) -> T {
+    result.now().expect("a local backend responds immediately")
 }
 
 /// Returns a registration for a name in scope `s`.
@@ -151,6 +151,6 @@ pub(crate) fn joining(name: &str, member: u64) -> Registration {
 
 /// Asserts that all redundantly stored data is consistent.
 #[track_caller]
-pub(crate) fn assert_sound(backend: &Local) {
+pub(crate) fn assert_audit_passes(backend: &Local) {
     assert_eq!(backend.audit(), Vec::<Label>::new());
 }

@@ -6,7 +6,7 @@ use proptest::prelude::*;
 
 use super::every_backend::{Kind, Settings, settings};
 use super::fixture::LIMIT;
-use super::mock_host::{Fixture, host, process};
+use super::mock_host::{MockHost, host, process};
 use super::random_steps::{NAMES, PROCESSES, SCOPES, Step, step};
 use super::reference_model::{Filter, Model, Row};
 use crate::label::Label;
@@ -48,7 +48,7 @@ fn rows(entries: &[Entry]) -> Vec<Row> {
 }
 
 /// Strips error texts, which are not compared.
-fn plain(error: RegistryError) -> RegistryError {
+fn normalize(error: RegistryError) -> RegistryError {
     if let RegistryError::LimitReached { limit, .. } = error {
         let what = "names".into();
         return RegistryError::LimitReached { what, limit };
@@ -63,8 +63,8 @@ fn plain(error: RegistryError) -> RegistryError {
 }
 
 /// A backend and its reference model.
-struct Pair {
-    fixture: Arc<Fixture>,
+struct Harness {
+    mock: Arc<MockHost>,
     backend: Arc<dyn Backend>,
     model: Model,
     /// The view of a subscriber that applies every change and never reads.
@@ -72,25 +72,25 @@ struct Pair {
     revision: u64,
 }
 
-impl Pair {
+impl Harness {
     async fn new(node: &Node<TestRuntime>, kind: Kind, settings: &Settings) -> Self {
-        let (fixture, shared) = host();
+        let (mock, shared) = host();
         let model = Model {
             owner_only: settings.owner_only,
             entries_max: settings.entries_max,
             ..Model::default()
         };
-        let mut pair = Self {
-            fixture,
+        let mut harness = Self {
+            mock,
             backend: kind.make(node, shared, settings).await,
             model,
             replica: Vec::new(),
             revision: 0,
         };
         for scope in 0..SCOPES.len() {
-            pair.step(&Step::Open(scope)).await;
+            harness.step(&Step::Open(scope)).await;
         }
-        pair
+        harness
     }
 
     async fn step(&mut self, step: &Step) {
@@ -98,18 +98,18 @@ impl Pair {
         match step {
             Step::Register(registration) => {
                 let actual = backend.register(registration.clone()).await;
-                let actual = actual.map(|registered| registered.fresh).map_err(plain);
+                let actual = actual.map(|registered| registered.fresh).map_err(normalize);
                 assert_eq!(actual, model.register(registration));
             }
             Step::Batch(registration) => {
                 let actual = backend.register_all(registration.clone()).await;
-                let actual = actual.map(|_| ()).map_err(|(_, error)| plain(error));
+                let actual = actual.map(|_| ()).map_err(|(_, error)| normalize(error));
                 assert_eq!(actual, model.register_all(registration));
             }
             Step::Unregister(removal) => {
                 let actual = backend.unregister(removal.clone()).await;
                 let expected = model.unregister(&removal.key, removal.process, removal.by);
-                assert_eq!(actual.map(|it| row(&it)).map_err(plain), expected);
+                assert_eq!(actual.map(|it| row(&it)).map_err(normalize), expected);
             }
             Step::UnregisterMatching(scope, filter, owner) => {
                 let (label, owner) = (Label::from(*scope), process(*owner));
@@ -130,16 +130,16 @@ impl Pair {
                 assert_eq!(actual.map(|it| rows(&it)), expected.clone());
                 model.remove(&expected.unwrap_or_default());
             }
-            Step::Replace(whose, new) => self.update(whose, None, new).await,
-            Step::CompareAndSet(whose, old, new) => self.update(whose, Some(old), new).await,
+            Step::Replace(target, new) => self.update(target, None, new).await,
+            Step::CompareAndSet(target, old, new) => self.update(target, Some(old), new).await,
             Step::BeginExit(ending) => {
-                self.fixture.told().dying.insert(process(*ending));
+                self.mock.state().dying.insert(process(*ending));
                 model.ending.insert(process(*ending));
             }
             Step::Exit(ended) => {
-                self.fixture.told().dying.insert(process(*ended));
+                self.mock.state().dying.insert(process(*ended));
                 backend.process_exited(process(*ended));
-                self.fixture.told().dead.insert(process(*ended));
+                self.mock.state().dead.insert(process(*ended));
                 model.exit(process(*ended));
             }
             Step::Open(index) => {
@@ -163,22 +163,22 @@ impl Pair {
         }
     }
 
-    async fn update(&mut self, whose: &Removal, old: Option<&Metadata>, new: &Metadata) {
+    async fn update(&mut self, target: &Removal, old: Option<&Metadata>, new: &Metadata) {
         let revision = match old {
             None => MetadataUpdate::Replace(new.clone()),
             Some(old) => MetadataUpdate::CompareAndSet(old.clone(), new.clone()),
         };
         let update = Update {
-            key: whose.key.clone(),
-            process: whose.process,
-            by: whose.by,
+            key: target.key.clone(),
+            process: target.process,
+            by: target.by,
             revision,
         };
         let actual = self.backend.update(update).await;
-        let actual = actual.map(|updated| updated.before).map_err(plain);
+        let actual = actual.map(|updated| updated.before).map_err(normalize);
         let expected = self
             .model
-            .update(&whose.key, whose.process, whose.by, old, new);
+            .update(&target.key, target.process, target.by, old, new);
         assert_eq!(actual, expected);
     }
 
@@ -233,7 +233,7 @@ impl Pair {
 
     /// Checks that the changes reported since the last call produce the current state.
     fn check_changes(&mut self) {
-        for change in self.fixture.changes() {
+        for change in self.mock.changes() {
             let same = |old: &Entry, new: &Entry| old.key == new.key && old.process == new.process;
             match change {
                 Change::Registered(entry) => {
@@ -245,14 +245,14 @@ impl Pair {
                     assert!(entry.revision > self.revision, "{entry:?}");
                     self.revision = entry.revision;
                     let old = self.replica.iter_mut().find(|old| same(old, &entry));
-                    let old = old.expect("only what was heard of is updated");
+                    let old = old.expect("an updated entry was registered");
                     assert_eq!(old.metadata, before);
                     *old = entry;
                 }
                 Change::Unregistered { entry, .. } => {
                     let index = self.replica.iter().position(|old| *old == entry);
                     self.replica
-                        .remove(index.expect("only what was heard of goes"));
+                        .remove(index.expect("a removed entry was registered"));
                 }
             }
         }
@@ -266,7 +266,7 @@ impl Pair {
 
     /// Switches to another local backend, transparently to readers and subscribers.
     async fn switch(&mut self, node: &Node<TestRuntime>, kind: Kind, settings: &Settings) {
-        let successor = kind.make(node, self.fixture.clone(), settings).await;
+        let successor = kind.make(node, self.mock.clone(), settings).await;
         let snapshot = self.backend.export().unwrap();
         assert_eq!(successor.import(snapshot.clone()), Ok(()));
         assert_eq!(successor.export(), Ok(snapshot));
@@ -294,7 +294,7 @@ proptest! {
     ) {
         for kind in [Kind::Memory, Kind::Partitioned, Kind::Replicated, Kind::Consistent] {
             run(seed, async |node| {
-                Pair::new(&node, kind, &settings).await.run(&steps).await;
+                Harness::new(&node, kind, &settings).await.run(&steps).await;
                 node.stop(LIMIT).await;
             });
         }
@@ -311,10 +311,10 @@ proptest! {
             (Kind::Partitioned, Kind::Memory),
         ] {
             run(1, async |node| {
-                let mut pair = Pair::new(&node, first, &settings).await;
-                pair.run(before).await;
-                pair.switch(&node, second, &settings).await;
-                pair.run(after).await;
+                let mut harness = Harness::new(&node, first, &settings).await;
+                harness.run(before).await;
+                harness.switch(&node, second, &settings).await;
+                harness.run(after).await;
             });
         }
     }

@@ -79,9 +79,9 @@ pub(super) fn batch() -> impl Strategy<Value = Vec<Registration>> {
 }
 
 pub(super) fn removal() -> impl Strategy<Value = Removal> {
-    (scope(), select(&NAMES[..]), holder(), 0..4_u8).prop_map(|(scope, name, holder, who)| {
+    (scope(), select(&NAMES[..]), holder(), 0..4_u8).prop_map(|(scope, name, holder, caller)| {
         let removal = Removal::new(scope, name);
-        match who {
+        match caller {
             0 => removal,
             1 => removal.by(Some(process(holder))),
             _ => removal.of(process(holder)),
@@ -119,9 +119,9 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         3 => removal().prop_map(Step::Unregister),
         1 => (scope(), filter(), holder())
             .prop_map(|(scope, filter, owner)| Step::UnregisterMatching(scope, filter, owner)),
-        3 => (removal(), metadata()).prop_map(|(whose, new)| Step::Replace(whose, new)),
+        3 => (removal(), metadata()).prop_map(|(target, new)| Step::Replace(target, new)),
         2 => (removal(), metadata(), metadata())
-            .prop_map(|(whose, old, new)| Step::CompareAndSet(whose, old, new)),
+            .prop_map(|(target, old, new)| Step::CompareAndSet(target, old, new)),
         1 => holder().prop_map(Step::BeginExit),
         1 => holder().prop_map(Step::Exit),
         1 => (0..SCOPES.len()).prop_map(Step::Open),

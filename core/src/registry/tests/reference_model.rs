@@ -68,12 +68,9 @@ impl Model {
     }
 
     /// Registers all rows, or returns the error of the first that fails.
-    pub(super) fn register_all(
-        &mut self,
-        registration: &[Registration],
-    ) -> Result<(), RegistryError> {
+    pub(super) fn register_all(&mut self, batch: &[Registration]) -> Result<(), RegistryError> {
         let before = self.rows.clone();
-        for registration in registration {
+        for registration in batch {
             if let Err(error) = self.register(registration) {
                 self.rows = before;
                 return Err(error);
@@ -151,7 +148,7 @@ impl Model {
     pub(super) fn remove(&mut self, gone: &[Row]) {
         for row in gone {
             let index = self.rows.iter().position(|one| one == row);
-            self.rows.remove(index.expect("it was selected just now"));
+            self.rows.remove(index.expect("a selected row exists"));
         }
     }
 
@@ -197,12 +194,12 @@ impl Model {
 
 fn matches(row: &Row, scope: &Label, filter: &Filter) -> bool {
     let name = &*row.key.name;
-    let has = |(field, registration): &(&str, Value)| match row.metadata.get(field) {
-        Some(Value::List(list)) if list.contains(registration) => true,
-        value => value == Some(registration),
+    let has = |(field, expected): &(&str, Value)| match row.metadata.get(field) {
+        Some(Value::List(list)) if list.contains(expected) => true,
+        value => value == Some(expected),
     };
     row.key.scope == *scope
-        && filter.name.is_none_or(|registration| registration == name)
+        && filter.name.is_none_or(|exact| exact == name)
         && filter.prefix.is_none_or(|prefix| name.starts_with(prefix))
         && filter.holder.is_none_or(|holder| holder == row.process)
         && filter.fields.iter().all(has)

@@ -32,16 +32,16 @@ async fn responder(fixture: &Fixture, name: &'static str) -> ProcessId {
 fn call_by_name_reaches_the_current_holder_or_fails() {
     for_all_backends(|fixture| async move {
         let via = fixture.registry.via::<Request>("names", "oracle");
-        let nobody = via.call(LIMIT, |reply| (1, reply)).await;
+        let unregistered = via.call(LIMIT, |reply| (1, reply)).await;
         assert!(matches!(
-            nobody,
+            unregistered,
             Err(ViaCallError::Registry(RegistryError::NotRegistered { .. }))
         ));
         let first = responder(&fixture, "oracle").await;
         assert_eq!(via.call(LIMIT, |reply| (1, reply)).await.unwrap(), 2);
         fixture.kill(first).await;
-        let nobody = via.call(LIMIT, |reply| (1, reply)).await;
-        assert!(matches!(nobody, Err(ViaCallError::Registry(_))));
+        let unregistered = via.call(LIMIT, |reply| (1, reply)).await;
+        assert!(matches!(unregistered, Err(ViaCallError::Registry(_))));
         let second = responder(&fixture, "oracle").await;
         assert_ne!(first, second);
         assert_eq!(via.call(LIMIT, |reply| (2, reply)).await.unwrap(), 3);

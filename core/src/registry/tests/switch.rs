@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_all_backends, on_faulty_backend};
-use super::mock_host::{both, done, named, process};
+use super::mock_host::{local_backends, named, process, ready};
 use crate::Label;
 use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
@@ -152,7 +152,7 @@ fn failed_import_keeps_the_old_backend() {
         let registry = &fixture.registry;
         let process = fixture.holder_of("a").await;
         let before = registry.backend_kind();
-        let mut refusals = 0;
+        let mut failures = 0;
         let fault = |faults: &Faults, number| match number {
             0 => faults.no_import.store(true, Ordering::SeqCst),
             1 => faults.import_loses.store(true, Ordering::SeqCst),
@@ -170,8 +170,8 @@ fn failed_import_keeps_the_old_backend() {
             assert!(as_expected, "{rejected:?}");
             assert_eq!(registry.backend_kind(), before);
             assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
-            refusals += 1;
-            let name = refusals.to_string();
+            failures += 1;
+            let name = failures.to_string();
             fixture.register("names", &name, process).await;
         }
         let events = fixture.events().into_iter();
@@ -218,7 +218,7 @@ fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
                     .map(|registered| registered.fresh)
             })
         };
-        fixture.faults.late(true);
+        fixture.faults.delay_responses(true);
         let early = register("early");
         runtime.sleep(Duration::from_millis(1)).await;
         let limit = Duration::from_millis(100);
@@ -227,8 +227,8 @@ fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
             .registry
             .switch_to(spec, SwitchOptions::within(limit))
             .await;
-        let underway = SwitchError::Underway { changes: 1, limit };
-        assert_eq!(rejected, Err(underway));
+        let expected = SwitchError::Underway { changes: 1, limit };
+        assert_eq!(rejected, Err(expected));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
 
         let registry = fixture.registry.clone();
@@ -247,7 +247,7 @@ fn switch_waits_for_in_flight_writes_and_blocks_new_ones() {
         );
         fixture.kill(fixture.idle_process()).await;
         assert_eq!(fixture.registry.whereis("names", "gated"), Ok(None));
-        fixture.faults.late(false);
+        fixture.faults.delay_responses(false);
         assert_eq!(early.result().await, Some(Ok(true)));
         assert_eq!(switch.result().await, Some(true));
         assert_eq!(gated.result().await, Some(Ok(true)));
@@ -261,7 +261,7 @@ fn cancelled_switch_unblocks_writes() {
     on_faulty_backend(|fixture| async move {
         let process = fixture.idle_process();
         let runtime = fixture.node.runtime().clone();
-        fixture.faults.late(true);
+        fixture.faults.delay_responses(true);
         let registry = fixture.registry.clone();
         let early = fixture.spawn(async move {
             let registration = Registration::new("names", "early", process);
@@ -273,7 +273,7 @@ fn cancelled_switch_unblocks_writes() {
         let switch = fixture.spawn(async move { registry.switch_to(spec, WITHIN).await.is_ok() });
         runtime.sleep(Duration::from_millis(1)).await;
         fixture.kill(switch.process).await;
-        fixture.faults.late(false);
+        fixture.faults.delay_responses(false);
         fixture.register("names", "late", process).await;
         assert_eq!(early.result().await, Some(true));
         assert_eq!(fixture.registry.backend_kind(), "faulty");
@@ -308,26 +308,26 @@ fn concurrent_switches_are_serialized() {
 }
 
 #[test]
-fn who_reads_the_first_backend_while_it_is_replaced_reads_the_next() {
-    let backends = both(&LocalOptions::new()).into_iter();
+fn read_during_a_replacement_is_retried_on_the_new_backend() {
+    let backends = local_backends(&LocalOptions::new()).into_iter();
     let backends = backends.map(|(_, backend)| Arc::new(backend) as Arc<dyn Backend>);
     let backends: Vec<_> = backends.collect();
     for backend in &backends {
-        done(backend.register(named("a", 1))).unwrap();
+        ready(backend.register(named("a", 1))).unwrap();
     }
     let [first, next] = &*backends else {
-        panic!("there are two");
+        panic!("expected two backends");
     };
     let active = ActiveBackend::new(first.clone());
-    let asked = Cell::new(0);
+    let calls = Cell::new(0);
     let found = active.read(|backend| {
-        asked.set(asked.get() + 1);
-        if asked.get() == 1 {
+        calls.set(calls.get() + 1);
+        if calls.get() == 1 {
             active.replace(next.clone());
         }
         backend.whereis("s", "a")
     });
-    assert_eq!((found, asked.get()), (Ok(Some(process(1))), 2));
+    assert_eq!((found, calls.get()), (Ok(Some(process(1))), 2));
     // The previous backend's data is dropped, although its handle is kept.
     assert_eq!((first.stats().entries(), first.scopes()), (0, Vec::new()));
     assert_eq!(active.with(|backend| backend.kind()), next.kind());

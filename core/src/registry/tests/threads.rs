@@ -88,7 +88,7 @@ impl Follower {
 }
 
 /// Runs writers, short-lived watchers and switches concurrently.
-fn at_the_same_time(fixture: &Fixture, switching: bool) {
+fn run_concurrently(fixture: &Fixture, switching: bool) {
     let processes: Vec<_> = (0..3).map(|_| fixture.idle_process()).collect();
     let (registry, done) = (&fixture.registry, &AtomicBool::new(false));
     let constant = Follower::new(registry);
@@ -129,14 +129,14 @@ fn at_the_same_time(fixture: &Fixture, switching: bool) {
 #[test]
 fn watchers_see_no_gap_while_threads_write() {
     for_seeds(12, |fixture| async move {
-        at_the_same_time(&fixture, false);
+        run_concurrently(&fixture, false);
     });
 }
 
 #[test]
 fn switches_lose_nothing_while_threads_write() {
     for_seeds(12, |fixture| async move {
-        at_the_same_time(&fixture, true);
+        run_concurrently(&fixture, true);
     });
 }
 
@@ -151,11 +151,11 @@ fn exit_during_import_reaches_the_new_backend() {
         let own = faults.clone();
         let spec = BackendSpec::new(|_, host| FaultyBackend::new(host, own).named("next"));
         let (go, begin) = sync_channel(1);
-        let (exited, told) = sync_channel(1);
+        let (exited, exit_signal) = sync_channel(1);
         *faults.during_import.lock().unwrap() = Some(Box::new(move || {
             go.send(()).unwrap();
             // Long enough for the other thread to finish unless it is blocked.
-            told.recv_timeout(Duration::from_millis(50)).ok();
+            exit_signal.recv_timeout(Duration::from_millis(50)).ok();
         }));
         thread::scope(|scope| {
             scope.spawn(move || {

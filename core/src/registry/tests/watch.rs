@@ -176,14 +176,14 @@ fn lagging_filter_resyncs_while_another_stays_busy() {
             fixture.register("names", &name.to_string(), process).await;
         }
         fixture.register("groups", "missed", process).await;
-        let mut heard = Vec::new();
+        let mut notices = Vec::new();
         for name in 0..3 {
-            heard.extend(slow.try_next());
+            notices.extend(slow.try_next());
             fixture
                 .register("names", &format!("later {name}"), process)
                 .await;
         }
-        assert!(summarize(heard).contains("|!missed|"));
+        assert!(summarize(notices).contains("|!missed|"));
     });
 }
 

@@ -14,14 +14,14 @@ fn timed_out_registration_may_still_take_effect() {
         let process = fixture.idle_process();
         let limit = Duration::from_millis(300);
         let registry = fixture.registry.clone().with_limit(limit);
-        fixture.faults.late(true);
+        fixture.faults.delay_responses(true);
         let runtime = fixture.node.runtime().clone();
         let started_at = runtime.now();
         let registration = Registration::new("names", "a", process);
         let timed_out = registry.register(registration).await;
         assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
         assert_eq!(runtime.now().since(started_at), limit);
-        fixture.faults.late(false);
+        fixture.faults.delay_responses(false);
         runtime.sleep(LIMIT).await;
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
         let stats = registry.operation_stats();

@@ -44,7 +44,7 @@ mod tests {
     use crate::registry::tests::mock_host::entry;
 
     #[test]
-    fn a_change_that_ends_a_match_is_told_and_one_that_never_matched_is_not() {
+    fn change_matches_if_the_old_or_new_entry_does() {
         let filter = Filter::new("s".into(), Query::all().is("tier", 1)).unwrap();
         let (one, two) = (
             Metadata::new().with("tier", 1),
@@ -69,13 +69,13 @@ mod tests {
     }
 
     #[test]
-    fn equal_names_in_another_scope_are_another_matter() {
+    fn change_in_another_scope_does_not_match() {
         let filter = Filter::new("t".into(), Query::all()).unwrap();
         assert!(!filter.matches_change(&Change::Registered(entry("a/1", Metadata::new()))));
     }
 
     #[test]
-    fn a25_a_filter_that_makes_no_sense_is_refused() {
+    fn invalid_filter_is_rejected() {
         assert!(Filter::new("s".into(), Query::all().limit(1)).is_err());
         assert!(Filter::new("s".into(), Query::all().is("", 1)).is_err());
         assert!(Filter::new("".into(), Query::all()).is_err());

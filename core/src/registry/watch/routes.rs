@@ -156,7 +156,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn all_texts_with_which_a_name_begins_are_found(
+        fn all_prefixes_of_a_name_are_found(
             texts in proptest::collection::btree_set("[aé/\0]{0,6}", 0..40),
             name in "[aé/\0]{0,8}",
         ) {

@@ -6,7 +6,7 @@ use std::sync::atomic::{AtomicUsize, Ordering};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::fixture::{TTL, WITHIN, over, play, play_in_memory};
+use super::fixture::{TTL, WITHIN, consistent_spec, run, run_in_memory};
 use crate::registry::consistent::ConsistentConfig;
 use crate::registry::{BackendConfig, SwitchError, SwitchOptions};
 use crate::runtime::Clock;
@@ -18,12 +18,12 @@ use crate::store::{
 
 /// An engine that becomes unreachable after a given number of transactions.
 #[derive(Debug)]
-struct Brittle {
+struct FailingEngine {
     inner: Arc<dyn Engine>,
     left: AtomicUsize,
 }
 
-impl Brittle {
+impl FailingEngine {
     fn store(store: &Store, left: usize) -> Store {
         let left = AtomicUsize::new(left);
         store
@@ -32,7 +32,7 @@ impl Brittle {
     }
 }
 
-impl Between for Brittle {
+impl Between for FailingEngine {
     fn inner(&self) -> &dyn Engine {
         &*self.inner
     }
@@ -66,67 +66,67 @@ impl Between for Brittle {
 }
 
 #[test]
-fn a_store_that_falls_silent_at_any_point_changes_nothing() {
-    play_in_memory(|scene| async move {
-        let process = scene.process();
+fn store_outage_at_any_point_leaves_the_registry_unchanged() {
+    run_in_memory(|fixture| async move {
+        let process = fixture.process();
         for number in 0..100 {
-            scene.register_in("s", &number.to_string(), process).await;
+            fixture.register_in("s", &number.to_string(), process).await;
         }
-        scene.registry.put_meta("epoch", 7).await.unwrap();
-        let before = scene.registry.list("s").unwrap();
-        let mut watch = scene.watch();
+        fixture.registry.put_meta("epoch", 7).await.unwrap();
+        let before = fixture.registry.list("s").unwrap();
+        let mut watch = fixture.watch();
         // Importing all names takes four transactions.
         for transactions in 0..4 {
-            let store = Brittle::store(&scene.store, transactions);
-            let spec = over(&store);
-            let refused = scene.registry.switch_to(spec, WITHIN).await;
+            let store = FailingEngine::store(&fixture.store, transactions);
+            let spec = consistent_spec(&store);
+            let rejected = fixture.registry.switch_to(spec, WITHIN).await;
             assert!(
-                matches!(refused, Err(SwitchError::Import(_))),
-                "{refused:?}"
+                matches!(rejected, Err(SwitchError::Import(_))),
+                "{rejected:?}"
             );
-            assert_eq!(scene.registry.backend_kind(), "memory");
-            assert_eq!(scene.registry.list("s").unwrap(), before);
-            scene.pass(TTL + Duration::from_secs(1)).await;
-            assert_eq!(scene.rows().await, 0, "after {transactions} transactions");
+            assert_eq!(fixture.registry.backend_kind(), "memory");
+            assert_eq!(fixture.registry.list("s").unwrap(), before);
+            fixture.sleep(TTL + Duration::from_secs(1)).await;
+            assert_eq!(fixture.rows().await, 0, "after {transactions} transactions");
         }
         assert_eq!(watch.try_next(), None);
-        scene.register_in("s", "next", process).await;
-        assert_eq!(scene.switch(WITHIN).await, Ok(101));
-        scene.sound();
+        fixture.register_in("s", "next", process).await;
+        assert_eq!(fixture.switch(WITHIN).await, Ok(101));
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn without_a_store_the_switch_is_refused_within_its_limit() {
-    play_in_memory(|scene| async move {
-        let process = scene.process();
-        scene.register_in("s", "a", process).await;
-        scene.top.terminate_child("store").await.unwrap();
-        let begun = scene.node.runtime().now();
+fn switch_without_a_store_fails_at_its_timeout() {
+    run_in_memory(|fixture| async move {
+        let process = fixture.process();
+        fixture.register_in("s", "a", process).await;
+        fixture.top.terminate_child("store").await.unwrap();
+        let begun = fixture.node.runtime().now();
         let limit = Duration::from_millis(700);
-        let refused = scene.switch(SwitchOptions::within(limit)).await;
+        let rejected = fixture.switch(SwitchOptions::within(limit)).await;
         assert!(
-            matches!(refused, Err(SwitchError::NotReady { .. })),
-            "{refused:?}"
+            matches!(rejected, Err(SwitchError::NotReady { .. })),
+            "{rejected:?}"
         );
-        assert_eq!(scene.node.runtime().now().since(begun), limit);
-        scene.register_in("s", "b", process).await;
-        scene.top.restart_child("store").await.unwrap();
-        assert_eq!(scene.switch(WITHIN).await, Ok(2));
-        scene.sound();
+        assert_eq!(fixture.node.runtime().now().since(begun), limit);
+        fixture.register_in("s", "b", process).await;
+        fixture.top.restart_child("store").await.unwrap();
+        assert_eq!(fixture.switch(WITHIN).await, Ok(2));
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_switch_that_is_cancelled_at_any_point_leaves_one_backend_in_charge_of_all() {
-    play_in_memory(|scene| async move {
-        let process = scene.process();
+fn switch_cancelled_at_any_point_loses_no_name() {
+    run_in_memory(|fixture| async move {
+        let process = fixture.process();
         for number in 0..70 {
-            scene.register_in("s", &number.to_string(), process).await;
+            fixture.register_in("s", &number.to_string(), process).await;
         }
         for polls in 1..40 {
             {
-                let mut switch = Box::pin(scene.switch(WITHIN));
+                let mut switch = Box::pin(fixture.switch(WITHIN));
                 let mut left = polls;
                 poll_fn(|task| {
                     left -= 1;
@@ -137,49 +137,49 @@ fn a_switch_that_is_cancelled_at_any_point_leaves_one_backend_in_charge_of_all()
                 })
                 .await;
             }
-            assert_eq!(scene.registry.names("s").unwrap().len(), 70);
-            scene.pass(TTL + Duration::from_secs(1)).await;
-            assert_eq!(scene.registry.names("s").unwrap().len(), 70);
-            let in_store = match scene.registry.backend_kind() {
+            assert_eq!(fixture.registry.names("s").unwrap().len(), 70);
+            fixture.sleep(TTL + Duration::from_secs(1)).await;
+            assert_eq!(fixture.registry.names("s").unwrap().len(), 70);
+            let in_store = match fixture.registry.backend_kind() {
                 "memory" => 0,
                 _ => 70,
             };
-            assert_eq!(scene.rows().await, in_store, "after {polls} polls");
-            scene.sound();
-            let spec = scene.memory();
-            scene.registry.switch_to(spec, WITHIN).await.unwrap();
+            assert_eq!(fixture.rows().await, in_store, "after {polls} polls");
+            fixture.assert_audit_passes();
+            let spec = fixture.memory();
+            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
         }
     });
 }
 
 #[test]
-fn a_registry_does_not_switch_from_a_store_to_the_same_and_keeps_all_it_has_there() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let holder = scene.register("k").await.unwrap();
+fn switch_to_the_same_store_fails_and_keeps_all_names() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
         // This registry has no supervisor, and the driver belongs to another registry.
-        let refused = scene.switch(WITHIN).await;
-        assert_eq!(refused, Err(SwitchError::NoSupervisor));
-        assert_eq!(scene.holder("k"), Some(holder));
+        let rejected = fixture.switch(WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::NoSupervisor));
+        assert_eq!(fixture.holder("k"), Some(holder));
     });
-    play_in_memory(|scene| async move {
-        let holder = scene.register("k").await.unwrap();
-        scene.switch(WITHIN).await.unwrap();
-        let refused = scene.switch(WITHIN).await;
+    run_in_memory(|fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        fixture.switch(WITHIN).await.unwrap();
+        let rejected = fixture.switch(WITHIN).await;
         assert!(
-            matches!(refused, Err(SwitchError::Import(_))),
-            "{refused:?}"
+            matches!(rejected, Err(SwitchError::Import(_))),
+            "{rejected:?}"
         );
-        scene.pass(TTL * 3).await;
-        assert_eq!(scene.holder("k"), Some(holder));
-        assert!(scene.node.is_alive(holder) && scene.in_store("k").await);
+        fixture.sleep(TTL * 3).await;
+        assert_eq!(fixture.holder("k"), Some(holder));
+        assert!(fixture.node.is_alive(holder) && fixture.in_store("k").await);
         // A backend built from the registry's own configuration uses a different store.
         let own = BackendConfig::consistent(ConsistentConfig::default().ttl(TTL));
-        let spec = scene.registry.config().backend_spec_for(&own).cast();
-        scene.registry.switch_to(spec, WITHIN).await.unwrap();
-        assert_eq!(scene.holder("k"), Some(holder));
-        assert!(!scene.in_store("k").await);
-        scene.pass(TTL * 3).await;
-        assert_eq!(scene.holder("k"), Some(holder));
-        scene.sound();
+        let spec = fixture.registry.config().backend_spec_for(&own).cast();
+        fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+        assert_eq!(fixture.holder("k"), Some(holder));
+        assert!(!fixture.in_store("k").await);
+        fixture.sleep(TTL * 3).await;
+        assert_eq!(fixture.holder("k"), Some(holder));
+        fixture.assert_audit_passes();
     });
 }

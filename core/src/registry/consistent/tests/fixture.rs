@@ -23,7 +23,7 @@ const SEEDS: u64 = 20;
 
 /// A node with a registry `names`, its unique scope `s`, and a store that the test can
 /// access directly.
-pub(super) struct Scene {
+pub(super) struct Fixture {
     pub(super) node: Node<TestRuntime>,
     pub(super) registry: Registry<TestRuntime>,
     pub(super) store: Store,
@@ -31,23 +31,23 @@ pub(super) struct Scene {
 }
 
 /// Runs a test on a registry backed by the store.
-pub(super) fn play<F: Future<Output = ()>>(config: &ConsistentConfig, story: impl Fn(Scene) -> F) {
-    play_on(story, &async |node, store| {
+pub(super) fn run<F: Future<Output = ()>>(config: &ConsistentConfig, body: impl Fn(Fixture) -> F) {
+    run_on(body, &async |node, store| {
         let config = config.clone().ttl(TTL);
-        let mut made = None;
+        let mut created = None;
         let registry = Registry::with_backend(node, "names", |host| {
             let backend = Consistent::new(host, node.runtime(), config).unwrap();
-            made = Some(backend.clone());
+            created = Some(backend.clone());
             backend
         });
         registry.open_scope("s", Keys::Unique).await.unwrap();
-        (registry, made.unwrap().child_spec("session", store))
+        (registry, created.unwrap().child_spec("session", store))
     });
 }
 
 /// Runs a test on an in-memory registry, with the store also running.
-pub(super) fn play_in_memory<F: Future<Output = ()>>(story: impl Fn(Scene) -> F) {
-    play_on(story, &async |node, _store| {
+pub(super) fn run_in_memory<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
+    run_on(body, &async |node, _store| {
         let config = RegistryConfig::new()
             .scope("s", Keys::Unique)
             .scope("groups", Keys::Duplicate);
@@ -57,28 +57,28 @@ pub(super) fn play_in_memory<F: Future<Output = ()>>(story: impl Fn(Scene) -> F)
     });
 }
 
-fn play_on<F: Future<Output = ()>>(
-    story: impl Fn(Scene) -> F,
+fn run_on<F: Future<Output = ()>>(
+    body: impl Fn(Fixture) -> F,
     open: &impl AsyncFn(&Node<TestRuntime>, Store) -> (Registry<TestRuntime>, ChildSpec<TestRuntime>),
 ) {
     for seed in 0..SEEDS {
-        let story = &story;
+        let body = &body;
         let events = testing::run(seed, |node| async move {
             let options = LocalOptions::default();
-            let (served, store) = LocalStore::child_spec(node.runtime(), "store", options);
+            let (store_spec, store) = LocalStore::child_spec(node.runtime(), "store", options);
             let (registry, child) = open(&node, store.clone()).await;
             let spec = SupervisorSpec::new(Strategy::OneForOne)
                 .intensity(10, Duration::from_secs(1))
-                .child(served)
+                .child(store_spec)
                 .child(child);
             let top = Supervisor::start(&node, "top", spec).await.unwrap();
-            let scene = Scene {
+            let fixture = Fixture {
                 node: node.clone(),
                 registry,
                 store,
                 top,
             };
-            story(scene).await;
+            body(fixture).await;
             node.stop(LIMIT).await;
             node.runtime().events()
         });
@@ -86,7 +86,7 @@ fn play_on<F: Future<Output = ()>>(
     }
 }
 
-impl Scene {
+impl Fixture {
     pub(super) fn process(&self) -> ProcessId {
         let spec = ProcessSpec::new("idler");
         let body = |_context| std::future::pending::<()>();
@@ -103,12 +103,12 @@ impl Scene {
         self.registry.whereis("s", name).unwrap()
     }
 
-    pub(super) async fn pass(&self, time: Duration) {
+    pub(super) async fn sleep(&self, time: Duration) {
         self.node.runtime().sleep(time).await;
     }
 
     /// Writes a name to the store on behalf of another node.
-    pub(super) async fn elsewhere(&self, name: &str) -> ProcessId {
+    pub(super) async fn register_remote(&self, name: &str) -> ProcessId {
         let process = ProcessId {
             node: NodeId(2),
             incarnation: Incarnation(1),
@@ -139,7 +139,7 @@ impl Scene {
         self.top.which_child(id).await.unwrap().process.unwrap()
     }
 
-    pub(super) fn sound(&self) {
+    pub(super) fn assert_audit_passes(&self) {
         let audit = self.registry.audit();
         assert!(audit.is_empty(), "{audit:?}");
     }
@@ -164,22 +164,22 @@ impl Scene {
     }
 
     pub(super) async fn switch(&self, options: SwitchOptions) -> Result<usize, SwitchError> {
-        let spec = over(&self.store);
+        let spec = consistent_spec(&self.store);
         let switched = self.registry.switch_to(spec, options).await;
         switched.map(|switched| switched.entries)
     }
 
     /// The driver of the active backend.
     pub(super) async fn session(&self) -> ProcessId {
-        let above = self.top.child_supervisor("names").await.unwrap();
+        let supervisor = self.top.child_supervisor("names").await.unwrap();
         for group in ["driver", "second driver"] {
-            if let Ok(above) = above.child_supervisor(group).await
-                && let Ok(driver) = above.which_child("session").await
+            if let Ok(supervisor) = supervisor.child_supervisor(group).await
+                && let Ok(driver) = supervisor.which_child("session").await
             {
                 return driver.process.unwrap();
             }
         }
-        panic!("no driver runs");
+        panic!("no driver is running");
     }
 
     pub(super) async fn register_in(&self, scope: &str, name: &str, process: ProcessId) {
@@ -189,7 +189,7 @@ impl Scene {
 }
 
 /// Returns the spec for switching to a store.
-pub(super) fn over(store: &Store) -> BackendSpec<TestRuntime> {
+pub(super) fn consistent_spec(store: &Store) -> BackendSpec<TestRuntime> {
     let config = ConsistentConfig::default().ttl(TTL);
     Consistent::spec(config, store.clone()).unwrap()
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{LIMIT, TTL, WITHIN, play};
+use super::fixture::{LIMIT, TTL, WITHIN, run};
 use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
 use crate::registry::Notice;
 use crate::registry::consistent::encoding::KeyLayout;
@@ -12,200 +12,212 @@ use crate::runtime::timeout;
 use crate::store::KeyRange;
 
 #[test]
-fn a_name_that_another_node_holds_is_refused_until_that_node_lets_go() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let holder = scene.elsewhere("k").await;
+fn remote_name_is_rejected_until_it_is_released() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let holder = fixture.register_remote("k").await;
         let key = Key::new("s", "k");
-        let refused = scene.register("k").await;
+        let rejected = fixture.register("k").await;
         assert_eq!(
-            refused,
+            rejected,
             Err(RegistryError::AlreadyRegistered {
                 key: key.clone(),
                 holder
             })
         );
         // The rejected caller can see the current holder.
-        assert_eq!(scene.holder("k"), Some(holder));
+        assert_eq!(fixture.holder("k"), Some(holder));
         let removal = Removal::new("s", "k");
-        let not_ours = scene.registry.unregister(removal).await.map(drop);
+        let not_ours = fixture.registry.unregister(removal).await.map(drop);
         assert_eq!(not_ours, Err(RegistryError::NotLocal { process: holder }));
         let store_key = KeyLayout::new(&"names".into()).name(&key);
-        scene.store.delete(KeyRange::key(store_key)).await.unwrap();
-        let own = scene.register("k").await.unwrap();
-        assert_eq!(scene.holder("k"), Some(own));
-        scene.sound();
+        fixture
+            .store
+            .delete(KeyRange::key(store_key))
+            .await
+            .unwrap();
+        let own = fixture.register("k").await.unwrap();
+        assert_eq!(fixture.holder("k"), Some(own));
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn who_hands_over_lets_others_have_its_names_and_takes_none() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let holder = scene.register("k").await.unwrap();
-        assert_eq!(scene.registry.drain().await, Ok(1));
-        assert_eq!(scene.holder("k"), None);
-        let refused = scene.register("other").await;
-        assert!(matches!(refused, Err(RegistryError::Unavailable { .. })));
-        scene.pass(Duration::from_millis(10)).await;
-        assert!(!scene.in_store("k").await);
-        let successor = scene.elsewhere("k").await;
-        scene.pass(Duration::from_millis(10)).await;
-        assert_eq!(scene.holder("k"), Some(successor));
-        assert!(scene.node.is_alive(holder), "it goes on without the name");
-        scene.sound();
+fn drain_releases_names_and_rejects_registrations() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        assert_eq!(fixture.registry.drain().await, Ok(1));
+        assert_eq!(fixture.holder("k"), None);
+        let rejected = fixture.register("other").await;
+        assert!(matches!(rejected, Err(RegistryError::Unavailable { .. })));
+        fixture.sleep(Duration::from_millis(10)).await;
+        assert!(!fixture.in_store("k").await);
+        let successor = fixture.register_remote("k").await;
+        fixture.sleep(Duration::from_millis(10)).await;
+        assert_eq!(fixture.holder("k"), Some(successor));
+        assert!(fixture.node.is_alive(holder), "the holder keeps running");
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_first_backend_that_was_replaced_keeps_no_handle_alive() {
-    play(&ConsistentConfig::default(), |scene| async move {
+fn replaced_backend_keeps_no_handle_alive() {
+    run(&ConsistentConfig::default(), |fixture| async move {
         let (address, mut mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
-        let request = Registration::new("s", "a", scene.process()).address(&address);
-        scene.registry.register(request).await.unwrap();
+        let request = Registration::new("s", "a", fixture.process()).address(&address);
+        fixture.registry.register(request).await.unwrap();
         drop(address);
-        let to_memory = scene.registry.switch_to(scene.memory(), WITHIN);
+        let to_memory = fixture.registry.switch_to(fixture.memory(), WITHIN);
         to_memory.await.unwrap();
         let removal = Removal::new("s", "a");
-        scene.registry.unregister(removal).await.unwrap();
-        let end = timeout(scene.node.runtime(), LIMIT, mailbox.receive()).await;
+        fixture.registry.unregister(removal).await.unwrap();
+        let end = timeout(fixture.node.runtime(), LIMIT, mailbox.receive()).await;
         assert_eq!(end, Ok(None));
     });
 }
 
 #[test]
-fn a_lost_session_takes_its_names_along_before_others_can_have_them() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let holder = scene.register("k").await.unwrap();
-        let mut watch = scene.watch();
-        let lease = scene.store.leases().await.unwrap()[0];
-        scene.store.revoke(lease).await.unwrap();
-        let told = scene.node.exited(holder).await;
+fn session_loss_removes_names_and_stops_their_holders() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        let mut watch = fixture.watch();
+        let lease = fixture.store.leases().await.unwrap()[0];
+        fixture.store.revoke(lease).await.unwrap();
+        let reason = fixture.node.exited(holder).await;
         assert!(
-            matches!(&told, ExitReason::Shutdown(Some(why)) if why.contains("s:k was lost")),
-            "{told:?}"
+            matches!(&reason, ExitReason::Shutdown(Some(why)) if why.contains("s:k was lost")),
+            "{reason:?}"
         );
-        assert_eq!(scene.holder("k"), None);
+        assert_eq!(fixture.holder("k"), None);
         let Some(Notice::Changes(changes)) = watch.try_next() else {
-            panic!("the loss was not told");
+            panic!("the loss was not reported");
         };
         assert!(
             matches!(&changes[..], [Change::Unregistered { entry, cause: Cause::NodeGone }] if entry.process == holder),
             "{changes:?}"
         );
         // Registration resumes with the next session.
-        scene.pass(TTL).await;
-        let next = scene.register("k").await.unwrap();
-        assert_eq!(scene.holder("k"), Some(next));
-        scene.sound();
+        fixture.sleep(TTL).await;
+        let next = fixture.register("k").await.unwrap();
+        assert_eq!(fixture.holder("k"), Some(next));
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn while_the_store_is_silent_changes_are_refused_and_names_end_before_their_lease() {
+fn store_outage_rejects_writes_and_expires_names() {
     let config = ConsistentConfig::default().on_loss(OnLoss::Tell);
-    play(&config, |scene| async move {
-        let holder = scene.register("k").await.unwrap();
-        scene.top.terminate_child("store").await.unwrap();
-        let refused = scene.register("other").await;
+    run(&config, |fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        fixture.top.terminate_child("store").await.unwrap();
+        let rejected = fixture.register("other").await;
         assert!(
-            matches!(refused, Err(RegistryError::Unavailable { .. })),
-            "{refused:?}"
+            matches!(rejected, Err(RegistryError::Unavailable { .. })),
+            "{rejected:?}"
         );
-        assert_eq!(scene.holder("k"), Some(holder), "its session may live");
-        scene.pass(TTL + Duration::from_millis(1)).await;
-        assert_eq!(scene.holder("k"), None, "nobody may rely on it any more");
-        assert!(scene.node.is_alive(holder), "it was only told");
-        scene.top.restart_child("store").await.unwrap();
-        scene.pass(Duration::from_secs(1)).await;
+        assert_eq!(
+            fixture.holder("k"),
+            Some(holder),
+            "the session may still be valid"
+        );
+        fixture.sleep(TTL + Duration::from_millis(1)).await;
+        assert_eq!(fixture.holder("k"), None, "the session has expired");
+        assert!(fixture.node.is_alive(holder), "the holder keeps running");
+        fixture.top.restart_child("store").await.unwrap();
+        fixture.sleep(Duration::from_secs(1)).await;
         // The old session's keys are removed and cause no conflict.
-        assert!(!scene.in_store("k").await);
+        assert!(!fixture.in_store("k").await);
         let again = Registration::new("s", "k", holder);
-        assert!(scene.registry.register(again).await.unwrap().fresh);
-        scene.sound();
+        assert!(fixture.registry.register(again).await.unwrap().fresh);
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_driver_that_crashes_and_comes_back_in_time_goes_on_with_all_names() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let holder = scene.register("k").await.unwrap();
-        let driver = scene.child("session").await;
-        scene.kill(driver).await;
+fn driver_restarted_within_the_ttl_keeps_all_names() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        let driver = fixture.child("session").await;
+        fixture.kill(driver).await;
         // Wait longer than the previous driver's session could have lasted.
-        scene.pass(3 * TTL).await;
-        assert_eq!(scene.holder("k"), Some(holder));
-        assert!(scene.in_store("k").await);
-        assert!(scene.node.is_alive(holder));
-        scene.sound();
+        fixture.sleep(3 * TTL).await;
+        assert_eq!(fixture.holder("k"), Some(holder));
+        assert!(fixture.in_store("k").await);
+        assert!(fixture.node.is_alive(holder));
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_driver_that_crashes_while_the_store_is_silent_gives_its_names_up_in_time() {
+fn driver_crash_during_an_outage_still_expires_names() {
     let config = ConsistentConfig::default().on_loss(OnLoss::Tell);
-    play(&config, |scene| async move {
-        let holder = scene.register("k").await.unwrap();
-        scene.top.terminate_child("store").await.unwrap();
-        let driver = scene.child("session").await;
-        scene.kill(driver).await;
-        assert_eq!(scene.holder("k"), Some(holder), "its session may live");
-        scene.pass(TTL + Duration::from_millis(1)).await;
-        assert_eq!(scene.holder("k"), None, "nobody may rely on it any more");
+    run(&config, |fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        fixture.top.terminate_child("store").await.unwrap();
+        let driver = fixture.child("session").await;
+        fixture.kill(driver).await;
+        assert_eq!(
+            fixture.holder("k"),
+            Some(holder),
+            "the session may still be valid"
+        );
+        fixture.sleep(TTL + Duration::from_millis(1)).await;
+        assert_eq!(fixture.holder("k"), None, "the session has expired");
     });
 }
 
 #[test]
-fn a_name_of_the_dead_leaves_the_store_and_so_do_those_of_a_driver_that_is_stopped() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let gone = scene.register("gone").await.unwrap();
-        scene.register("kept").await.unwrap();
-        scene.kill(gone).await;
-        assert_eq!(scene.holder("gone"), None);
-        scene.pass(Duration::from_millis(1)).await;
-        assert!(!scene.in_store("gone").await && scene.in_store("kept").await);
-        scene.top.terminate_child("session").await.unwrap();
-        assert!(!scene.in_store("kept").await);
-        assert_eq!(scene.holder("kept"), None);
-        let refused = scene.register("late").await;
-        assert!(matches!(refused, Err(RegistryError::Unavailable { .. })));
-        scene.sound();
+fn holder_exit_and_driver_shutdown_delete_names_from_the_store() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let gone = fixture.register("gone").await.unwrap();
+        fixture.register("kept").await.unwrap();
+        fixture.kill(gone).await;
+        assert_eq!(fixture.holder("gone"), None);
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert!(!fixture.in_store("gone").await && fixture.in_store("kept").await);
+        fixture.top.terminate_child("session").await.unwrap();
+        assert!(!fixture.in_store("kept").await);
+        assert_eq!(fixture.holder("kept"), None);
+        let rejected = fixture.register("late").await;
+        assert!(matches!(rejected, Err(RegistryError::Unavailable { .. })));
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_process_that_ends_while_its_registration_is_under_way_leaves_nothing() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let process = scene.process();
+fn exit_during_an_in_flight_registration_leaves_no_entry() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let process = fixture.process();
         let request = Registration::new("s", "k", process);
-        let (registry, node) = (scene.registry.clone(), scene.node.clone());
-        let asking = scene
+        let (registry, node) = (fixture.registry.clone(), fixture.node.clone());
+        let caller = fixture
             .node
             .start(ProcessSpec::new("asking"), move |_context| async move {
                 // The registration may be ordered before or after the exit.
                 drop(registry.register(request).await);
             });
-        let asking = asking.unwrap();
+        let caller = caller.unwrap();
         node.kill(process);
         node.exited(process).await;
-        node.exited(asking).await;
-        assert_eq!(scene.holder("k"), None);
-        scene.pass(Duration::from_secs(1)).await;
-        assert!(!scene.in_store("k").await);
-        scene.sound();
+        node.exited(caller).await;
+        assert_eq!(fixture.holder("k"), None);
+        fixture.sleep(Duration::from_secs(1)).await;
+        assert!(!fixture.in_store("k").await);
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_change_whose_caller_has_gone_before_its_turn_is_withdrawn() {
-    play(&ConsistentConfig::default(), |scene| async move {
-        let process = scene.process();
+fn cancelled_queued_change_is_not_applied() {
+    run(&ConsistentConfig::default(), |fixture| async move {
+        let process = fixture.process();
         let request = Registration::new("s", "k", process);
-        let mut asked = Box::pin(scene.registry.register(request));
+        let mut pending = Box::pin(fixture.registry.register(request));
         let mut task = std::task::Context::from_waker(std::task::Waker::noop());
-        assert!(asked.as_mut().poll(&mut task).is_pending());
-        drop(asked);
-        scene.pass(Duration::from_millis(1)).await;
-        assert!(!scene.in_store("k").await);
-        assert_eq!(scene.holder("k"), None);
-        scene.sound();
+        assert!(pending.as_mut().poll(&mut task).is_pending());
+        drop(pending);
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert!(!fixture.in_store("k").await);
+        assert_eq!(fixture.holder("k"), None);
+        fixture.assert_audit_passes();
     });
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{TTL, WITHIN, play_in_memory};
+use super::fixture::{TTL, WITHIN, run_in_memory};
 use crate::event::{Event, ProcessEvent, RegistryEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
@@ -24,22 +24,22 @@ fn exit_reason(events: &[Event], of: ProcessId) -> Option<ExitReason> {
 }
 
 #[test]
-fn everything_moves_there_and_back_and_nobody_who_watches_notices() {
-    play_in_memory(|scene| async move {
-        let registry = &scene.registry;
-        let process = scene.process();
+fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
+    run_in_memory(|fixture| async move {
+        let registry = &fixture.registry;
+        let process = fixture.process();
         let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
         let metadata = Metadata::new().with("role", "leader");
         let request = Registration::new("s", "a", process).priority(3);
         let request = request.metadata(metadata).address(&address);
         registry.register(request).await.unwrap();
         for number in 0..70 {
-            scene
+            fixture
                 .register_in("s", &format!("many/{number}"), process)
                 .await;
         }
         for _ in 0..2 {
-            scene.register_in("groups", "g", process).await;
+            fixture.register_in("groups", "g", process).await;
         }
         registry.put_meta("epoch", 7).await.unwrap();
         let view = || {
@@ -61,69 +61,69 @@ fn everything_moves_there_and_back_and_nobody_who_watches_notices() {
                 .map(|it| it.revision)
         };
         let before = view();
-        let mut watch = scene.watch();
+        let mut watch = fixture.watch();
         for _ in 0..2 {
             let last = revisions().max();
-            assert_eq!(scene.switch(WITHIN).await, Ok(73));
+            assert_eq!(fixture.switch(WITHIN).await, Ok(73));
             assert_eq!(registry.backend_kind(), "consistent");
             assert_eq!(view(), before);
-            assert!(revisions().min() > last, "revisions went back");
+            assert!(revisions().min() > last, "revisions decreased");
             assert!(registry.address::<u32>("s", "a").is_ok());
             assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
-            scene.sound();
+            fixture.assert_audit_passes();
             // The registry's value is written slightly later.
-            scene.pass(TTL * 3).await;
-            assert_eq!((view(), scene.rows().await), (before.clone(), 74));
+            fixture.sleep(TTL * 3).await;
+            assert_eq!((view(), fixture.rows().await), (before.clone(), 74));
             let last = revisions().max();
-            let back = registry.switch_to(scene.memory(), WITHIN).await.unwrap();
+            let back = registry.switch_to(fixture.memory(), WITHIN).await.unwrap();
             assert_eq!(
                 (&*back.from, &*back.to, back.entries),
                 ("consistent", "memory", 73)
             );
             assert_eq!(view(), before);
-            assert!(revisions().max() >= last, "revisions went back");
+            assert!(revisions().max() >= last, "revisions decreased");
             assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
-            scene.sound();
+            fixture.assert_audit_passes();
             // Only the value of the registry belongs to no node.
-            assert_eq!(scene.rows().await, 1);
+            assert_eq!(fixture.rows().await, 1);
         }
         assert_eq!(watch.try_next(), None, "nothing has changed");
-        scene.register_in("s", "b", process).await;
+        fixture.register_in("s", "b", process).await;
         assert!(matches!(watch.try_next(), Some(Notice::Changes(_))));
     });
 }
 
 #[test]
-fn a_name_that_another_node_has_stops_the_switch_unless_its_loss_is_accepted() {
-    play_in_memory(|scene| async move {
-        let (loser, keeper) = (scene.process(), scene.process());
-        scene.register_in("s", "lost", loser).await;
-        scene.register_in("s", "kept", keeper).await;
-        let winner = scene.elsewhere("lost").await;
-        let mut watch = scene.watch();
+fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
+    run_in_memory(|fixture| async move {
+        let (loser, keeper) = (fixture.process(), fixture.process());
+        fixture.register_in("s", "lost", loser).await;
+        fixture.register_in("s", "kept", keeper).await;
+        let winner = fixture.register_remote("lost").await;
+        let mut watch = fixture.watch();
         let key = Key::new("s", "lost");
         let names = vec![(key.clone(), winner)];
-        let refused = scene.switch(WITHIN).await;
-        assert_eq!(refused, Err(SwitchError::NamesTaken { names }));
-        assert_eq!(scene.registry.backend_kind(), "memory");
-        assert_eq!(scene.holder("lost"), Some(loser));
+        let rejected = fixture.switch(WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::NamesTaken { names }));
+        assert_eq!(fixture.registry.backend_kind(), "memory");
+        assert_eq!(fixture.holder("lost"), Some(loser));
         assert_eq!(watch.try_next(), None);
         // The claimed names are released.
-        scene.pass(Duration::from_millis(1)).await;
-        assert_eq!(scene.rows().await, 1);
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert_eq!(fixture.rows().await, 1);
 
-        let moved = scene.switch(WITHIN.giving_up_taken_names()).await;
+        let moved = fixture.switch(WITHIN.giving_up_taken_names()).await;
         assert_eq!(moved, Ok(1));
-        scene.node.exited(loser).await;
-        let events = scene.node.runtime().events();
+        fixture.node.exited(loser).await;
+        let events = fixture.node.runtime().events();
         let why = exit_reason(&events, loser);
         assert!(
             matches!(&why, Some(ExitReason::Shutdown(Some(why))) if why.contains("s:lost is held by")),
             "{why:?}"
         );
-        assert!(scene.node.is_alive(keeper));
-        assert_eq!(scene.holder("lost"), Some(winner));
-        assert_eq!(scene.holder("kept"), Some(keeper));
+        assert!(fixture.node.is_alive(keeper));
+        assert_eq!(fixture.holder("lost"), Some(winner));
+        assert_eq!(fixture.holder("kept"), Some(keeper));
         let mut changes = Vec::new();
         while let Some(Notice::Changes(some)) = watch.try_next() {
             changes.extend(some.iter().cloned());
@@ -142,49 +142,51 @@ fn a_name_that_another_node_has_stops_the_switch_unless_its_loss_is_accepted() {
             "{changes:?}"
         );
         let lost = events.iter().filter(|event| {
-            let fact = RegistryEvent::ConflictLost {
+            let expected = RegistryEvent::ConflictLost {
                 registry: "names".into(),
                 key: key.clone(),
                 winner,
                 loser,
                 rule,
             };
-            **event == Event::Registry(fact)
+            **event == Event::Registry(expected)
         });
         assert_eq!(lost.count(), 1);
-        scene.sound();
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_registry_leaves_a_store_without_what_others_hold_there_if_that_is_accepted() {
-    play_in_memory(|scene| async move {
-        scene.register("kept").await.unwrap();
-        scene.elsewhere("foreign").await;
-        scene.switch(WITHIN).await.unwrap();
-        let refused = scene.registry.switch_to(scene.memory(), WITHIN).await;
-        assert_eq!(refused, Err(SwitchError::RemoteEntries { entries: 1 }));
+fn switch_from_a_store_drops_remote_entries_only_if_allowed() {
+    run_in_memory(|fixture| async move {
+        fixture.register("kept").await.unwrap();
+        fixture.register_remote("foreign").await;
+        fixture.switch(WITHIN).await.unwrap();
+        let rejected = fixture.registry.switch_to(fixture.memory(), WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::RemoteEntries { entries: 1 }));
         let options = WITHIN.giving_up_remote_entries();
-        let back = scene.registry.switch_to(scene.memory(), options).await;
+        let back = fixture.registry.switch_to(fixture.memory(), options).await;
         let back = back.unwrap();
         assert_eq!((back.entries, back.given_up), (1, 1));
-        assert_eq!(scene.registry.names("s").unwrap(), ["kept"]);
-        assert_eq!(scene.rows().await, 1, "the other node keeps its own");
+        assert_eq!(fixture.registry.names("s").unwrap(), ["kept"]);
+        assert_eq!(fixture.rows().await, 1, "the other node keeps its own");
     });
 }
 
 #[test]
-fn who_ends_while_names_are_claimed_leaves_nothing_and_is_told_once() {
-    play_in_memory(|scene| async move {
-        let mut watch = scene.registry.watch("s", Query::all()).unwrap();
-        let processes: Vec<_> = (0..50).map(|_| scene.process()).collect();
+fn exit_during_the_claim_leaves_no_entry_and_is_reported_once() {
+    run_in_memory(|fixture| async move {
+        let mut watch = fixture.registry.watch("s", Query::all()).unwrap();
+        let processes: Vec<_> = (0..50).map(|_| fixture.process()).collect();
         for (number, process) in processes.iter().enumerate() {
-            scene.register_in("s", &number.to_string(), *process).await;
-            scene.register_in("groups", "g", *process).await;
+            fixture
+                .register_in("s", &number.to_string(), *process)
+                .await;
+            fixture.register_in("groups", "g", *process).await;
         }
-        let killing = (scene.node.clone(), processes.clone());
+        let killing = (fixture.node.clone(), processes.clone());
         let killer = ProcessSpec::new("killer");
-        let killer = scene.node.start(killer, move |_context| async move {
+        let killer = fixture.node.start(killer, move |_context| async move {
             let (node, processes) = killing;
             for process in processes.iter().step_by(3) {
                 node.kill(*process);
@@ -192,15 +194,15 @@ fn who_ends_while_names_are_claimed_leaves_nothing_and_is_told_once() {
             }
         });
         let killer = killer.unwrap();
-        scene.switch(WITHIN).await.unwrap();
-        scene.node.exited(killer).await;
+        fixture.switch(WITHIN).await.unwrap();
+        fixture.node.exited(killer).await;
         let left: Vec<_> = processes
             .iter()
-            .filter(|it| scene.node.is_alive(**it))
+            .filter(|it| fixture.node.is_alive(**it))
             .collect();
         assert_eq!(left.len(), 33);
-        assert_eq!(scene.registry.names("s").unwrap().len(), 33);
-        assert_eq!(scene.registry.members("groups", "g").unwrap().len(), 33);
+        assert_eq!(fixture.registry.names("s").unwrap().len(), 33);
+        assert_eq!(fixture.registry.members("groups", "g").unwrap().len(), 33);
         let mut balance = 0;
         while let Some(notice) = watch.try_next() {
             if let Notice::Changes(changes) = notice {
@@ -215,20 +217,20 @@ fn who_ends_while_names_are_claimed_leaves_nothing_and_is_told_once() {
             }
         }
         assert_eq!(balance, 33);
-        scene.pass(Duration::from_millis(1)).await;
-        assert_eq!(scene.rows().await, 66);
-        scene.sound();
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert_eq!(fixture.rows().await, 66);
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn nothing_is_lost_while_a_registry_under_load_goes_there_and_back() {
-    play_in_memory(|scene| async move {
+fn switches_under_load_lose_no_name() {
+    run_in_memory(|fixture| async move {
         let mut users = Vec::new();
         for number in 1..5_u64 {
-            let (registry, node) = (scene.registry.clone(), scene.node.clone());
+            let (registry, node) = (fixture.registry.clone(), fixture.node.clone());
             let user = ProcessSpec::new("user");
-            let user = scene.node.start(user, move |context| async move {
+            let user = fixture.node.start(user, move |context| async move {
                 let mut held: Vec<Label> = Vec::new();
                 for step in 0..30_u64 {
                     let name: Label = format!("{number}/{step}").into();
@@ -251,32 +253,32 @@ fn nothing_is_lost_while_a_registry_under_load_goes_there_and_back() {
             users.push(user.unwrap());
         }
         for _ in 0..6 {
-            scene.switch(WITHIN).await.unwrap();
-            scene.pass(Duration::from_micros(11)).await;
-            let spec = scene.memory();
-            scene.registry.switch_to(spec, WITHIN).await.unwrap();
-            scene.pass(Duration::from_micros(7)).await;
+            fixture.switch(WITHIN).await.unwrap();
+            fixture.sleep(Duration::from_micros(11)).await;
+            let spec = fixture.memory();
+            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+            fixture.sleep(Duration::from_micros(7)).await;
         }
-        scene.pass(Duration::from_secs(1)).await;
-        assert!(users.iter().all(|user| scene.node.is_alive(*user)));
-        assert_eq!(scene.registry.names("s").unwrap().len(), 4 * 20);
-        scene.sound();
+        fixture.sleep(Duration::from_secs(1)).await;
+        assert!(users.iter().all(|user| fixture.node.is_alive(*user)));
+        assert_eq!(fixture.registry.names("s").unwrap().len(), 4 * 20);
+        fixture.assert_audit_passes();
     });
 }
 
 #[test]
-fn a_driver_that_crashes_after_the_switch_is_restarted_and_goes_on_with_all_names() {
-    play_in_memory(|scene| async move {
-        let holder = scene.register("k").await.unwrap();
+fn driver_crash_after_a_switch_keeps_all_names() {
+    run_in_memory(|fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
         for _ in 0..2 {
-            scene.switch(WITHIN).await.unwrap();
-            let driver = scene.session().await;
-            scene.kill(driver).await;
-            scene.pass(TTL * 3).await;
-            assert_eq!(scene.holder("k"), Some(holder));
-            assert!(scene.in_store("k").await);
-            let spec = scene.memory();
-            scene.registry.switch_to(spec, WITHIN).await.unwrap();
+            fixture.switch(WITHIN).await.unwrap();
+            let driver = fixture.session().await;
+            fixture.kill(driver).await;
+            fixture.sleep(TTL * 3).await;
+            assert_eq!(fixture.holder("k"), Some(holder));
+            assert!(fixture.in_store("k").await);
+            let spec = fixture.memory();
+            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
         }
     });
 }

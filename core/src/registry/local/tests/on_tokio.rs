@@ -24,7 +24,7 @@ struct Fixture {
 
 /// Runs a test with each backend, then checks that no entry remains and that as many
 /// removals as registrations were reported.
-fn on_threads<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
+fn on_threads<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
     for partitions in [1, 8] {
         let executor = tokio::runtime::Builder::new_multi_thread()
             .worker_threads(4)
@@ -33,9 +33,9 @@ fn on_threads<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
             .unwrap();
         executor.block_on(async {
             let balance = Arc::new(AtomicI64::new(0));
-            let told = balance.clone();
+            let counter = balance.clone();
             let runtime = TokioRuntime::builder(NodeId(1)).observer(move |event| {
-                told.fetch_add(weight(event), Ordering::SeqCst);
+                counter.fetch_add(weight(event), Ordering::SeqCst);
             });
             let node = Node::new(runtime.build().unwrap());
             let entropy = node.runtime().clone();
@@ -47,26 +47,34 @@ fn on_threads<F: Future<Output = ()>>(story: impl Fn(Fixture) -> F) {
             registry.open_scope("s", Keys::Unique).await.unwrap();
             registry.open_scope("g", Keys::Duplicate).await.unwrap();
             let fixture = Fixture { node, registry };
-            story(fixture.clone()).await;
+            body(fixture.clone()).await;
             fixture.node.stop(Duration::from_secs(10)).await;
             assert_eq!(fixture.registry.audit(), Vec::<Label>::new());
-            assert_eq!(fixture.registry.stats().entries(), 0, "all have ended");
-            assert_eq!(balance.load(Ordering::SeqCst), 0, "every end is told once");
+            assert_eq!(
+                fixture.registry.stats().entries(),
+                0,
+                "all holders have exited"
+            );
+            assert_eq!(
+                balance.load(Ordering::SeqCst),
+                0,
+                "each removal is reported once"
+            );
         });
     }
 }
 
 fn weight(event: &Event) -> i64 {
-    let Event::Registry(fact) = event else {
+    let Event::Registry(event) = event else {
         return 0;
     };
-    let came = matches!(fact, RegistryEvent::NameRegistered { .. });
-    let went = matches!(fact, RegistryEvent::NameUnregistered { .. });
-    i64::from(came) - i64::from(went)
+    let added = matches!(event, RegistryEvent::NameRegistered { .. });
+    let removed = matches!(event, RegistryEvent::NameUnregistered { .. });
+    i64::from(added) - i64::from(removed)
 }
 
 impl Fixture {
-    fn idler(&self) -> ProcessId {
+    fn idle_process(&self) -> ProcessId {
         let body = |_: Context<TokioRuntime>| std::future::pending::<()>();
         self.node.start(ProcessSpec::new("idler"), body).unwrap()
     }
@@ -89,7 +97,7 @@ impl Fixture {
     }
 
     /// Runs `count` workers concurrently and waits for all of them.
-    async fn together<W, F>(&self, count: u64, work: W)
+    async fn run_workers<W, F>(&self, count: u64, work: W)
     where
         W: Fn(Self, u64) -> F,
         F: Future<Output = ()> + Send + 'static,
@@ -109,15 +117,15 @@ struct Worker {
 }
 
 #[test]
-fn a_reader_sees_exactly_what_holds_while_it_reads() {
+fn concurrent_reads_are_linearizable() {
     const ROUNDS: u64 = 1500;
     on_threads(|fixture| async move {
         // Twice the round number, plus one while the writer is mid-round.
         let begun = Arc::new(AtomicU64::new(0));
         let done = Arc::new(AtomicU64::new(0));
-        let holder = fixture.idler();
+        let holder = fixture.idle_process();
         fixture
-            .together(3, |fixture, number| {
+            .run_workers(3, |fixture, number| {
                 let (begun, done) = (begun.clone(), done.clone());
                 async move {
                     if number == 0 {
@@ -188,20 +196,20 @@ fn read(fixture: &Fixture, holder: ProcessId, begun: &AtomicU64, done: &AtomicU6
 }
 
 #[test]
-fn a_dead_holder_never_blocks() {
+fn exit_racing_with_unregister_frees_the_name() {
     const ROUNDS: u64 = 150;
     on_threads(|fixture| async move {
         fixture
-            .together(4, |fixture, number| async move {
+            .run_workers(4, |fixture, number| async move {
                 let name = format!("{number}");
                 for round in 0..ROUNDS {
-                    let holder = fixture.idler();
+                    let holder = fixture.idle_process();
                     let request = Registration::new("s", name.clone(), holder);
                     let entry = fixture.registry.register(request).await.unwrap().entry;
                     let joined = Registration::new("g", "all", holder);
                     fixture.registry.register(joined).await.unwrap();
                     let (other, leaver) = (fixture.clone(), name.clone());
-                    let beside = fixture.worker(async move {
+                    let concurrent = fixture.worker(async move {
                         // The exit and the leave may happen in either order.
                         let left = other
                             .registry
@@ -221,7 +229,7 @@ fn a_dead_holder_never_blocks() {
                     assert_eq!(fixture.registry.held_by(holder), []);
                     let query = Query::all().held_by(holder);
                     assert_eq!(fixture.registry.count("g", &query), Ok(0));
-                    fixture.finished(beside).await;
+                    fixture.finished(concurrent).await;
                 }
             })
             .await;
@@ -229,13 +237,13 @@ fn a_dead_holder_never_blocks() {
 }
 
 #[test]
-fn a_process_that_ends_while_it_is_registered_leaves_nothing() {
+fn exit_racing_with_registration_leaves_no_entry() {
     const ROUNDS: u64 = 300;
     on_threads(|fixture| async move {
         for round in 0..ROUNDS {
-            let holder = fixture.idler();
+            let holder = fixture.idle_process();
             let registering = fixture.clone();
-            let beside = fixture.worker(async move {
+            let concurrent = fixture.worker(async move {
                 for name in 0..5 {
                     let request = Registration::new("s", format!("{round}/{name}"), holder);
                     match registering.registry.register(request).await {
@@ -247,7 +255,7 @@ fn a_process_that_ends_while_it_is_registered_leaves_nothing() {
             });
             fixture.node.kill(holder);
             fixture.node.exited(holder).await;
-            fixture.finished(beside).await;
+            fixture.finished(concurrent).await;
             assert_eq!(fixture.registry.held_by(holder), []);
         }
         assert_eq!(fixture.registry.count("s", &Query::all()), Ok(0));

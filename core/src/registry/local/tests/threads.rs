@@ -7,7 +7,9 @@ use std::time::Duration;
 use crate::registry::Backend;
 use crate::registry::data::{Key, Metadata, RegistryError, Removal, Update, Value};
 use crate::registry::local::LocalOptions;
-use crate::registry::tests::mock_host::{assert_sound, both, done, named, process};
+use crate::registry::tests::mock_host::{
+    assert_audit_passes, local_backends, named, process, ready,
+};
 
 /// A barrier that starts each round on all threads together.
 struct Rounds(AtomicU64);
@@ -22,17 +24,17 @@ impl Rounds {
 }
 
 #[test]
-fn of_racers_that_begin_together_one_wins() {
+fn one_concurrent_registration_wins_and_the_rest_see_the_holder() {
     const THREADS: u64 = 3;
     const NAMES: u64 = 1000;
-    for (fixture, backend) in both(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&LocalOptions::new()) {
         let rounds = Rounds(AtomicU64::new(0));
         let race = |racer: u64| {
             let mut won = Vec::new();
             for name in 0..NAMES {
                 let request = named(&format!("{name}"), racer);
                 rounds.begin(name, THREADS);
-                match done(backend.register(request)) {
+                match ready(backend.register(request)) {
                     Ok(_) => won.push(name),
                     Err(RegistryError::AlreadyRegistered { holder, .. }) => {
                         let name = format!("{name}");
@@ -58,23 +60,23 @@ fn of_racers_that_begin_together_one_wins() {
             (0..NAMES).collect::<Vec<u64>>(),
             "each name has one winner"
         );
-        assert_eq!(fixture.changes().len() as u64, NAMES);
-        assert_sound(&backend);
+        assert_eq!(mock.changes().len() as u64, NAMES);
+        assert_audit_passes(&backend);
     }
 }
 
 #[test]
-fn an_update_leaves_no_gap() {
+fn name_stays_visible_during_updates() {
     const UPDATES: i64 = 10_000;
-    for (_, backend) in both(&LocalOptions::new().indexed("n")) {
-        done(backend.register(named("a", 1))).unwrap();
+    for (_, backend) in local_backends(&LocalOptions::new().indexed("n")) {
+        ready(backend.register(named("a", 1))).unwrap();
         let running = AtomicBool::new(true);
         std::thread::scope(|scope| {
             scope.spawn(|| {
                 for n in 1..=UPDATES {
                     let metadata = Metadata::new().with("n", n);
                     let update = Update::replace("s", "a", metadata);
-                    done(backend.update(update)).unwrap();
+                    ready(backend.update(update)).unwrap();
                 }
                 running.store(false, Ordering::SeqCst);
             });
@@ -88,14 +90,14 @@ fn an_update_leaves_no_gap() {
                 }
             }
         });
-        assert!(done(backend.unregister(Removal::new("s", "a"))).is_ok());
+        assert!(ready(backend.unregister(Removal::new("s", "a"))).is_ok());
     }
 }
 
 #[test]
-fn the_end_of_a_holder_waits_for_no_partition_that_holds_nothing_of_it() {
-    for (_, backend) in both(&LocalOptions::new()) {
-        done(backend.register(named("a", 1))).unwrap();
+fn exit_locks_only_the_partitions_of_its_entries() {
+    for (_, backend) in local_backends(&LocalOptions::new()) {
+        ready(backend.register(named("a", 1))).unwrap();
         let own = backend.index_of(&Key::new("s", "a"));
         let partitions = backend.partitions.iter().enumerate();
         let others = partitions.filter(|(number, _)| *number != own);
@@ -115,24 +117,24 @@ fn the_end_of_a_holder_waits_for_no_partition_that_holds_nothing_of_it() {
 }
 
 #[test]
-fn an_end_right_after_the_holder_was_admitted_is_not_missed() {
-    for (fixture, backend) in both(&LocalOptions::new()) {
+fn exit_right_after_admission_removes_the_entry() {
+    for (mock, backend) in local_backends(&LocalOptions::new()) {
         let (go, begin) = sync_channel(1);
-        let (exited, told) = sync_channel(1);
-        fixture.told().once_decided = Some(Box::new(move || {
+        let (exited, exit_signal) = sync_channel(1);
+        mock.state().after_admission = Some(Box::new(move || {
             go.send(()).unwrap();
             // Long enough for the other thread to finish unless it is blocked.
-            told.recv_timeout(Duration::from_millis(50)).ok();
+            exit_signal.recv_timeout(Duration::from_millis(50)).ok();
         }));
-        let (fixture, backend) = (&fixture, &backend);
+        let (mock, backend) = (&mock, &backend);
         std::thread::scope(|scope| {
             scope.spawn(move || {
                 begin.recv().unwrap();
-                fixture.told().dying.insert(process(1));
+                mock.state().dying.insert(process(1));
                 backend.process_exited(process(1));
                 exited.send(()).ok();
             });
-            done(backend.register(named("a", 1))).unwrap();
+            ready(backend.register(named("a", 1))).unwrap();
         });
         assert_eq!(backend.whereis("s", "a"), Ok(None));
         assert_eq!(backend.holders.len(), 0);

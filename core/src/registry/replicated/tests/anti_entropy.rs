@@ -2,48 +2,48 @@
 
 use std::time::Duration;
 
-use super::network::{Flight, Network, SCOPE};
+use super::network::{Message, Network, SCOPE};
 use crate::event::RegistryEvent;
 use crate::registry::replicated::inspection::lagging_peers;
 use crate::registry::replicated::wire::{Body, Codec};
 use crate::registry::replicated::{MemberUpdate, ReplicatedConfig};
 use crate::runtime::NodeId;
 
-fn body(flight: &Flight) -> Body {
-    let packet = Codec::of("names").decode(&flight.bytes);
-    packet.expect("it was one of ours").body
+fn body(message: &Message) -> Body {
+    let packet = Codec::of("names").decode(&message.bytes);
+    packet.expect("the packet is valid").body
 }
 
 fn snapshots(network: &mut Network, node: u32) -> usize {
-    let facts = network.site(node).facts.iter();
-    let synced = facts.filter(|fact| matches!(fact, RegistryEvent::PeerSynced { .. }));
+    let events = network.node(node).events.iter();
+    let synced = events.filter(|event| matches!(event, RegistryEvent::PeerSynced { .. }));
     synced.count()
 }
 
 #[test]
-fn changes_that_come_in_the_wrong_order_wait_for_those_before_them() {
+fn out_of_order_changes_are_buffered_and_the_gap_is_pulled() {
     let mut network = Network::of(2);
     for name in ["a", "b", "c"] {
         network.claim(1, name);
         network.flush(1);
     }
     network.deliver(2);
-    assert_eq!(network.site(2).seen.len(), 0, "two are missing");
-    let asks = network.flights.iter().map(body);
-    let asks: Vec<_> = asks
+    assert_eq!(network.node(2).seen.len(), 0, "two are missing");
+    let pulls = network.in_flight.iter().map(body);
+    let pulls: Vec<_> = pulls
         .filter(|body| matches!(body, Body::Pull { .. }))
         .collect();
-    assert_eq!(asks.len(), 1, "it asks at once");
+    assert_eq!(pulls.len(), 1, "the gap is pulled immediately");
     network.deliver_all();
-    assert_eq!(network.site(2).seen.len(), 3);
+    assert_eq!(network.node(2).seen.len(), 3);
 }
 
 #[test]
-fn a_change_that_was_lost_is_found_out_by_comparing() {
+fn lost_change_is_repaired_without_a_snapshot() {
     let mut network = Network::of(2);
     let process = network.claim(1, "k");
     network.flush(1);
-    network.flights.clear();
+    network.in_flight.clear();
     let synced = snapshots(&mut network, 2);
     network.round();
     assert_eq!(network.holder(2, "k"), Some(process));
@@ -55,7 +55,7 @@ fn a_change_that_was_lost_is_found_out_by_comparing() {
 }
 
 #[test]
-fn whoever_missed_more_than_the_log_keeps_takes_a_snapshot() {
+fn peer_behind_the_log_fetches_a_snapshot() {
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut network = Network::new(2, config);
     let synced = snapshots(&mut network, 2);
@@ -63,26 +63,22 @@ fn whoever_missed_more_than_the_log_keeps_takes_a_snapshot() {
     network.claim_many(1, 20);
     network.heal_and_settle();
     assert!(snapshots(&mut network, 2) > synced);
-    assert_eq!(network.site(2).seen.len(), 20);
+    assert_eq!(network.node(2).seen.len(), 20);
 }
 
 #[test]
-fn more_changes_at_once_than_the_log_keeps_are_still_heard_of() {
+fn burst_larger_than_the_log_is_pulled_immediately() {
     let config = ReplicatedConfig::default().log(4, 1 << 20);
     let mut network = Network::new(2, config);
     network.claim_many(1, 20);
     network.push(1);
-    assert_eq!(
-        network.site(2).seen.len(),
-        20,
-        "without waiting for a comparison"
-    );
+    assert_eq!(network.node(2).seen.len(), 20, "without anti-entropy");
 }
 
 #[test]
-fn a_snapshot_is_seen_as_a_whole_or_not_at_all_and_lost_parts_are_asked_for() {
+fn snapshot_is_atomic_and_lost_parts_are_requested_again() {
     let mut network = Network::of(1);
-    network.room = 120;
+    network.payload_max = 120;
     network.claim_many(1, 200);
     network.crash(1);
     network.start(1);
@@ -91,27 +87,27 @@ fn a_snapshot_is_seen_as_a_whole_or_not_at_all_and_lost_parts_are_asked_for() {
     network.introduce(1);
     network.introduce(2);
     let mut parts = 0;
-    while !network.flights.is_empty() {
-        let is_part = matches!(body(&network.flights[0]), Body::Part { .. });
+    while !network.in_flight.is_empty() {
+        let is_part = matches!(body(&network.in_flight[0]), Body::Part { .. });
         parts += usize::from(is_part);
         if is_part && parts % 7 == 3 {
-            network.flights.swap_remove(0);
+            network.in_flight.swap_remove(0);
         } else {
             network.deliver(0);
         }
-        let seen = network.site(2).seen.len();
+        let seen = network.node(2).seen.len();
         assert!(seen == 0 || seen == 200, "{seen} of 200");
-        if network.flights.is_empty() {
+        if network.in_flight.is_empty() {
             network.pass(Duration::from_secs(2));
             network.tick(2);
         }
-        assert!(parts < 1_000, "it never completes");
+        assert!(parts < 1_000, "the snapshot never completes");
         if seen == 200 {
             break;
         }
     }
     assert!(parts > 20, "{parts} parts");
-    assert_eq!(network.site(2).seen.len(), 200);
+    assert_eq!(network.node(2).seen.len(), 200);
 }
 
 #[test]
@@ -121,43 +117,50 @@ fn changes_that_overtake_a_snapshot_are_applied_after_it() {
     network.start(2);
     network.heal();
     // The request is delivered, and the response is in flight.
-    let ask = network.flights.iter().position(|flight| flight.from == 2);
-    network.deliver(ask.expect("it asks"));
-    network.unregister(1, SCOPE, "old").expect("its own");
+    let request = network
+        .in_flight
+        .iter()
+        .position(|message| message.from == 2);
+    network.deliver(request.expect("a pull was sent"));
+    network
+        .unregister(1, SCOPE, "old")
+        .expect("the holder is local");
     let process = network.claim(1, "new");
     network.flush(1);
     let delta = network
-        .flights
+        .in_flight
         .iter()
-        .rposition(|flight| matches!(body(flight), Body::Delta { .. }));
-    network.deliver(delta.expect("it was handed out"));
-    assert_eq!(network.site(2).seen.len(), 0, "it waits");
+        .rposition(|message| matches!(body(message), Body::Delta { .. }));
+    network.deliver(delta.expect("a delta was sent"));
+    assert_eq!(network.node(2).seen.len(), 0, "the delta is buffered");
     network.deliver_all();
     assert_eq!(network.holder(2, "old"), None);
     assert_eq!(network.holder(2, "new"), Some(process));
 }
 
 #[test]
-fn what_an_unreachable_owner_has_comes_from_somebody_else() {
+fn changes_of_an_unreachable_owner_are_relayed() {
     // Nodes 2 and 3 cannot reach each other, but consider each other members.
     let mut network = Network::of(3);
     network.link(2, 3, false);
     let process = network.claim(2, "k");
     network.rounds(12);
     assert_eq!(network.holder(3, "k"), Some(process));
-    network.unregister(2, SCOPE, "k").expect("its own");
+    network
+        .unregister(2, SCOPE, "k")
+        .expect("the holder is local");
     network.rounds(12);
     assert_eq!(network.holder(3, "k"), None);
 }
 
 #[test]
-fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership() {
+fn pulls_from_an_unresponsive_peer_are_bounded_and_stop_when_it_is_down() {
     let mut network = Network::of(2);
     network.link(1, 2, false);
     network.claim(2, "k");
     let member = network.member(2);
-    // It is known to have changed something.
-    network.act(1, |replica| {
+    // The peer is known to have made a change.
+    network.try_on(1, |replica| {
         if let Some(peer) = replica.peers.get_mut(&member.node) {
             peer.head += 1;
         }
@@ -174,7 +177,7 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
         "{} messages in ten seconds",
         network.sent.0
     );
-    network.tell(1, MemberUpdate::Down(member));
+    network.send_update(1, MemberUpdate::Down(member));
     network.sent = (0, 0);
     network.pass(Duration::from_secs(5));
     network.tick(1);
@@ -182,7 +185,7 @@ fn questions_to_a_peer_that_never_answers_stay_few_and_end_with_its_membership()
 }
 
 #[test]
-fn idle_nodes_send_a_bounded_number_of_short_messages_whatever_their_number() {
+fn idle_traffic_is_independent_of_cluster_size() {
     let mut costs = Vec::new();
     for nodes in [3, 12, 40] {
         let mut network = Network::of(nodes);
@@ -205,7 +208,7 @@ fn idle_nodes_send_a_bounded_number_of_short_messages_whatever_their_number() {
 }
 
 #[test]
-fn a_flood_of_one_peer_is_cut_and_caught_up_with() {
+fn buffer_overflow_is_reported_and_repaired() {
     let config = ReplicatedConfig {
         pending_max: 3,
         ..ReplicatedConfig::default()
@@ -213,34 +216,34 @@ fn a_flood_of_one_peer_is_cut_and_caught_up_with() {
     let mut network = Network::new(2, config);
     network.claim(1, "first");
     network.flush(1);
-    let first = network.flights.pop().expect("it was handed out");
+    let first = network.in_flight.pop().expect("a delta was sent");
     for number in 0..10 {
         network.claim(1, &format!("k{number}"));
         network.flush(1);
     }
-    while let Some(place) = network.flights.iter().position(|it| it.from == 1) {
-        network.deliver(place);
+    while let Some(index) = network.in_flight.iter().position(|it| it.from == 1) {
+        network.deliver(index);
     }
     let replica = network.replica(2);
     let peer = &replica.peers[&NodeId(1)];
     assert_eq!((peer.pending.len(), peer.overflowed), (3, true));
     assert_eq!(lagging_peers(replica, network.now).1, [NodeId(1)]);
-    network.flights.push(first);
+    network.in_flight.push(first);
     network.settle();
     let replica = network.replica(2);
     assert!(!replica.peers[&NodeId(1)].overflowed);
 }
 
 #[test]
-fn lagging_for_long_is_noticed() {
+fn lag_beyond_the_limit_is_reported() {
     let mut network = Network::of(2);
     network.claim(1, "lost");
     network.flush(1);
-    network.flights.clear();
+    network.in_flight.clear();
     network.claim(1, "k");
     network.flush(1);
     network.deliver(0);
-    network.flights.clear();
+    network.in_flight.clear();
     let late = |network: &Network| {
         let replica = network.replica(2);
         !lagging_peers(replica, network.now).0.is_empty()
@@ -253,15 +256,15 @@ fn lagging_for_long_is_noticed() {
 }
 
 #[test]
-fn a_claim_that_was_given_up_beats_nobody_who_begins_anew() {
+fn cached_snapshot_with_a_released_claim_is_not_reused() {
     let mut network = Network::of(1);
     network.claim(1, "k");
     network.start(2);
     network.introduce(1);
     network.introduce(2);
     network.deliver_all();
-    assert!(network.holder(2, "k").is_some(), "it has a snapshot");
-    network.unregister(1, SCOPE, "k").expect("it is held");
+    assert!(network.holder(2, "k").is_some(), "the snapshot was applied");
+    network.unregister(1, SCOPE, "k").expect("the name is held");
     network.push(1);
     // At the same instant, so that a cached snapshot could be sent again.
     network.replace(2);
@@ -270,26 +273,26 @@ fn a_claim_that_was_given_up_beats_nobody_who_begins_anew() {
     network.deliver_all();
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(process));
-    let facts = &network.site(2).facts;
-    let lost = |fact: &RegistryEvent| matches!(fact, RegistryEvent::ConflictLost { .. });
-    assert!(!facts.iter().any(lost), "{facts:?}");
+    let events = &network.node(2).events;
+    let lost = |event: &RegistryEvent| matches!(event, RegistryEvent::ConflictLost { .. });
+    assert!(!events.iter().any(lost), "{events:?}");
 }
 
 #[test]
-fn a_member_that_never_answers_keeps_no_other_waiting() {
+fn unresponsive_member_does_not_starve_pulls_from_others() {
     let config = ReplicatedConfig {
         pulls_max: 1,
         ..ReplicatedConfig::default()
     };
-    let mut network = Network::strangers(3, config);
-    // It is a member, and has no such registry.
+    let mut network = Network::unconnected(3, config);
+    // Node 3 is a member, but does not run this registry.
     network.crash(3);
     for node in [1, 2] {
-        network.tell(node, MemberUpdate::Up(network.member(3)));
+        network.send_update(node, MemberUpdate::Up(network.member(3)));
     }
     let process = network.claim(1, "k");
-    network.tell(1, MemberUpdate::Up(network.member(2)));
-    network.tell(2, MemberUpdate::Up(network.member(1)));
+    network.send_update(1, MemberUpdate::Up(network.member(2)));
+    network.send_update(2, MemberUpdate::Up(network.member(1)));
     network.rounds(10);
     assert_eq!(network.holder(2, "k"), Some(process));
 }

@@ -2,21 +2,21 @@
 
 use std::sync::Arc;
 
-use super::network::{Flight, Network, SCOPE};
+use super::network::{Message, Network, SCOPE};
 use crate::event::RegistryEvent;
 use crate::process::ProcessId;
 use crate::registry::data::{Cause, Change, Key, Keys, Registration, RegistryError, Rule};
 use crate::registry::replicated::{OnConflict, ReplicatedConfig, Resolver};
 
 fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
-    let facts = network.site(node).facts.iter();
-    let lost = facts.filter_map(|fact| {
+    let events = network.node(node).events.iter();
+    let lost = events.filter_map(|event| {
         let RegistryEvent::ConflictLost {
             winner,
             loser,
             rule,
             ..
-        } = fact
+        } = event
         else {
             return None;
         };
@@ -26,7 +26,7 @@ fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
 }
 
 #[test]
-fn after_a_split_the_earlier_claim_wins_everywhere_and_the_loser_is_told_why() {
+fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
     let mut network = Network::of(3);
     network.split(&[1]);
     network.claim(1, "busy");
@@ -38,19 +38,19 @@ fn after_a_split_the_earlier_claim_wins_everywhere_and_the_loser_is_told_why() {
     assert_eq!(lost(&mut network, 1), [(early, late, Rule::Earlier)]);
     assert_eq!(lost(&mut network, 2), []);
     assert!(
-        !network.site(1).alive.contains(&late),
-        "it was asked to exit"
+        !network.node(1).alive.contains(&late),
+        "the loser was stopped"
     );
     let (winner, rule) = (early, Rule::Earlier);
     let cause = Cause::Conflict { winner, rule };
-    let told = network.changes(1).into_iter().any(
+    let delivered = network.changes(1).into_iter().any(
         |change| matches!(change, Change::Unregistered { entry, cause: why } if entry.process == late && why == cause),
     );
-    assert!(told);
+    assert!(delivered);
 }
 
 #[test]
-fn a_loser_may_stay_without_its_name() {
+fn loser_keeps_running_if_configured() {
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut network = Network::new(2, config);
     network.split(&[1]);
@@ -58,32 +58,32 @@ fn a_loser_may_stay_without_its_name() {
     let other = network.claim(2, "k");
     network.heal_and_settle();
     assert_eq!(network.holder(2, "k"), Some(one));
-    assert!(network.site(2).alive.contains(&other));
+    assert!(network.node(2).alive.contains(&other));
     // Whether or not it restarts, it finds the name taken.
-    let again = network.ask(2, Registration::new(SCOPE, "k", other));
+    let again = network.submit(2, Registration::new(SCOPE, "k", other));
     let (key, holder) = (Key::new(SCOPE, "k"), one);
     assert_eq!(again, Err(RegistryError::AlreadyRegistered { key, holder }));
 }
 
 #[test]
-fn a_higher_priority_wins_over_an_earlier_claim_and_stays_as_it_was_first() {
+fn higher_initial_priority_wins_over_an_earlier_claim() {
     let mut network = Network::of(3);
     network.split(&[1]);
     let first = network.claim(1, "k");
     let second = network.process(2);
     let request = Registration::new(SCOPE, "k", second).priority(1);
-    network.ask(2, request).expect("free there");
+    network.submit(2, request).expect("the name is free");
     // Registering again does not weaken the claim: others may have yielded already.
     network
-        .ask(2, Registration::new(SCOPE, "k", second))
-        .expect("its own name");
+        .submit(2, Registration::new(SCOPE, "k", second))
+        .expect("the process holds the name");
     network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(second));
     assert_eq!(lost(&mut network, 1), [(second, first, Rule::Priority)]);
 }
 
 #[test]
-fn a_winner_that_comes_and_ends_in_one_batch_leaves_the_name_with_its_holder() {
+fn winner_added_and_removed_in_one_batch_leaves_the_name_with_its_holder() {
     let mut network = Network::of(2);
     // The nodes exchange no messages until all of this has happened.
     for name in ["busy", "busier"] {
@@ -92,14 +92,19 @@ fn a_winner_that_comes_and_ends_in_one_batch_leaves_the_name_with_its_holder() {
     let own = network.claim(1, "k");
     network.claim(2, "other");
     network.claim(2, "k");
-    network.unregister(2, SCOPE, "k").expect("its own");
+    network
+        .unregister(2, SCOPE, "k")
+        .expect("the holder is local");
     network.changes(1);
     network.flush(1);
     network.push(2);
     network.settle();
     assert_eq!(network.holder(2, "k"), Some(own));
     assert_eq!(lost(&mut network, 1), []);
-    assert!(network.site(1).alive.contains(&own), "it was told nothing");
+    assert!(
+        network.node(1).alive.contains(&own),
+        "the holder keeps running"
+    );
     let of_k = |change: &Change| {
         let (entry, gone) = match change {
             Change::Registered(entry) | Change::Updated { entry, .. } => (entry, false),
@@ -107,13 +112,13 @@ fn a_winner_that_comes_and_ends_in_one_batch_leaves_the_name_with_its_holder() {
         };
         (entry.key.name == *"k").then_some((entry.process == own, gone))
     };
-    let told: Vec<_> = network.changes(1).iter().filter_map(of_k).collect();
+    let delivered: Vec<_> = network.changes(1).iter().filter_map(of_k).collect();
     let (lost, again) = ((true, true), (true, false));
-    assert_eq!(told, [lost, (false, false), (false, true), again]);
+    assert_eq!(delivered, [lost, (false, false), (false, true), again]);
 }
 
 #[test]
-fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_rest() {
+fn third_node_sees_the_loser_until_its_release_arrives() {
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut network = Network::new(3, config);
     network.split(&[1]);
@@ -127,9 +132,9 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
             network.flush(node);
             network.tick(node);
         }
-        let between = |it: &Flight| [(3, other), (other, 3)].contains(&(it.from, it.to));
-        while let Some(place) = network.flights.iter().position(between) {
-            network.deliver(place);
+        let between = |it: &Message| [(3, other), (other, 3)].contains(&(it.from, it.to));
+        while let Some(index) = network.in_flight.iter().position(between) {
+            network.deliver(index);
         }
     };
     for _ in 0..8 {
@@ -137,7 +142,9 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
         exchange(&mut network, 2);
     }
     assert_eq!(network.holder(3, "k"), Some(winner));
-    network.unregister(2, SCOPE, "k").expect("its own");
+    network
+        .unregister(2, SCOPE, "k")
+        .expect("the holder is local");
     exchange(&mut network, 2);
     assert_eq!(network.holder(3, "k"), Some(loser));
     network.heal_and_settle();
@@ -145,7 +152,7 @@ fn who_hears_of_the_end_of_a_winner_first_sees_the_loser_until_it_hears_of_the_r
 }
 
 #[test]
-fn a_split_in_three_has_one_winner() {
+fn three_way_partition_has_one_winner() {
     let mut network = Network::of(3);
     network.split(&[1]);
     network.split(&[2]);
@@ -157,7 +164,7 @@ fn a_split_in_three_has_one_winner() {
 }
 
 #[test]
-fn a_resolver_goes_before_the_other_rules() {
+fn resolver_takes_precedence_over_the_default_rules() {
     let resolver = Resolver::new(|claim| u64::from(claim.process.node.0));
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
     network.split(&[1]);
@@ -169,23 +176,23 @@ fn a_resolver_goes_before_the_other_rules() {
 }
 
 #[test]
-fn a_resolver_that_crashes_is_reported_and_the_default_rule_applies() {
-    let resolver = Resolver::new(|_| panic!("no idea"));
+fn resolver_panic_is_reported_and_the_default_rules_apply() {
+    let resolver = Resolver::new(|_| panic!("injected panic"));
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
     network.split(&[1]);
     let first = network.claim(1, "k");
     network.claim(2, "k");
     network.heal_and_settle();
     assert_eq!(network.holder(3, "k"), Some(first));
-    let failed = |fact: &RegistryEvent| matches!(fact, RegistryEvent::ResolverFailed { what, .. } if what == "no idea");
-    assert!(network.site(2).facts.iter().any(failed));
+    let failed = |event: &RegistryEvent| matches!(event, RegistryEvent::ResolverFailed { what, .. } if what == "injected panic");
+    assert!(network.node(2).events.iter().any(failed));
     network.claim(1, "other");
 }
 
 #[test]
-fn a_resolver_is_asked_only_where_there_is_a_conflict() {
-    let asked = Arc::new(std::sync::atomic::AtomicU32::new(0));
-    let counter = asked.clone();
+fn resolver_is_not_called_without_a_conflict() {
+    let calls = Arc::new(std::sync::atomic::AtomicU32::new(0));
+    let counter = calls.clone();
     let resolver = Resolver::new(move |_| {
         counter.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
         0
@@ -193,11 +200,11 @@ fn a_resolver_is_asked_only_where_there_is_a_conflict() {
     let mut network = Network::new(3, ReplicatedConfig::default().resolver(resolver));
     network.claim(1, "k");
     network.settle();
-    assert_eq!(asked.load(std::sync::atomic::Ordering::Relaxed), 0);
+    assert_eq!(calls.load(std::sync::atomic::Ordering::Relaxed), 0);
 }
 
 #[test]
-fn the_removal_of_a_loser_reaches_third_nodes() {
+fn removal_of_the_loser_reaches_third_nodes() {
     let mut network = Network::of(3);
     network.split(&[1]);
     network.split(&[2]);
@@ -219,7 +226,7 @@ fn the_removal_of_a_loser_reaches_third_nodes() {
 }
 
 #[test]
-fn the_end_of_a_loser_does_not_touch_the_winner() {
+fn exit_of_the_loser_does_not_affect_the_winner() {
     let config = ReplicatedConfig::default().on_conflict(OnConflict::Tell);
     let mut network = Network::new(3, config);
     network.split(&[1]);
@@ -232,7 +239,7 @@ fn the_end_of_a_loser_does_not_touch_the_winner() {
 }
 
 #[test]
-fn a_winner_that_ends_while_it_wins_leaves_the_name_free_or_to_the_other() {
+fn exit_of_the_winner_during_resolution_converges() {
     for seed in 0..20 {
         let mut network = Network::of(3);
         network.rng = crate::runtime::EntropyStream::from_seed([seed; 32]);
@@ -240,17 +247,17 @@ fn a_winner_that_ends_while_it_wins_leaves_the_name_free_or_to_the_other() {
         let winner = network.claim(1, "k");
         let other = network.claim(2, "k");
         network.heal();
-        let delivered = network.flights.len().min(usize::from(seed));
+        let delivered = network.in_flight.len().min(usize::from(seed));
         (0..delivered).for_each(|_| network.deliver(0));
         network.exit(winner);
         network.settle();
-        let kept = network.site(2).alive.contains(&other).then_some(other);
+        let kept = network.node(2).alive.contains(&other).then_some(other);
         network.assert_holder("k", kept);
     }
 }
 
 #[test]
-fn a_restarted_node_does_not_take_names_from_those_who_have_long_held_them() {
+fn restarted_node_loses_to_existing_holders() {
     let mut network = Network::of(3);
     for number in 0..10 {
         let name = format!("busy{number}");
@@ -267,23 +274,23 @@ fn a_restarted_node_does_not_take_names_from_those_who_have_long_held_them() {
 }
 
 #[test]
-fn a_scope_with_two_kinds_of_keys_becomes_one_by_the_first_claim() {
-    let mut network = Network::strangers(2, ReplicatedConfig::default());
+fn earliest_claim_decides_the_key_kind_of_a_scope() {
+    let mut network = Network::unconnected(2, ReplicatedConfig::default());
     let open = |network: &mut Network, node, keys| {
         network
             .on(node, |replica| replica.open_scope(&"x".into(), keys))
-            .expect("unknown here");
+            .expect("the scope is new");
     };
     open(&mut network, 1, Keys::Unique);
     open(&mut network, 2, Keys::Duplicate);
-    network.register(2, "x", "k").expect("a group there");
+    network.register(2, "x", "k").expect("the scope has groups");
     network.heal_and_settle();
     for node in 1..=2 {
-        assert_eq!(network.site(node).scopes.get("x"), Some(&Keys::Unique));
+        assert_eq!(network.node(node).scopes.get("x"), Some(&Keys::Unique));
     }
-    let warnings = [1, 2].map(|node| network.site(node).warnings.len());
-    assert_eq!(warnings, [1, 1], "said once on each node");
-    network.register(2, "x", "k").expect("free by the new kind");
+    let warnings = [1, 2].map(|node| network.node(node).warnings.len());
+    assert_eq!(warnings, [1, 1], "one warning per node");
+    network.register(2, "x", "k").expect("the name is free");
     network.settle();
     assert!(network.register(1, "x", "k").is_err());
 }

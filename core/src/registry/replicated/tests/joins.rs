@@ -13,7 +13,7 @@ use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
 use crate::registry::replicated::wire::{Body, Codec, Packet};
 use crate::registry::replicated::{MemberUpdate, Origin, Replicated, ReplicatedConfig};
-use crate::registry::tests::mock_host::{done, host, process};
+use crate::registry::tests::mock_host::{host, process, ready};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
 use crate::testing;
 
@@ -35,38 +35,38 @@ fn joining() -> Network {
 
 fn advance(network: &mut Network, node: u32) -> bool {
     let now = network.now;
-    let more = network.act(node, |replica| replica.advance(BATCH, now));
+    let more = network.try_on(node, |replica| replica.advance(BATCH, now));
     more == Some(true)
 }
 
 #[test]
-fn many_names_come_in_little_by_little_and_are_seen_at_once() {
+fn large_snapshot_is_applied_incrementally_and_revealed_atomically() {
     let mut network = joining();
     network.heal();
     let (mut steps, mut own) = (0, Vec::new());
-    while !network.flights.is_empty() {
-        network.hand_in(0);
+    while !network.in_flight.is_empty() {
+        network.receive(0);
         while advance(&mut network, 2) {
             steps += 1;
             let name = format!("own{steps}");
             own.push(network.claim(2, &name));
-            let seen = network.site(2).seen.len() - own.len();
+            let seen = network.node(2).seen.len() - own.len();
             assert!(seen == 0 || seen == NAMES, "{seen} of {NAMES}");
         }
         while advance(&mut network, 1) {}
     }
     assert!(steps >= NAMES / BATCH, "{steps} steps");
     network.settle();
-    assert_eq!(network.site(1).seen.len(), NAMES + own.len());
+    assert_eq!(network.node(1).seen.len(), NAMES + own.len());
 }
 
 #[test]
-fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
+fn name_registered_while_a_snapshot_is_applied_is_resolved_as_a_conflict() {
     let mut network = joining();
     let early = network.claim(2, "k3");
     network.heal();
-    while !network.flights.is_empty() {
-        network.hand_in(0);
+    while !network.in_flight.is_empty() {
+        network.receive(0);
         if advance(&mut network, 2) {
             break;
         }
@@ -76,13 +76,13 @@ fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
     assert_eq!(network.holder(2, "k99"), None);
     let late = network.claim(2, "k99");
     // The first one has been processed, so a new claim on it would lose.
-    let refused = network.register(2, SCOPE, "k0");
-    let holder = network.holder(1, "k0").expect("it is held");
+    let rejected = network.register(2, SCOPE, "k0");
+    let holder = network.holder(1, "k0").expect("the name is held");
     let is_refused = matches!(
-        refused,
+        rejected,
         Err(RegistryError::AlreadyRegistered { holder: it, .. }) if it == holder
     );
-    assert!(is_refused, "{refused:?}");
+    assert!(is_refused, "{rejected:?}");
     assert_eq!(network.holder(2, "k3"), Some(early));
     network.settle();
     // The first node knew no peers when it registered its names.
@@ -93,34 +93,34 @@ fn a_name_that_is_given_away_while_its_holder_comes_in_is_decided_by_rule() {
 }
 
 #[test]
-fn the_names_of_a_node_that_goes_go_little_by_little_and_are_free_for_whoever_asks() {
+fn names_of_a_departed_node_are_removed_incrementally_but_free_at_once() {
     let mut network = joining();
     network.heal_and_settle();
     let gone = network.member(1);
     network.crash(1);
     let now = network.now;
-    network.act(2, |replica| {
-        replica.update_members(MemberUpdate::Down(gone), now)
+    network.try_on(2, |replica| {
+        replica.update_members(MemberUpdate::Down(gone), now);
     });
     assert!(advance(&mut network, 2));
-    assert_eq!(network.site(2).seen.len(), NAMES - BATCH);
+    assert_eq!(network.node(2).seen.len(), NAMES - BATCH);
     let process = network.claim(2, "k99");
     assert_eq!(network.holder(2, "k99"), Some(process));
     while advance(&mut network, 2) {}
-    assert_eq!(network.site(2).seen.len(), 1);
+    assert_eq!(network.node(2).seen.len(), 1);
     // It restarts with other names while the old ones are being removed.
     network.start(1);
     network.claim(1, "k1");
     network.heal_and_settle();
-    assert_eq!(network.site(2).seen.len(), 2);
+    assert_eq!(network.node(2).seen.len(), 2);
 }
 
 #[test]
-fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
-    let mut network = Network::strangers(2, ReplicatedConfig::default());
+fn no_data_is_exchanged_with_a_non_member() {
+    let mut network = Network::unconnected(2, ReplicatedConfig::default());
     let first = network.claim(1, "a");
     let second = network.claim(2, "b");
-    let field = network.act(2, |replica| {
+    let field = network.try_on(2, |replica| {
         replica.write_meta("field".into(), Some(1.into()))
     });
     assert_eq!(field, Some(Ok(None)));
@@ -132,7 +132,7 @@ fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
     let replica = network.replica(1);
     assert_eq!(replica.meta.present().count(), 0);
     // Once it does, no request has to be repeated.
-    network.flights.clear();
+    network.in_flight.clear();
     network.introduce(1);
     network.deliver_all();
     assert_eq!(network.holder(1, "b"), Some(second));
@@ -141,7 +141,7 @@ fn nothing_is_taken_from_who_is_no_member_nor_given_to_it_until_it_is_one() {
 }
 
 #[test]
-fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
+fn earlier_incarnation_is_accepted_once_the_later_one_is_down() {
     let mut network = Network::of(2);
     let process = network.claim(2, "k");
     let early = network.member(2);
@@ -151,15 +151,15 @@ fn an_earlier_start_is_taken_for_the_member_once_the_later_one_has_gone() {
         ..early
     };
     for update in [MemberUpdate::Down(early), MemberUpdate::Up(late)] {
-        network.tell(1, update);
+        network.send_update(1, update);
     }
     network.round();
     assert_eq!(network.holder(1, "k"), None);
     // A stale update has no effect.
-    network.tell(1, MemberUpdate::Up(early));
+    network.send_update(1, MemberUpdate::Up(early));
     assert_eq!(network.holder(1, "k"), None);
     for update in [MemberUpdate::Down(late), MemberUpdate::Up(early)] {
-        network.tell(1, update);
+        network.send_update(1, update);
     }
     network.deliver_all();
     assert_eq!(network.holder(1, "k"), Some(process));
@@ -194,7 +194,7 @@ fn owner(names: usize) -> Replica {
 }
 
 /// Exchanges messages until none remain, yielding to other threads in between.
-fn bring(backend: &Replicated, owner: &mut Replica) {
+fn exchange(backend: &Replicated, owner: &mut Replica) {
     let (shared, codec, now) = (&backend.shared, Codec::of("names"), Timestamp(1));
     loop {
         let sent = std::mem::take(&mut shared.lock().outbox.sends);
@@ -202,7 +202,7 @@ fn bring(backend: &Replicated, owner: &mut Replica) {
             return;
         }
         for (_, bytes) in sent {
-            owner.receive(codec.decode(&bytes).expect("it is ours"), now);
+            owner.receive(codec.decode(&bytes).expect("the packet is valid"), now);
         }
         while owner.advance(64, now) {}
         for effect in owner.effects() {
@@ -222,9 +222,9 @@ fn bring(backend: &Replicated, owner: &mut Replica) {
 }
 
 /// Stops the threads that poll the flag, even if the test fails.
-struct Over<'a>(&'a AtomicBool);
+struct StopOnDrop<'a>(&'a AtomicBool);
 
-impl Drop for Over<'_> {
+impl Drop for StopOnDrop<'_> {
     fn drop(&mut self) {
         self.0.store(true, Ordering::Release);
     }
@@ -235,20 +235,21 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
     const MANY: usize = 4_000;
     testing::run(1, async |node| {
         let config = ReplicatedConfig::default();
-        let backend = Replicated::new(host().1, node.runtime(), config).expect("it makes sense");
-        assert_eq!(done(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
+        let backend =
+            Replicated::new(host().1, node.runtime(), config).expect("the configuration is valid");
+        assert_eq!(ready(backend.open_scope(&"s".into(), Keys::Unique)), Ok(()));
         let mut owner = owner(MANY);
-        let (over, registered) = (AtomicBool::new(false), AtomicUsize::new(0));
+        let (stop, registered) = (AtomicBool::new(false), AtomicUsize::new(0));
         let last = format!("k{}", MANY - 1);
         std::thread::scope(|scope| {
-            let _ends = Over(&over);
+            let _stop = StopOnDrop(&stop);
             scope.spawn(|| {
                 let theirs = Query::all().prefix("k");
-                while !over.load(Ordering::Acquire) {
-                    let first = backend.whereis("s", "k0").expect("it is open");
+                while !stop.load(Ordering::Acquire) {
+                    let first = backend.whereis("s", "k0").expect("the scope is open");
                     let others = [backend.whereis("s", &last), backend.whereis("s", "k77")];
-                    let entry = backend.lookup("s", &last).expect("it is open");
-                    let count = backend.count("s", &theirs).expect("it is open");
+                    let entry = backend.lookup("s", &last).expect("the scope is open");
+                    let count = backend.count("s", &theirs).expect("the scope is open");
                     assert!(count == 0 || count == MANY, "{count} of {MANY}");
                     if first.is_some() {
                         assert!(others.iter().all(|it| matches!(it, Ok(Some(_)))));
@@ -257,11 +258,11 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
                 }
             });
             scope.spawn(|| {
-                while !over.load(Ordering::Acquire) {
+                while !stop.load(Ordering::Acquire) {
                     let number = registered.load(Ordering::Relaxed);
                     let request = Registration::new("s", format!("own{number}"), process(1));
-                    let answer = done(backend.register(request)).expect("free");
-                    assert!(answer.fresh);
+                    let result = ready(backend.register(request)).expect("the name is free");
+                    assert!(result.fresh);
                     let seen = backend.whereis("s", &format!("own{number}"));
                     assert_eq!(seen, Ok(Some(process(1))));
                     registered.store(number + 1, Ordering::Relaxed);
@@ -270,7 +271,7 @@ fn readers_see_all_names_of_a_node_or_none_while_local_callers_register() {
             let (shared, all) = (&backend.shared, MemberUpdate::All(vec![member(2)]));
             shared.step(|replica| replica.update_members(all, Timestamp(1)));
             let before = registered.load(Ordering::Relaxed);
-            bring(&backend, &mut owner);
+            exchange(&backend, &mut owner);
             let during = registered.load(Ordering::Relaxed) - before;
             assert_eq!(backend.count("s", &Query::all().prefix("k")), Ok(MANY));
             assert!(during > 10, "{during} registrations in between");

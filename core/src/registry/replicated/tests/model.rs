@@ -31,10 +31,14 @@ fn counted(all: impl Iterator<Item = (Key, ProcessId, Metadata)>) -> Seen {
 impl Network {
     /// Returns the expected view according to the owners, and the names that are still
     /// contested.
-    fn truth(&self) -> (Seen, Vec<Key>) {
+    fn expected_view(&self) -> (Seen, Vec<Key>) {
         let mut names: BTreeMap<Key, &Row> = BTreeMap::new();
         let (mut groups, mut contested) = (Vec::new(), Vec::new());
-        for replica in self.sites.values().filter_map(|site| site.replica.as_ref()) {
+        for replica in self
+            .test_nodes
+            .values()
+            .filter_map(|test_node| test_node.replica.as_ref())
+        {
             for row in replica.own.rows.values() {
                 let key = row.claim.key.clone();
                 if replica.own.scopes[&key.scope].keys == Keys::Duplicate {
@@ -59,25 +63,28 @@ impl Network {
     }
 
     /// Describes how the live nodes differ from each other or from their rows, if they do.
-    pub(super) fn disagreement(&self) -> Option<String> {
-        let (truth, contested) = self.truth();
+    pub(super) fn divergence(&self) -> Option<String> {
+        let (expected_view, contested) = self.expected_view();
         if !contested.is_empty() {
             return Some(format!("held twice: {contested:?}"));
         }
         let mut meta: Option<BTreeMap<_, _>> = None;
-        let replicas = self.sites.values().filter_map(|site| site.replica.as_ref());
+        let replicas = self
+            .test_nodes
+            .values()
+            .filter_map(|test_node| test_node.replica.as_ref());
         let summaries: BTreeSet<u64> = replicas.map(Replica::summary).collect();
         if summaries.len() > 1 {
-            return Some("not everybody has the same of the same".to_owned());
+            return Some("the summaries differ".to_owned());
         }
-        for (node, site) in &self.sites {
-            let Some(replica) = &site.replica else {
+        for (node, test_node) in &self.test_nodes {
+            let Some(replica) = &test_node.replica else {
                 continue;
             };
-            let entries = site.seen.values();
+            let entries = test_node.seen.values();
             let seen = counted(entries.map(|it| (it.key.clone(), it.process, it.metadata.clone())));
-            if seen != truth {
-                return Some(format!("n{node} sees {seen:?}, and there is {truth:?}"));
+            if seen != expected_view {
+                return Some(format!("n{node} sees {seen:?}, expected {expected_view:?}"));
             }
             let fields = replica.meta.present();
             let fields: BTreeMap<_, _> = fields
@@ -94,31 +101,31 @@ impl Network {
 
     /// Checks the invariants that hold even before convergence.
     fn audit(&self) {
-        for (node, site) in &self.sites {
-            let Some(replica) = &site.replica else {
+        for (node, test_node) in &self.test_nodes {
+            let Some(replica) = &test_node.replica else {
                 continue;
             };
             if replica.has_bulk_work() {
                 continue;
             }
-            let problems = audit(replica, &|row| site.alive.contains(&row.claim.process));
+            let problems = audit(replica, &|row| test_node.alive.contains(&row.claim.process));
             assert!(problems.is_empty(), "n{node}: {problems:#?}");
-            assert_eq!(site.seen.len(), replica.view.visible_count());
+            assert_eq!(test_node.seen.len(), replica.view.visible_count());
         }
     }
 }
 
 /// One test step. Indexes are taken modulo the number of candidates.
 #[derive(Debug, Clone)]
-enum Act {
-    Ask(Ask),
+enum Action {
+    Request(Request),
     Traffic(Traffic),
-    Trouble(Trouble),
+    Fault(Fault),
 }
 
 /// A request from a local caller.
 #[derive(Debug, Clone)]
-enum Ask {
+enum Request {
     Register { node: u32, name: u8, priority: i8 },
     Join { node: u32, name: u8 },
     Unregister { node: u32, name: u8 },
@@ -135,15 +142,15 @@ enum Ask {
 enum Traffic {
     Flush { node: u32 },
     Tick { node: u32 },
-    Deliver { place: usize, times: u8 },
-    Lose { place: usize, times: u8 },
-    Repeat { place: usize },
+    Deliver { index: usize, times: u8 },
+    Lose { index: usize, times: u8 },
+    Repeat { index: usize },
     Pass { intervals: u8 },
 }
 
 /// A fault.
 #[derive(Debug, Clone)]
-enum Trouble {
+enum Fault {
     Split { side: u8 },
     Cut { one: u32, other: u32 },
     Heal,
@@ -154,46 +161,46 @@ enum Trouble {
     Up { at: u32, of: u32 },
 }
 
-fn acts() -> impl Strategy<Value = Act> {
+fn actions() -> impl Strategy<Value = Action> {
     let (node, name) = (1..6_u32, 0..4_u8);
-    let place = any::<usize>;
+    let index = any::<usize>;
     prop_oneof![
         6 => (node.clone(), name.clone(), -1..2_i8)
-            .prop_map(|(node, name, priority)| Act::Ask(Ask::Register { node, name, priority })),
-        2 => (node.clone(), name.clone()).prop_map(|(node, name)| Act::Ask(Ask::Join { node, name })),
-        3 => (node.clone(), name.clone()).prop_map(|(node, name)| Act::Ask(Ask::Unregister { node, name })),
+            .prop_map(|(node, name, priority)| Action::Request(Request::Register { node, name, priority })),
+        2 => (node.clone(), name.clone()).prop_map(|(node, name)| Action::Request(Request::Join { node, name })),
+        3 => (node.clone(), name.clone()).prop_map(|(node, name)| Action::Request(Request::Unregister { node, name })),
         3 => (node.clone(), name.clone(), 0..3_i64)
-            .prop_map(|(node, name, value)| Act::Ask(Ask::Update { node, name, value })),
-        2 => (node.clone(), place()).prop_map(|(node, which)| Act::Ask(Ask::Exit { node, which })),
+            .prop_map(|(node, name, value)| Action::Request(Request::Update { node, name, value })),
+        2 => (node.clone(), index()).prop_map(|(node, which)| Action::Request(Request::Exit { node, which })),
         1 => (node.clone(), 0..2_u8, 0..5_i64)
-            .prop_map(|(node, field, value)| Act::Ask(Ask::PutMeta { node, field, value })),
-        1 => (node.clone(), 0..2_u8).prop_map(|(node, field)| Act::Ask(Ask::DeleteMeta { node, field })),
-        1 => node.clone().prop_map(|node| Act::Ask(Ask::CloseScope { node })),
-        1 => node.clone().prop_map(|node| Act::Ask(Ask::OpenScope { node })),
-        6 => node.clone().prop_map(|node| Act::Traffic(Traffic::Flush { node })),
-        4 => node.clone().prop_map(|node| Act::Traffic(Traffic::Tick { node })),
-        12 => (place(), 1..20_u8).prop_map(|(place, times)| Act::Traffic(Traffic::Deliver { place, times })),
-        2 => (place(), 1..4_u8).prop_map(|(place, times)| Act::Traffic(Traffic::Lose { place, times })),
-        2 => place().prop_map(|place| Act::Traffic(Traffic::Repeat { place })),
-        2 => (0..32_u8).prop_map(|side| Act::Trouble(Trouble::Split { side })),
-        1 => (node.clone(), node.clone()).prop_map(|(one, other)| Act::Trouble(Trouble::Cut { one, other })),
-        2 => Just(Act::Trouble(Trouble::Heal)),
-        1 => node.clone().prop_map(|node| Act::Trouble(Trouble::Crash { node })),
-        2 => node.clone().prop_map(|node| Act::Trouble(Trouble::Restart { node })),
-        1 => node.clone().prop_map(|node| Act::Trouble(Trouble::Replace { node })),
-        2 => (node.clone(), node.clone()).prop_map(|(at, of)| Act::Trouble(Trouble::Down { at, of })),
-        2 => (node.clone(), node).prop_map(|(at, of)| Act::Trouble(Trouble::Up { at, of })),
-        2 => (1..6_u8).prop_map(|intervals| Act::Traffic(Traffic::Pass { intervals })),
+            .prop_map(|(node, field, value)| Action::Request(Request::PutMeta { node, field, value })),
+        1 => (node.clone(), 0..2_u8).prop_map(|(node, field)| Action::Request(Request::DeleteMeta { node, field })),
+        1 => node.clone().prop_map(|node| Action::Request(Request::CloseScope { node })),
+        1 => node.clone().prop_map(|node| Action::Request(Request::OpenScope { node })),
+        6 => node.clone().prop_map(|node| Action::Traffic(Traffic::Flush { node })),
+        4 => node.clone().prop_map(|node| Action::Traffic(Traffic::Tick { node })),
+        12 => (index(), 1..20_u8).prop_map(|(index, times)| Action::Traffic(Traffic::Deliver { index, times })),
+        2 => (index(), 1..4_u8).prop_map(|(index, times)| Action::Traffic(Traffic::Lose { index, times })),
+        2 => index().prop_map(|index| Action::Traffic(Traffic::Repeat { index })),
+        2 => (0..32_u8).prop_map(|side| Action::Fault(Fault::Split { side })),
+        1 => (node.clone(), node.clone()).prop_map(|(one, other)| Action::Fault(Fault::Cut { one, other })),
+        2 => Just(Action::Fault(Fault::Heal)),
+        1 => node.clone().prop_map(|node| Action::Fault(Fault::Crash { node })),
+        2 => node.clone().prop_map(|node| Action::Fault(Fault::Restart { node })),
+        1 => node.clone().prop_map(|node| Action::Fault(Fault::Replace { node })),
+        2 => (node.clone(), node.clone()).prop_map(|(at, of)| Action::Fault(Fault::Down { at, of })),
+        2 => (node.clone(), node).prop_map(|(at, of)| Action::Fault(Fault::Up { at, of })),
+        2 => (1..6_u8).prop_map(|intervals| Action::Traffic(Traffic::Pass { intervals })),
     ]
 }
 
 impl Network {
-    fn call(&mut self, act: &Ask) {
-        let nodes = u32::try_from(self.sites.len()).expect("few nodes");
+    fn apply_request(&mut self, action: &Request) {
+        let nodes = u32::try_from(self.test_nodes.len()).expect("few nodes");
         let node_of = |node: &u32| (node - 1) % nodes + 1;
         let name_of = |name: &u8| format!("k{name}");
-        match act {
-            Ask::Register {
+        match action {
+            Request::Register {
                 node,
                 name,
                 priority,
@@ -203,45 +210,45 @@ impl Network {
                     let process = self.process(node);
                     let request = Registration::new(SCOPE, name_of(name), process);
                     // Rejected if the name is held or the scope is closed.
-                    drop(self.ask(node, request.priority(i32::from(*priority))));
+                    drop(self.submit(node, request.priority(i32::from(*priority))));
                 }
             }
-            Ask::Join { node, name } => {
+            Request::Join { node, name } => {
                 let node = node_of(node);
                 if self.is_up(node) {
                     drop(self.register(node, GROUPS, &name_of(name)));
                 }
             }
-            Ask::Unregister { node, name } => {
+            Request::Unregister { node, name } => {
                 let node = node_of(node);
                 if self.is_up(node) {
                     drop(self.unregister(node, SCOPE, &name_of(name)));
                 }
             }
-            Ask::Update { node, name, value } => {
+            Request::Update { node, name, value } => {
                 let metadata = Metadata::new().with("v", *value);
                 let update = Update::replace(SCOPE, name_of(name), metadata);
-                drop(self.act(node_of(node), |replica| replica.update(update)));
+                drop(self.try_on(node_of(node), |replica| replica.update(update)));
             }
-            Ask::Exit { node, which } => {
-                let alive = &self.site(node_of(node)).alive;
+            Request::Exit { node, which } => {
+                let alive = &self.node(node_of(node)).alive;
                 let chosen = alive.iter().nth(which % alive.len().max(1)).copied();
                 chosen.into_iter().for_each(|process| self.exit(process));
             }
-            Ask::PutMeta { node, field, value } => {
+            Request::PutMeta { node, field, value } => {
                 let (field, value) = (name_of(field).into(), Some(Value::Int(*value)));
-                drop(self.act(node_of(node), |replica| replica.write_meta(field, value)));
+                drop(self.try_on(node_of(node), |replica| replica.write_meta(field, value)));
             }
-            Ask::DeleteMeta { node, field } => {
+            Request::DeleteMeta { node, field } => {
                 let field = name_of(field).into();
-                drop(self.act(node_of(node), |replica| replica.write_meta(field, None)));
+                drop(self.try_on(node_of(node), |replica| replica.write_meta(field, None)));
             }
-            Ask::CloseScope { node } => {
-                drop(self.act(node_of(node), |replica| replica.close_scope(&SCOPE.into())));
+            Request::CloseScope { node } => {
+                drop(self.try_on(node_of(node), |replica| replica.close_scope(&SCOPE.into())));
             }
-            Ask::OpenScope { node } => {
+            Request::OpenScope { node } => {
                 let keys = Keys::Unique;
-                drop(self.act(node_of(node), |replica| {
+                drop(self.try_on(node_of(node), |replica| {
                     replica.open_scope(&SCOPE.into(), keys)
                 }));
             }
@@ -249,28 +256,28 @@ impl Network {
     }
 
     /// Applies a message delivery or timer step.
-    fn move_on(&mut self, act: &Traffic) {
-        match act {
+    fn apply_traffic(&mut self, action: &Traffic) {
+        match action {
             Traffic::Flush { node } => self.flush(self.node_of(*node)),
             Traffic::Tick { node } => self.tick(self.node_of(*node)),
-            Traffic::Deliver { place, times } => {
+            Traffic::Deliver { index, times } => {
                 for _ in 0..*times {
-                    if !self.flights.is_empty() {
-                        self.deliver(self.place_of(*place));
+                    if !self.in_flight.is_empty() {
+                        self.deliver(self.index_of(*index));
                     }
                 }
             }
-            Traffic::Lose { place, times } => {
+            Traffic::Lose { index, times } => {
                 for _ in 0..*times {
-                    if !self.flights.is_empty() {
-                        let place = self.place_of(*place);
-                        self.flights.swap_remove(place);
+                    if !self.in_flight.is_empty() {
+                        let index = self.index_of(*index);
+                        self.in_flight.swap_remove(index);
                     }
                 }
             }
-            Traffic::Repeat { place } => {
-                let flight = self.flights.get(self.place_of(*place)).cloned();
-                self.flights.extend(flight);
+            Traffic::Repeat { index } => {
+                let message = self.in_flight.get(self.index_of(*index)).cloned();
+                self.in_flight.extend(message);
             }
             Traffic::Pass { intervals } => {
                 self.now = self.now + Duration::from_millis(500) * u32::from(*intervals);
@@ -279,62 +286,69 @@ impl Network {
     }
 
     /// Injects a fault.
-    fn disturb(&mut self, act: &Trouble) {
-        let nodes = u32::try_from(self.sites.len()).expect("few nodes");
-        match act {
-            Trouble::Split { side } => {
+    fn inject(&mut self, action: &Fault) {
+        let nodes = u32::try_from(self.test_nodes.len()).expect("few nodes");
+        match action {
+            Fault::Split { side } => {
                 let side: Vec<u32> = (1..=nodes)
                     .filter(|node| side >> (node - 1) & 1 == 1)
                     .collect();
                 self.split(&side);
             }
-            Trouble::Cut { one, other } => {
+            Fault::Cut { one, other } => {
                 self.link(self.node_of(*one), self.node_of(*other), false);
             }
-            Trouble::Heal => self.heal(),
-            Trouble::Crash { node } => self.crash(self.node_of(*node)),
-            Trouble::Restart { node } => {
+            Fault::Heal => self.heal(),
+            Fault::Crash { node } => self.crash(self.node_of(*node)),
+            Fault::Restart { node } => {
                 self.crash(self.node_of(*node));
                 self.start(self.node_of(*node));
                 self.introduce(self.node_of(*node));
             }
-            Trouble::Replace { node } => {
+            Fault::Replace { node } => {
                 let node = self.node_of(*node);
                 if self.is_up(node) {
-                    self.act(node, Replica::end);
+                    self.try_on(node, Replica::end);
                     self.replace(node);
                     self.introduce(node);
                 }
             }
-            Trouble::Down { at, of } => self.report_down(self.node_of(*at), self.node_of(*of)),
-            Trouble::Up { at, of } => self.report_up(self.node_of(*at), self.node_of(*of)),
+            Fault::Down { at, of } => self.report_down(self.node_of(*at), self.node_of(*of)),
+            Fault::Up { at, of } => self.report_up(self.node_of(*at), self.node_of(*of)),
         }
     }
 
     fn node_of(&self, node: u32) -> u32 {
-        (node - 1) % u32::try_from(self.sites.len()).expect("few nodes") + 1
+        (node - 1) % u32::try_from(self.test_nodes.len()).expect("few nodes") + 1
     }
 
-    fn place_of(&self, place: usize) -> usize {
-        place % self.flights.len().max(1)
+    fn index_of(&self, index: usize) -> usize {
+        index % self.in_flight.len().max(1)
     }
 }
 
 /// Maximum number of rounds for three to five nodes to converge after healing.
 const ROUNDS_MAX: usize = 24;
 
-fn runs(nodes: u32, log: usize, room: usize, loss: u64, batch: usize, acts: &[Act]) {
+fn run_actions(
+    nodes: u32,
+    log: usize,
+    payload_max: usize,
+    loss: u64,
+    batch: usize,
+    actions: &[Action],
+) {
     let config = ReplicatedConfig {
         apply_batch_max: batch,
         ..ReplicatedConfig::default().log(log, 1 << 20)
     };
-    let mut network = Network::with_room(nodes, config, room);
-    network.dawdles = batch < 3;
-    for act in acts {
-        match act {
-            Act::Ask(ask) => network.call(ask),
-            Act::Traffic(traffic) => network.move_on(traffic),
-            Act::Trouble(trouble) => network.disturb(trouble),
+    let mut network = Network::with_room(nodes, config, payload_max);
+    network.defers_work = batch < 3;
+    for action in actions {
+        match action {
+            Action::Request(request) => network.apply_request(request),
+            Action::Traffic(traffic) => network.apply_traffic(traffic),
+            Action::Fault(fault) => network.inject(fault),
         }
         network.audit();
     }
@@ -344,7 +358,7 @@ fn runs(nodes: u32, log: usize, room: usize, loss: u64, batch: usize, acts: &[Ac
             network.start(node);
         }
         let keys = Keys::Unique;
-        drop(network.act(node, |replica| replica.open_scope(&SCOPE.into(), keys)));
+        drop(network.try_on(node, |replica| replica.open_scope(&SCOPE.into(), keys)));
     }
     network.heal();
     network.loss = loss;
@@ -362,14 +376,14 @@ proptest! {
     #![proptest_config(ProptestConfig::with_cases(400))]
 
     #[test]
-    fn whatever_happens_all_agree_once_it_is_over(
+    fn replicas_converge_after_any_faults_are_healed(
         nodes in 3..6_u32,
         log in prop_oneof![Just(3_usize), Just(1_000)],
-        room in prop_oneof![Just(20_usize), Just(1_000)],
+        payload_max in prop_oneof![Just(20_usize), Just(1_000)],
         loss in prop_oneof![Just(0_u64), Just(20)],
         batch in prop_oneof![Just(1_usize), Just(2), Just(256)],
-        acts in prop::collection::vec(acts(), 1..120),
+        actions in prop::collection::vec(actions(), 1..120),
     ) {
-        runs(nodes, log, room, loss, batch, &acts);
+        run_actions(nodes, log, payload_max, loss, batch, &actions);
     }
 }

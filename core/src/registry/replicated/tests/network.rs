@@ -19,7 +19,7 @@ use crate::runtime::{EntropyStream, Incarnation, NodeId, Timestamp};
 
 /// A message in flight.
 #[derive(Clone)]
-pub(super) struct Flight {
+pub(super) struct Message {
     pub(super) from: u32,
     pub(super) to: u32,
     pub(super) bytes: Vec<u8>,
@@ -27,7 +27,7 @@ pub(super) struct Flight {
 
 /// A node, up or not.
 #[derive(Default)]
-pub(super) struct Site {
+pub(super) struct TestNode {
     pub(super) replica: Option<Replica>,
     incarnation: u32,
     lives: u64,
@@ -40,26 +40,26 @@ pub(super) struct Site {
     pub(super) scopes: BTreeMap<Label, Keys>,
     /// Changes and events reported since they were last taken.
     pub(super) changes: Vec<Change>,
-    pub(super) facts: Vec<RegistryEvent>,
+    pub(super) events: Vec<RegistryEvent>,
     pub(super) warnings: Vec<Label>,
 }
 
 /// Some nodes and the messages between them.
 pub(super) struct Network {
-    pub(super) sites: BTreeMap<u32, Site>,
-    pub(super) flights: Vec<Flight>,
+    pub(super) test_nodes: BTreeMap<u32, TestNode>,
+    pub(super) in_flight: Vec<Message>,
     /// Links that drop all messages, as (lower node, higher node).
     pub(super) cut: BTreeSet<(u32, u32)>,
     pub(super) now: Timestamp,
     pub(super) rng: EntropyStream,
     pub(super) config: Arc<ReplicatedConfig>,
-    pub(super) room: usize,
+    pub(super) payload_max: usize,
     /// Messages and bytes that were sent.
     pub(super) sent: (usize, usize),
     /// The percentage of messages lost.
     pub(super) loss: u64,
     /// Whether nodes sometimes defer applying remote changes.
-    pub(super) dawdles: bool,
+    pub(super) defers_work: bool,
 }
 
 pub(super) const SCOPE: &str = "s";
@@ -76,10 +76,10 @@ impl Network {
         Self::new(nodes, ReplicatedConfig::default())
     }
 
-    /// As `new`, with messages of about `room` bytes.
-    pub(super) fn with_room(nodes: u32, config: ReplicatedConfig, room: usize) -> Self {
-        let mut network = Self::strangers(0, config);
-        network.room = room;
+    /// As `new`, with messages of about `payload_max` bytes.
+    pub(super) fn with_room(nodes: u32, config: ReplicatedConfig, payload_max: usize) -> Self {
+        let mut network = Self::unconnected(0, config);
+        network.payload_max = payload_max;
         (1..=nodes).for_each(|node| network.start(node));
         for node in 1..=nodes {
             network.introduce(node);
@@ -89,18 +89,18 @@ impl Network {
     }
 
     /// Creates nodes that do not know each other.
-    pub(super) fn strangers(nodes: u32, config: ReplicatedConfig) -> Self {
+    pub(super) fn unconnected(nodes: u32, config: ReplicatedConfig) -> Self {
         let mut network = Self {
-            sites: BTreeMap::new(),
-            flights: Vec::new(),
+            test_nodes: BTreeMap::new(),
+            in_flight: Vec::new(),
             cut: BTreeSet::new(),
             now: Timestamp(1),
             rng: EntropyStream::from_seed([7; 32]),
             config: Arc::new(config),
-            room: 400,
+            payload_max: 400,
             sent: (0, 0),
             loss: 0,
-            dawdles: false,
+            defers_work: false,
         };
         (1..=nodes).for_each(|node| network.start(node));
         network
@@ -108,22 +108,22 @@ impl Network {
 
     /// Starts or restarts a node with a higher incarnation.
     pub(super) fn start(&mut self, node: u32) {
-        self.sites.entry(node).or_default().incarnation += 1;
+        self.test_nodes.entry(node).or_default().incarnation += 1;
         self.replace(node);
     }
 
     /// Gives a node a fresh replica within its incarnation.
     pub(super) fn replace(&mut self, node: u32) {
-        let (config, room) = (self.config.clone(), self.room);
-        let site = self.site(node);
-        site.lives += 1;
-        let me = Origin::of(node, site.incarnation, site.lives);
-        site.replica = Some(Replica::new(me, "names".into(), config, room));
-        site.alive.clear();
-        site.arriving = None;
-        site.seen.clear();
-        site.scopes.clear();
-        self.act(node, |replica| {
+        let (config, payload_max) = (self.config.clone(), self.payload_max);
+        let test_node = self.node(node);
+        test_node.lives += 1;
+        let me = Origin::of(node, test_node.incarnation, test_node.lives);
+        test_node.replica = Some(Replica::new(me, "names".into(), config, payload_max));
+        test_node.alive.clear();
+        test_node.arriving = None;
+        test_node.seen.clear();
+        test_node.scopes.clear();
+        self.try_on(node, |replica| {
             assert_eq!(replica.open_scope(&SCOPE.into(), Keys::Unique), Ok(()));
             assert_eq!(replica.open_scope(&GROUPS.into(), Keys::Duplicate), Ok(()));
         });
@@ -131,61 +131,65 @@ impl Network {
 
     /// Crashes a node and its processes.
     pub(super) fn crash(&mut self, node: u32) {
-        self.site(node).replica = None;
+        self.node(node).replica = None;
     }
 
-    pub(super) fn site(&mut self, node: u32) -> &mut Site {
-        self.sites.get_mut(&node).expect("the node is one of ours")
+    pub(super) fn node(&mut self, node: u32) -> &mut TestNode {
+        self.test_nodes.get_mut(&node).expect("the node exists")
     }
 
     pub(super) fn is_up(&self, node: u32) -> bool {
-        self.sites[&node].replica.is_some()
+        self.test_nodes[&node].replica.is_some()
     }
 
     pub(super) fn member(&self, node: u32) -> Member {
         Member {
             node: NodeId(node),
-            incarnation: Incarnation(self.sites[&node].incarnation),
+            incarnation: Incarnation(self.test_nodes[&node].incarnation),
         }
     }
 
     /// Notifies a node of the members that are actually up.
     pub(super) fn introduce(&mut self, node: u32) {
-        let up = self.sites.keys().copied().filter(|node| self.is_up(*node));
+        let up = self
+            .test_nodes
+            .keys()
+            .copied()
+            .filter(|node| self.is_up(*node));
         let members = up.map(|node| self.member(node)).collect();
-        self.tell(node, MemberUpdate::All(members));
+        self.send_update(node, MemberUpdate::All(members));
     }
 
-    pub(super) fn tell(&mut self, node: u32, update: MemberUpdate) {
+    pub(super) fn send_update(&mut self, node: u32, update: MemberUpdate) {
         let now = self.now;
-        self.act(node, |replica| replica.update_members(update, now));
-        self.advance(node, self.dawdles);
+        self.try_on(node, |replica| replica.update_members(update, now));
+        self.advance(node, self.defers_work);
     }
 
     /// Notifies node `at` that node `of` is down.
     pub(super) fn report_down(&mut self, at: u32, of: u32) {
-        self.tell(at, MemberUpdate::Down(self.member(of)));
+        self.send_update(at, MemberUpdate::Down(self.member(of)));
     }
 
     /// Notifies node `at` that node `of` is up.
     pub(super) fn report_up(&mut self, at: u32, of: u32) {
-        self.tell(at, MemberUpdate::Up(self.member(of)));
+        self.send_update(at, MemberUpdate::Up(self.member(of)));
     }
 
     /// Applies all or some of a node's received changes.
-    fn advance(&mut self, node: u32, dawdles: bool) {
+    fn advance(&mut self, node: u32, defers_work: bool) {
         let now = self.now;
-        while self.act(node, |replica| replica.advance(3, now)) == Some(true) {
-            if dawdles && self.rng.below(3) == 0 {
+        while self.try_on(node, |replica| replica.advance(3, now)) == Some(true) {
+            if defers_work && self.rng.below(3) == 0 {
                 return;
             }
         }
     }
 
     /// Cuts or restores the link between two nodes.
-    pub(super) fn link(&mut self, one: u32, other: u32, whole: bool) {
+    pub(super) fn link(&mut self, one: u32, other: u32, connected: bool) {
         let link = (one.min(other), one.max(other));
-        if whole {
+        if connected {
             self.cut.remove(&link);
         } else {
             self.cut.insert(link);
@@ -200,8 +204,8 @@ impl Network {
         for one in &these {
             for other in &those {
                 self.link(*one, *other, false);
-                self.tell(*one, MemberUpdate::Down(self.member(*other)));
-                self.tell(*other, MemberUpdate::Down(self.member(*one)));
+                self.send_update(*one, MemberUpdate::Down(self.member(*other)));
+                self.send_update(*other, MemberUpdate::Down(self.member(*one)));
             }
         }
     }
@@ -214,58 +218,61 @@ impl Network {
         }
     }
 
-    /// Calls `act` on a node, if it is up, and processes the immediate effects.
-    pub(super) fn act<T>(&mut self, node: u32, act: impl FnOnce(&mut Replica) -> T) -> Option<T> {
-        let replica = self.site(node).replica.as_mut()?;
-        let answer = act(replica);
+    /// Calls `f` on a node, if it is up, and processes the immediate effects.
+    pub(super) fn try_on<T>(&mut self, node: u32, f: impl FnOnce(&mut Replica) -> T) -> Option<T> {
+        let replica = self.node(node).replica.as_mut()?;
+        let result = f(replica);
         let effects = replica.effects();
         for effect in effects {
             self.perform(node, effect);
         }
-        Some(answer)
+        Some(result)
     }
 
-    /// As [`act`](Self::act), for a node that must be up.
-    pub(super) fn on<T>(&mut self, node: u32, act: impl FnOnce(&mut Replica) -> T) -> T {
-        self.act(node, act).expect("the node is up")
+    /// As [`try_on`](Self::try_on), for a node that must be up.
+    pub(super) fn on<T>(&mut self, node: u32, f: impl FnOnce(&mut Replica) -> T) -> T {
+        self.try_on(node, f).expect("the node is up")
     }
 
     pub(super) fn replica(&self, node: u32) -> &Replica {
-        self.sites[&node].replica.as_ref().expect("the node is up")
+        self.test_nodes[&node]
+            .replica
+            .as_ref()
+            .expect("the node is up")
     }
 
     fn nodes(&self) -> Vec<u32> {
-        self.sites.keys().copied().collect()
+        self.test_nodes.keys().copied().collect()
     }
 
     fn perform(&mut self, node: u32, effect: Effect) {
         match effect {
             Effect::OpenScope(scope, keys) => {
-                let known = self.site(node).scopes.insert(scope, keys);
+                let known = self.node(node).scopes.insert(scope, keys);
                 assert_eq!(known, None, "a scope is opened once");
             }
             Effect::CloseScope(scope) => {
-                let known = self.site(node).scopes.remove(&scope);
-                assert!(known.is_some(), "a scope that is closed was open");
+                let known = self.node(node).scopes.remove(&scope);
+                assert!(known.is_some(), "only an open scope is closed");
             }
-            Effect::Change(change) => self.site(node).see(change),
+            Effect::Change(change) => self.node(node).apply(change),
             Effect::Refresh { entry, .. } => {
-                let place = (entry.key.clone(), entry.process, entry.revision);
-                let known = self.site(node).seen.insert(place, entry);
-                assert!(known.is_some(), "what is refreshed is seen");
+                let index = (entry.key.clone(), entry.process, entry.revision);
+                let known = self.node(node).seen.insert(index, entry);
+                assert!(known.is_some(), "a refreshed entry is visible");
             }
             Effect::Arriving(of, _) => {
-                let known = self.site(node).arriving.replace((of, BTreeMap::new()));
-                assert!(known.is_none(), "nodes come in one after the other");
+                let known = self.node(node).arriving.replace((of, BTreeMap::new()));
+                assert!(known.is_none(), "snapshots are applied one at a time");
             }
             Effect::Arrived => {
-                let arrived = self.site(node).arriving.take();
-                let (_, arrived) = arrived.expect("it was coming in");
+                let arrived = self.node(node).arriving.take();
+                let (_, arrived) = arrived.expect("a snapshot is being applied");
                 let arrived = arrived.into_values().map(Change::Registered);
-                arrived.for_each(|change| self.site(node).see(change));
+                arrived.for_each(|change| self.node(node).apply(change));
             }
-            Effect::Emit(fact) => self.site(node).facts.push(fact),
-            Effect::Warn(what) => self.site(node).warnings.push(what),
+            Effect::Emit(event) => self.node(node).events.push(event),
+            Effect::Warn(what) => self.node(node).warnings.push(what),
             Effect::Exit(process, _) => self.exit(process),
             Effect::Send(to, body) => self.send(node, &[to], body),
             Effect::SendAll(to, body) => self.send(node, &to, body),
@@ -273,7 +280,7 @@ impl Network {
     }
 
     fn send(&mut self, from: u32, to: &[NodeId], body: Body) {
-        let Some(replica) = &self.sites[&from].replica else {
+        let Some(replica) = &self.test_nodes[&from].replica else {
             return;
         };
         let (from_origin, clock) = (replica.me, replica.clock);
@@ -286,7 +293,7 @@ impl Network {
         for to in to {
             self.sent = (self.sent.0 + 1, self.sent.1 + bytes.len());
             let bytes = bytes.clone();
-            self.flights.push(Flight {
+            self.in_flight.push(Message {
                 from,
                 to: to.0,
                 bytes,
@@ -295,38 +302,38 @@ impl Network {
     }
 
     /// Delivers the message at this index, unless its link is cut.
-    pub(super) fn deliver(&mut self, place: usize) {
-        if let Some(node) = self.hand_in(place) {
-            self.advance(node, self.dawdles);
+    pub(super) fn deliver(&mut self, index: usize) {
+        if let Some(node) = self.receive(index) {
+            self.advance(node, self.defers_work);
         }
     }
 
     /// As `deliver`, without the receiver's deferred work. Returns the receiver.
-    pub(super) fn hand_in(&mut self, place: usize) -> Option<u32> {
-        let flight = self.flights.swap_remove(place);
-        let link = (flight.from.min(flight.to), flight.from.max(flight.to));
+    pub(super) fn receive(&mut self, index: usize) -> Option<u32> {
+        let message = self.in_flight.swap_remove(index);
+        let link = (message.from.min(message.to), message.from.max(message.to));
         let lost = self.rng.below(100) < self.loss;
-        if lost || self.cut.contains(&link) || !self.is_up(flight.to) {
+        if lost || self.cut.contains(&link) || !self.is_up(message.to) {
             return None;
         }
-        let packet = Codec::of("names").decode(&flight.bytes);
-        let packet = packet.expect("it was one of ours");
+        let packet = Codec::of("names").decode(&message.bytes);
+        let packet = packet.expect("the packet is valid");
         let now = self.now;
-        self.act(flight.to, |replica| replica.receive(packet, now));
-        Some(flight.to)
+        self.try_on(message.to, |replica| replica.receive(packet, now));
+        Some(message.to)
     }
 
     /// Delivers all messages, including those they trigger, in random order.
     pub(super) fn deliver_all(&mut self) {
         loop {
-            while !self.flights.is_empty() {
-                let place = self.rng.below(self.flights.len() as u64);
-                self.deliver(usize::try_from(place).expect("few messages"));
+            while !self.in_flight.is_empty() {
+                let index = self.rng.below(self.in_flight.len() as u64);
+                self.deliver(usize::try_from(index).expect("few messages"));
             }
             for node in self.nodes() {
                 self.advance(node, false);
             }
-            if self.flights.is_empty() {
+            if self.in_flight.is_empty() {
                 return;
             }
         }
@@ -334,12 +341,12 @@ impl Network {
 
     /// Flushes a node's pending changes.
     pub(super) fn flush(&mut self, node: u32) {
-        self.act(node, Replica::flush);
+        self.try_on(node, Replica::flush);
     }
 
     pub(super) fn tick(&mut self, node: u32) {
         let (now, mut rng) = (self.now, self.rng.next_u64());
-        self.act(node, |replica| {
+        self.try_on(node, |replica| {
             replica.tick(now, &mut |below| {
                 rng = rng.wrapping_mul(0x9e37_79b9_7f4a_7c15).rotate_left(17);
                 rng % below
@@ -389,33 +396,33 @@ impl Network {
     pub(super) fn settle(&mut self) -> usize {
         let mut differ = String::new();
         for round in 0..200 {
-            match self.disagreement() {
+            match self.divergence() {
                 None => return round,
                 Some(what) => differ = what,
             }
             self.round();
         }
-        panic!("no agreement: {differ}");
+        panic!("no convergence: {differ}");
     }
 
     /// Starts a process on a node.
     pub(super) fn process(&mut self, node: u32) -> ProcessId {
-        let site = self.site(node);
-        site.processes += 1;
+        let test_node = self.node(node);
+        test_node.processes += 1;
         let process = ProcessId {
             node: NodeId(node),
-            incarnation: Incarnation(site.incarnation),
-            local: site.processes,
+            incarnation: Incarnation(test_node.incarnation),
+            local: test_node.processes,
         };
-        site.alive.insert(process);
+        test_node.alive.insert(process);
         process
     }
 
     /// Terminates a process.
     pub(super) fn exit(&mut self, process: ProcessId) {
         let node = process.node.0;
-        if self.site(node).alive.remove(&process) {
-            self.act(node, |replica| replica.process_exited(process));
+        if self.node(node).alive.remove(&process) {
+            self.try_on(node, |replica| replica.process_exited(process));
         }
     }
 
@@ -428,15 +435,15 @@ impl Network {
     ) -> Result<ProcessId, RegistryError> {
         let process = self.process(node);
         let request = Registration::new(scope, name, process);
-        self.ask(node, request).map(|_| process)
+        self.submit(node, request).map(|_| process)
     }
 
-    pub(super) fn ask(
+    pub(super) fn submit(
         &mut self,
         node: u32,
         request: Registration,
     ) -> Result<Registered, RegistryError> {
-        let alive = self.site(node).alive.clone();
+        let alive = self.node(node).alive.clone();
         self.on(node, |replica| {
             replica.register(request, &|process| alive.contains(&process))
         })
@@ -468,7 +475,7 @@ impl Network {
     /// Asserts that every node sees this holder of a unique name.
     #[track_caller]
     pub(super) fn assert_holder(&self, name: &str, holder: Option<ProcessId>) {
-        for node in self.sites.keys() {
+        for node in self.test_nodes.keys() {
             assert_eq!(self.holder(*node, name), holder, "on n{node}");
         }
     }
@@ -476,18 +483,18 @@ impl Network {
     /// Returns the holder of a unique name, as seen by `node`.
     pub(super) fn holder(&self, node: u32, name: &str) -> Option<ProcessId> {
         let key = Key::new(SCOPE, name);
-        let seen = self.sites[&node].seen.keys();
+        let seen = self.test_nodes[&node].seen.keys();
         let mut holders = seen.filter(|(seen, ..)| *seen == key);
         holders.next().map(|(_, process, _)| *process)
     }
 
     /// Returns the changes reported to a node's watchers since the last call.
     pub(super) fn changes(&mut self, node: u32) -> Vec<Change> {
-        std::mem::take(&mut self.site(node).changes)
+        std::mem::take(&mut self.node(node).changes)
     }
 }
 
-impl Site {
+impl TestNode {
     /// Returns whether a change must not be visible yet.
     fn is_hidden(&mut self, change: &Change) -> bool {
         let Some((node, entries)) = &mut self.arriving else {
@@ -503,17 +510,17 @@ impl Site {
         }
     }
 
-    fn see(&mut self, change: Change) {
+    fn apply(&mut self, change: Change) {
         if self.is_hidden(&change) {
             return;
         }
-        let place = |entry: &Entry| (entry.key.clone(), entry.process, entry.revision);
+        let index = |entry: &Entry| (entry.key.clone(), entry.process, entry.revision);
         match &change {
             Change::Registered(entry) => {
                 let keys = self.scopes.get(&entry.key.scope);
                 let keys = keys.expect("a name is registered in an open scope");
-                let known = self.seen.insert(place(entry), entry.clone());
-                assert!(known.is_none(), "what is registered is new");
+                let known = self.seen.insert(index(entry), entry.clone());
+                assert!(known.is_none(), "a registered entry is new");
                 let same = self.seen.keys().filter(|(key, ..)| *key == entry.key);
                 let holders = same.count();
                 assert!(*keys == Keys::Duplicate || holders == 1, "{}", entry.key);
@@ -525,13 +532,13 @@ impl Site {
                     .find(|(_, known)| (&known.key, known.process) == (&entry.key, entry.process));
                 let (old, known) = known
                     .map(|(old, known)| (old.clone(), known.clone()))
-                    .expect("what is updated is seen");
+                    .expect("an updated entry is visible");
                 assert!(known.metadata == *before && known.metadata != entry.metadata);
                 self.seen.remove(&old);
-                self.seen.insert(place(entry), entry.clone());
+                self.seen.insert(index(entry), entry.clone());
             }
             Change::Unregistered { entry, cause } => {
-                let known = self.seen.remove(&place(entry));
+                let known = self.seen.remove(&index(entry));
                 assert_eq!(known.as_ref(), Some(entry), "{cause}");
                 if let Cause::Conflict { winner, .. } = cause {
                     assert_ne!(*winner, entry.process);

@@ -11,7 +11,7 @@ use crate::registry::replicated::replica::Replica;
 use crate::runtime::NodeId;
 
 #[test]
-fn others_see_a_name_with_one_change_each() {
+fn registration_reaches_each_peer_as_one_change() {
     let mut network = Network::of(3);
     (1..=3).for_each(|node| drop(network.changes(node)));
     let process = network.claim(1, "k");
@@ -21,32 +21,39 @@ fn others_see_a_name_with_one_change_each() {
         assert_eq!(network.changes(node).len(), 1);
     }
     network.settle();
-    assert!(network.changes(2).is_empty(), "nothing is told twice");
+    assert!(
+        network.changes(2).is_empty(),
+        "no change is delivered twice"
+    );
 }
 
 #[test]
-fn a_node_that_joins_late_receives_everything() {
+fn late_joiner_receives_all_entries() {
     let mut network = Network::of(2);
     for number in 0..100 {
         network.claim(1 + number % 2, &format!("k{number}"));
-        network.register(1, GROUPS, "g").expect("a group");
+        network
+            .register(1, GROUPS, "g")
+            .expect("the scope has groups");
     }
     network.settle();
     network.start(3);
     network.heal_and_settle();
-    assert_eq!(network.site(3).seen.len(), 200);
+    assert_eq!(network.node(3).seen.len(), 200);
 }
 
 #[test]
-fn changes_of_one_owner_are_seen_in_its_order() {
+fn changes_of_one_owner_arrive_in_order() {
     let mut network = Network::of(2);
     network.changes(2);
     let process = network.claim(1, "k");
     let metadata = Metadata::new().with("v", 1);
     let update = Update::replace(SCOPE, "k", metadata);
-    let updated = network.act(1, |replica| replica.update(update));
+    let updated = network.try_on(1, |replica| replica.update(update));
     assert!(updated.is_some_and(|it| it.is_ok()));
-    network.unregister(1, SCOPE, "k").expect("its own");
+    network
+        .unregister(1, SCOPE, "k")
+        .expect("the holder is local");
     network.push(1);
     let changes = network.changes(2);
     let [
@@ -62,7 +69,7 @@ fn changes_of_one_owner_are_seen_in_its_order() {
 }
 
 #[test]
-fn the_dead_are_cleaned_away_together() {
+fn entries_of_dead_nodes_are_removed() {
     let mut network = Network::of(4);
     for node in 1..=4 {
         network.claim(node, &format!("k{node}"));
@@ -72,13 +79,13 @@ fn the_dead_are_cleaned_away_together() {
         network.crash(node);
         network.report_down(1, node);
     }
-    assert_eq!(network.site(1).seen.len(), 1);
-    let dropped = |fact: &&RegistryEvent| matches!(fact, RegistryEvent::PeerDropped { .. });
-    assert_eq!(network.site(1).facts.iter().filter(dropped).count(), 3);
+    assert_eq!(network.node(1).seen.len(), 1);
+    let dropped = |event: &&RegistryEvent| matches!(event, RegistryEvent::PeerDropped { .. });
+    assert_eq!(network.node(1).events.iter().filter(dropped).count(), 3);
 }
 
 #[test]
-fn a_node_that_was_taken_for_dead_gets_its_names_back() {
+fn node_falsely_declared_dead_gets_its_names_back() {
     let mut network = Network::of(3);
     let process = network.claim(1, "k");
     network.settle();
@@ -90,7 +97,7 @@ fn a_node_that_was_taken_for_dead_gets_its_names_back() {
 }
 
 #[test]
-fn a_name_that_found_a_new_holder_meanwhile_goes_to_one_of_the_two() {
+fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
     let mut network = Network::of(3);
     let first = network.claim(1, "k");
     network.settle();
@@ -100,62 +107,69 @@ fn a_name_that_found_a_new_holder_meanwhile_goes_to_one_of_the_two() {
     network.report_up(2, 1);
     network.settle();
     network.assert_holder("k", Some(first));
-    assert!(!network.site(2).alive.contains(&second));
+    assert!(!network.node(2).alive.contains(&second));
 }
 
 #[test]
-fn what_was_queued_before_a_node_went_cannot_bring_its_names_back() {
+fn delayed_delta_does_not_restore_a_removed_name() {
     let mut network = Network::of(2);
     network.claim(1, "k");
     network.flush(1);
-    let late = network.flights.clone();
+    let late = network.in_flight.clone();
     network.deliver_all();
-    network.unregister(1, SCOPE, "k").expect("its own");
+    network
+        .unregister(1, SCOPE, "k")
+        .expect("the holder is local");
     network.settle();
     network.report_down(2, 1);
-    network.flights.extend(late.clone());
+    network.in_flight.extend(late.clone());
     network.deliver_all();
-    assert!(network.site(2).seen.is_empty(), "it is no member");
+    assert!(
+        network.node(2).seen.is_empty(),
+        "the sender is not a member"
+    );
     network.report_up(2, 1);
-    network.flights.clear();
-    network.flights.extend(late);
+    network.in_flight.clear();
+    network.in_flight.extend(late);
     network.deliver_all();
-    assert_eq!(network.holder(2, "k"), None, "it is old news");
+    assert_eq!(network.holder(2, "k"), None, "the delta is stale");
     network.settle();
 }
 
 #[test]
-fn a_snapshot_that_is_older_than_what_was_known_is_not_taken() {
+fn stale_snapshot_is_ignored() {
     let mut network = Network::of(2);
     network.claim(1, "k");
     // Keep a current snapshot in flight, not an earlier one.
     network.pass(Duration::from_secs(5));
     let now = network.now;
     let one = network.member(1);
-    network.act(1, |replica| {
+    network.try_on(1, |replica| {
         replica.serve_pull(NodeId(2), one, None, now);
     });
-    let late = network.flights.clone();
+    let late = network.in_flight.clone();
     assert!(!late.is_empty());
-    network.unregister(1, SCOPE, "k").expect("its own");
+    network
+        .unregister(1, SCOPE, "k")
+        .expect("the holder is local");
     network.settle();
-    network.tell(2, MemberUpdate::Down(one));
-    network.tell(2, MemberUpdate::Up(one));
-    network.flights.clear();
-    network.flights.extend(late);
+    network.send_update(2, MemberUpdate::Down(one));
+    network.send_update(2, MemberUpdate::Up(one));
+    network.in_flight.clear();
+    network.in_flight.extend(late);
     network.changes(2);
     network.deliver_all();
     let seen = network.changes(2);
-    assert!(seen.is_empty(), "not even for a moment: {seen:?}");
+    assert!(seen.is_empty(), "the stale snapshot was applied: {seen:?}");
     network.settle();
 }
 
 #[test]
-fn a_restart_replaces_what_the_node_held_before_and_old_messages_count_no_more() {
+fn restart_drops_old_entries_and_ignores_old_messages() {
     let mut network = Network::of(2);
     network.claim(1, "old");
     network.flush(1);
-    let late = network.flights.clone();
+    let late = network.in_flight.clone();
     network.settle();
     network.crash(1);
     network.start(1);
@@ -163,7 +177,7 @@ fn a_restart_replaces_what_the_node_held_before_and_old_messages_count_no_more()
     let process = network.claim(1, "new");
     network.settle();
     assert_eq!(network.holder(2, "old"), None);
-    network.flights.extend(late);
+    network.in_flight.extend(late);
     network.deliver_all();
     assert_eq!(network.holder(2, "old"), None);
     assert_eq!(network.holder(2, "new"), Some(process));
@@ -171,7 +185,7 @@ fn a_restart_replaces_what_the_node_held_before_and_old_messages_count_no_more()
 }
 
 #[test]
-fn flapping_a_hundred_times_empties_nothing() {
+fn flapping_membership_loses_no_entry() {
     let mut network = Network::of(3);
     for node in 1..=3 {
         for number in 0..5 {
@@ -183,7 +197,7 @@ fn flapping_a_hundred_times_empties_nothing() {
         let (at, of) = (1 + time % 3, 1 + (time + 1) % 3);
         network.report_down(at, of);
         for _ in 0..time % 4 {
-            if !network.flights.is_empty() {
+            if !network.in_flight.is_empty() {
                 network.deliver(0);
             }
         }
@@ -192,16 +206,16 @@ fn flapping_a_hundred_times_empties_nothing() {
     }
     network.settle();
     for node in 1..=3 {
-        assert_eq!(network.site(node).seen.len(), 15);
+        assert_eq!(network.node(node).seen.len(), 15);
     }
 }
 
 #[test]
-fn a_node_that_is_told_of_itself_does_not_take_itself_for_a_peer() {
+fn membership_update_about_the_local_node_is_ignored() {
     let mut network = Network::of(2);
     let own = network.member(1);
-    network.tell(1, MemberUpdate::Up(own));
-    network.tell(1, MemberUpdate::Down(own));
+    network.send_update(1, MemberUpdate::Up(own));
+    network.send_update(1, MemberUpdate::Down(own));
     network.claim(1, "k");
     network.settle();
     let replica = network.replica(1);
@@ -209,7 +223,7 @@ fn a_node_that_is_told_of_itself_does_not_take_itself_for_a_peer() {
 }
 
 #[test]
-fn what_was_removed_while_two_nodes_were_apart_stays_removed() {
+fn removal_during_a_partition_is_not_undone() {
     // Both 2 and 3 see 1 all the time, but not each other.
     let mut network = Network::of(3);
     network.claim(2, "k");
@@ -217,15 +231,18 @@ fn what_was_removed_while_two_nodes_were_apart_stays_removed() {
     network.link(2, 3, false);
     network.report_down(2, 3);
     network.report_down(3, 2);
-    network.unregister(2, SCOPE, "k").expect("its own");
+    network
+        .unregister(2, SCOPE, "k")
+        .expect("the holder is local");
     network.rounds(5);
     network.heal_and_settle();
     network.assert_holder("k", None);
 }
 
 #[test]
-fn a_name_is_held_once_even_where_views_of_the_members_overlap() {
-    // A ring of four in which each node reaches its neighbours only, and knows so.
+fn name_has_one_holder_after_overlapping_partitions() {
+    // A ring of four in which each node reaches only its neighbours and considers the third
+    // down.
     let mut network = Network::of(4);
     for (one, other) in [(1, 3), (2, 4)] {
         network.link(one, other, false);
@@ -241,31 +258,33 @@ fn a_name_is_held_once_even_where_views_of_the_members_overlap() {
 }
 
 #[test]
-fn a_scope_that_a_node_leaves_loses_its_rows_there_and_others_keep_theirs() {
+fn closing_a_scope_removes_its_rows_from_peers_but_not_their_scope() {
     let mut network = Network::of(2);
     network.claim(1, "k");
-    network.register(1, GROUPS, "g").expect("a group");
+    network
+        .register(1, GROUPS, "g")
+        .expect("the scope has groups");
     network.settle();
-    let closed = network.act(1, |replica| replica.close_scope(&SCOPE.into()));
+    let closed = network.try_on(1, |replica| replica.close_scope(&SCOPE.into()));
     assert_eq!(closed, Some(Ok(1)));
     network.push(1);
-    assert_eq!(network.site(2).seen.len(), 1);
+    assert_eq!(network.node(2).seen.len(), 1);
     assert!(
-        network.site(2).scopes.contains_key(SCOPE),
-        "it has it open itself"
+        network.node(2).scopes.contains_key(SCOPE),
+        "the peer has the scope open"
     );
 }
 
 #[test]
-fn leaving_a_scope_and_joining_again_is_seen_in_that_order() {
+fn closing_and_reopening_a_scope_arrive_in_order() {
     let mut network = Network::of(2);
     network.claim(1, "k");
     network.settle();
     network.changes(2);
     let keys = Keys::Unique;
-    let closed = network.act(1, |replica| replica.close_scope(&SCOPE.into()));
+    let closed = network.try_on(1, |replica| replica.close_scope(&SCOPE.into()));
     assert!(closed.is_some_and(|it| it.is_ok()));
-    let opened = network.act(1, |replica| replica.open_scope(&SCOPE.into(), keys));
+    let opened = network.try_on(1, |replica| replica.open_scope(&SCOPE.into(), keys));
     assert_eq!(opened, Some(Ok(())));
     let again = network.claim(1, "k");
     network.settle();
@@ -281,26 +300,29 @@ fn leaving_a_scope_and_joining_again_is_seen_in_that_order() {
 }
 
 #[test]
-fn a_scope_is_known_wherever_a_member_has_it_open() {
+fn scope_exists_while_any_member_has_it_open() {
     let mut network = Network::of(2);
     let keys = Keys::Unique;
-    let opened = network.act(1, |replica| replica.open_scope(&"x".into(), keys));
+    let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), keys));
     assert_eq!(opened, Some(Ok(())));
     network.settle();
-    let process = network.register(2, "x", "k").expect("known from the other");
+    let process = network
+        .register(2, "x", "k")
+        .expect("the scope was replicated");
     network.settle();
     // It is now open on both nodes, so losing the first changes nothing.
     network.report_down(2, 1);
-    let mut entries = network.site(2).seen.values();
+    let mut entries = network.node(2).seen.values();
     assert!(entries.any(|it| it.process == process));
 }
 
 #[test]
-fn values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
+fn registry_values_and_their_deletions_are_replicated() {
     let mut network = Network::of(3);
     let put = |network: &mut Network, node, value| {
-        let put = network.act(node, |replica| replica.write_meta("f".into(), value));
-        put.expect("it is up").expect("there is room")
+        let put = network.try_on(node, |replica| replica.write_meta("f".into(), value));
+        put.expect("the node is up")
+            .expect("the limit is not reached")
     };
     assert_eq!(put(&mut network, 1, Some(Value::Int(1))), None);
     network.settle();
@@ -323,13 +345,13 @@ fn values_of_the_registry_are_seen_everywhere_and_so_is_their_end() {
 }
 
 #[test]
-fn a_value_that_was_deleted_while_a_node_was_away_does_not_come_back_with_it() {
+fn value_deleted_during_a_partition_stays_deleted() {
     let mut network = Network::of(3);
     let value = Some(Value::Int(1));
-    drop(network.act(1, |replica| replica.write_meta("f".into(), value)));
+    drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
     network.settle();
     network.split(&[3]);
-    drop(network.act(1, |replica| replica.write_meta("f".into(), None)));
+    drop(network.try_on(1, |replica| replica.write_meta("f".into(), None)));
     network.rounds(1_000);
     network.heal_and_settle();
     let replica = network.replica(3);
@@ -337,10 +359,10 @@ fn a_value_that_was_deleted_while_a_node_was_away_does_not_come_back_with_it() {
 }
 
 #[test]
-fn a_value_outlives_the_node_that_wrote_it() {
+fn value_outlives_its_writer() {
     let mut network = Network::of(2);
     let value = Some(Value::Int(1));
-    drop(network.act(1, |replica| replica.write_meta("f".into(), value)));
+    drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
     network.settle();
     network.crash(1);
     network.report_down(2, 1);
@@ -351,59 +373,61 @@ fn a_value_outlives_the_node_that_wrote_it() {
 }
 
 #[test]
-fn what_moves_to_another_replica_of_its_node_keeps_the_age_of_its_claim() {
+fn import_preserves_the_stamp_of_a_claim() {
     let mut network = Network::of(2);
     let holder = network.claim(1, "k");
     network.settle();
-    let snapshot = network.act(1, |replica| export(replica));
-    network.act(1, Replica::end);
+    let snapshot = network.try_on(1, |replica| export(replica));
+    network.try_on(1, Replica::end);
     network.deliver_all();
     network.claim(2, "k");
     network.replace(1);
-    network.site(1).alive.insert(holder);
-    let imported = network.act(1, |replica| import(replica, snapshot.expect("it is up")));
+    network.node(1).alive.insert(holder);
+    let imported = network.try_on(1, |replica| {
+        import(replica, snapshot.expect("the node is up"))
+    });
     assert_eq!(imported, Some(Ok(())));
     network.introduce(1);
     network.settle();
-    let held = network.site(2).seen.values().next();
+    let held = network.node(2).seen.values().next();
     assert_eq!(held.map(|entry| entry.process), Some(holder));
 }
 
 #[test]
-fn whoever_hands_over_holds_nothing_and_takes_nothing() {
+fn drain_releases_names_and_rejects_registrations() {
     let mut network = Network::of(2);
     network.claim(1, "k");
     network.settle();
-    assert_eq!(network.act(1, Replica::hand_over), Some(Ok(1)));
+    assert_eq!(network.try_on(1, Replica::hand_over), Some(Ok(1)));
     network.push(1);
     network.claim(2, "k");
-    let refused = network.register(1, SCOPE, "other");
-    assert!(matches!(refused, Err(RegistryError::Unavailable { .. })));
+    let rejected = network.register(1, SCOPE, "other");
+    assert!(matches!(rejected, Err(RegistryError::Unavailable { .. })));
     network.settle();
 }
 
 #[test]
-fn who_comes_up_after_a_replica_has_ended_is_told_too() {
+fn member_that_comes_up_later_is_notified_of_the_termination() {
     let mut network = Network::of(2);
     network.claim(1, "k");
     network.settle();
     let other = network.member(2);
-    network.tell(1, MemberUpdate::Down(other));
-    network.act(1, Replica::end);
+    network.send_update(1, MemberUpdate::Down(other));
+    network.try_on(1, Replica::end);
     network.deliver_all();
     assert!(network.holder(2, "k").is_some());
-    network.tell(1, MemberUpdate::Up(other));
+    network.send_update(1, MemberUpdate::Up(other));
     network.deliver_all();
     assert_eq!(network.holder(2, "k"), None);
 }
 
 #[test]
-fn a_life_that_ended_is_forgotten_even_by_those_who_missed_its_end() {
+fn anti_entropy_propagates_a_missed_termination() {
     let mut network = Network::of(3);
     network.claim(1, "k");
     network.settle();
     network.link(1, 3, false);
-    network.act(1, Replica::end);
+    network.try_on(1, Replica::end);
     network.deliver_all();
     assert!(network.holder(2, "k").is_none() && network.holder(3, "k").is_some());
     // The owner is gone; the other nodes propagate its removal.

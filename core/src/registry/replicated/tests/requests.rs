@@ -10,7 +10,7 @@ use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
 
 #[test]
-fn a_name_that_another_node_holds_is_refused_and_not_ours_to_change() {
+fn remote_name_cannot_be_registered_or_changed() {
     let mut network = Network::of(2);
     let holder = network.claim(1, "k");
     network.settle();
@@ -24,31 +24,35 @@ fn a_name_that_another_node_holds_is_refused_and_not_ours_to_change() {
     let not_local = RegistryError::NotLocal { process: holder };
     assert_eq!(network.unregister(2, SCOPE, "k"), Err(not_local.clone()));
     let update = Update::replace(SCOPE, "k", Metadata::new().with("a", 1));
-    let updated = network.act(2, |replica| replica.update(update));
+    let updated = network.try_on(2, |replica| replica.update(update));
     assert_eq!(updated, Some(Err(not_local.clone())));
-    let stranger = network.ask(2, Registration::new(SCOPE, "other", holder));
-    assert_eq!(stranger, Err(not_local));
+    let remote = network.submit(2, Registration::new(SCOPE, "other", holder));
+    assert_eq!(remote, Err(not_local));
 }
 
 #[test]
-fn registering_again_replaces_metadata_and_handle_in_place() {
+fn registering_again_replaces_metadata_and_handle() {
     let mut network = Network::of(2);
     let process = network.claim(1, "k");
     network.changes(1);
     let request = Registration::new(SCOPE, "k", process).handle(Handle::new(7_u32));
-    let same = network.ask(1, request.clone()).expect("its own name");
+    let same = network
+        .submit(1, request.clone())
+        .expect("the process holds the name");
     assert!(!same.fresh && network.changes(1).is_empty());
     assert_eq!(
         same.entry.handle.as_ref().and_then(|it| it.get().copied()),
         Some(7_u32)
     );
     let other = request.metadata(Metadata::new().with("a", 1));
-    let updated = network.ask(1, other).expect("its own name");
+    let updated = network
+        .submit(1, other)
+        .expect("the process holds the name");
     assert!(updated.entry.revision > same.entry.revision);
     assert!(matches!(network.changes(1)[..], [Change::Updated { .. }]));
     network.settle();
     let remote = network
-        .site(2)
+        .node(2)
         .seen
         .values()
         .find(|it| it.process == process);
@@ -56,14 +60,14 @@ fn registering_again_replaces_metadata_and_handle_in_place() {
 }
 
 #[test]
-fn what_local_callers_get_is_let_go_of_with_the_registration() {
+fn handle_is_dropped_with_its_registration() {
     let mut network = Network::of(2);
     let value = std::sync::Arc::new(());
     let process = network.process(1);
     let handle = Handle::new(value.clone());
     network
-        .ask(1, Registration::new(SCOPE, "k", process).handle(handle))
-        .expect("free");
+        .submit(1, Registration::new(SCOPE, "k", process).handle(handle))
+        .expect("the name is free");
     // A snapshot for the other node, and the log, must not keep it either.
     network.settle();
     network.exit(process);
@@ -72,7 +76,7 @@ fn what_local_callers_get_is_let_go_of_with_the_registration() {
 }
 
 #[test]
-fn a_batch_happens_as_a_whole_or_not_at_all() {
+fn batch_is_atomic() {
     let mut network = Network::of(2);
     network.claim(2, "b");
     network.settle();
@@ -83,9 +87,9 @@ fn a_batch_happens_as_a_whole_or_not_at_all() {
         network.on(1, |replica| replica.register_all(batch, &|_| true))
     };
     network.changes(1);
-    let refused = all(&mut network, &["a", "b", "c"]);
+    let rejected = all(&mut network, &["a", "b", "c"]);
     assert!(matches!(
-        refused,
+        rejected,
         Err((1, RegistryError::AlreadyRegistered { .. }))
     ));
     assert!(network.changes(1).is_empty());
@@ -93,18 +97,26 @@ fn a_batch_happens_as_a_whole_or_not_at_all() {
         all(&mut network, &["a", "c", "a"]).map(|all| all.len()),
         Ok(3)
     );
-    assert_eq!(network.changes(1).len(), 2, "the third is the first again");
+    assert_eq!(
+        network.changes(1).len(),
+        2,
+        "the third row repeats the first"
+    );
 }
 
 #[test]
-fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
+fn leave_removes_the_oldest_join_and_finally_the_group() {
     let mut network = Network::of(2);
     let process = network.process(1);
     let request = Registration::new(GROUPS, "g", process);
-    let first = network.ask(1, request.clone()).expect("a group");
-    let second = network.ask(1, request).expect("once more");
+    let first = network
+        .submit(1, request.clone())
+        .expect("the scope has groups");
+    let second = network
+        .submit(1, request)
+        .expect("a process may join twice");
     network.settle();
-    assert_eq!(network.site(2).seen.len(), 2);
+    assert_eq!(network.node(2).seen.len(), 2);
     let leave = |network: &mut Network| {
         let removal = Removal::new(GROUPS, "g").of(process);
         network.on(1, |replica| replica.unregister(&removal))
@@ -115,42 +127,44 @@ fn one_leave_ends_the_oldest_join_and_the_last_leave_the_group() {
     let error = RegistryError::NotJoined { key, process };
     assert_eq!(leave(&mut network), Err(error));
     network.settle();
-    assert!(network.site(2).seen.is_empty());
+    assert!(network.node(2).seen.is_empty());
     let replica = network.replica(2);
     assert!(
         replica.view.scopes()[GROUPS].names.is_empty(),
-        "no empty shell"
+        "the empty group is removed"
     );
 }
 
 #[test]
-fn taking_away_what_matches_takes_own_registrations_only() {
+fn unregister_matching_removes_only_own_entries() {
     let mut network = Network::of(2);
     let process = network.process(1);
     for (name, tier) in [("a", 1), ("b", 2), ("c", 2)] {
         let metadata = Metadata::new().with("tier", tier);
         let request = Registration::new(SCOPE, name, process).metadata(metadata);
-        network.ask(1, request).expect("free");
+        network.submit(1, request).expect("the name is free");
     }
     network.claim(2, "d");
     network.settle();
     let query = Query::all().is("tier", 2);
-    let gone = network.act(1, |replica| {
+    let gone = network.try_on(1, |replica| {
         replica.unregister_matching(&SCOPE.into(), &query, process)
     });
-    let gone = gone.expect("it is up").expect("the scope is open");
+    let gone = gone.expect("the node is up").expect("the scope is open");
     let names: Vec<_> = gone.iter().map(|entry| &*entry.key.name).collect();
     assert_eq!(names, ["b", "c"]);
     network.settle();
-    assert_eq!(network.site(2).seen.len(), 2);
+    assert_eq!(network.node(2).seen.len(), 2);
 }
 
 #[test]
-fn a_scope_that_is_closed_here_stays_closed_while_others_go_on() {
+fn locally_closed_scope_stays_closed_while_peers_use_it() {
     let mut network = Network::of(2);
     network.claim(1, "a");
     network.claim(2, "b");
-    network.register(1, GROUPS, "g").expect("a group");
+    network
+        .register(1, GROUPS, "g")
+        .expect("the scope has groups");
     network.settle();
     network.changes(1);
     let close = |network: &mut Network| network.on(1, |replica| replica.close_scope(&SCOPE.into()));
@@ -171,21 +185,21 @@ fn a_scope_that_is_closed_here_stays_closed_while_others_go_on() {
         Err(RegistryError::UnknownScope { scope })
     );
     assert_eq!(
-        network.site(1).seen.len(),
+        network.node(1).seen.len(),
         1,
         "the other scope is untouched"
     );
     assert_eq!(network.holder(2, "a"), None);
     assert!(network.holder(2, "b").is_some() && network.holder(2, "c").is_some());
     let keys = Keys::Unique;
-    let opened = network.act(1, |replica| replica.open_scope(&SCOPE.into(), keys));
+    let opened = network.try_on(1, |replica| replica.open_scope(&SCOPE.into(), keys));
     assert_eq!(opened, Some(Ok(())));
     network.settle();
     assert!(network.holder(1, "b").is_some() && network.holder(1, "c").is_some());
 }
 
 #[test]
-fn the_limits_are_named() {
+fn each_limit_is_reported_in_its_error() {
     let config = ReplicatedConfig {
         entries_max: 1,
         scopes_max: 2,
@@ -200,7 +214,7 @@ fn the_limits_are_named() {
             .register(1, SCOPE, "b")
             .is_err_and(|it| full(1)(&it))
     );
-    let opened = network.act(1, |replica| replica.open_scope(&"x".into(), Keys::Unique));
+    let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), Keys::Unique));
     assert!(opened.is_some_and(|it| it.is_err_and(|it| full(2)(&it))));
     let mut put = |field: &str| {
         let field = field.into();
@@ -213,7 +227,7 @@ fn the_limits_are_named() {
 }
 
 #[test]
-fn what_is_exported_is_imported_by_the_next_life_under_the_eyes_of_the_others() {
+fn imported_entries_are_replicated_by_the_next_life() {
     let mut network = Network::of(2);
     let process = network.claim(1, "k");
     network.claim(2, "far");
@@ -221,12 +235,12 @@ fn what_is_exported_is_imported_by_the_next_life_under_the_eyes_of_the_others() 
     let replica = network.replica(1);
     let snapshot = export(replica);
     assert_eq!((snapshot.entries.len(), snapshot.remote_entries), (1, 1));
-    network.act(1, Replica::end);
+    network.try_on(1, Replica::end);
     network.deliver_all();
-    assert_eq!(network.holder(2, "k"), None, "that life has ended");
+    assert_eq!(network.holder(2, "k"), None, "the replica has terminated");
     network.replace(1);
-    network.site(1).alive.insert(process);
-    let imported = network.act(1, |replica| import(replica, snapshot));
+    network.node(1).alive.insert(process);
+    let imported = network.try_on(1, |replica| import(replica, snapshot));
     assert_eq!(imported, Some(Ok(())));
     network.heal_and_settle();
     assert_eq!(network.holder(2, "k"), Some(process));
