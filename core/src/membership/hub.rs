@@ -3,23 +3,23 @@
 //! It outlives the driver, so a driver crash loses neither members nor subscriptions.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
+use serde::{Deserialize, Serialize};
+
 use super::config::MembershipConfig;
-use super::counts::MembershipCounts;
-use super::envelope::ClusterId;
 use super::error::{JoinError, LeaveError, MembershipError};
-use super::identity::Identity;
-use super::peer::Peer;
-use super::report_once::ReportOnce;
-use super::roster::Roster;
+use super::report_once::{Problem, ReportOnce};
+use super::roster::{Peer, Roster};
 use super::subscription::{MemberChange, Queue};
+use super::wire::{Envelope, Identity, VERSION};
 use crate::event::{Event, MembershipEvent};
 use crate::failure::Severity;
 use crate::process::Context;
 use crate::runtime::{AnyRuntime, BoxFuture, Identity as _, NodeId, timeout};
+use crate::sync::Mutex;
 use crate::types::Member;
 
 /// The state of the driver.
@@ -35,7 +35,7 @@ enum Stage {
 
 /// User requests that the driver has not yet processed.
 #[derive(Debug, Default)]
-pub(super) struct Wishes {
+pub(super) struct Requests {
     pub(super) leave: bool,
     pub(super) join: BTreeSet<NodeId>,
 }
@@ -45,13 +45,13 @@ struct State {
     stage: Stage,
     /// The last generation that was used.
     generation: Option<u32>,
-    wishes: Wishes,
+    requests: Requests,
     driver: Option<Waker>,
     /// Whether a leave is in progress on a running driver.
     leaving: bool,
     /// The result of the last leave, for callers that poll after the node has rejoined.
-    left: Result<(), LeaveError>,
-    leavers: Vec<Waker>,
+    leave_result: Result<(), LeaveError>,
+    leave_waiters: Vec<Waker>,
     queues: BTreeMap<u64, Queue>,
     subscriptions: u64,
     reports: ReportOnce,
@@ -62,7 +62,7 @@ struct State {
 pub(super) struct Hub {
     pub(super) runtime: AnyRuntime,
     pub(super) config: MembershipConfig,
-    pub(super) cluster: ClusterId,
+    pub(super) envelope: Envelope,
     state: Mutex<State>,
 }
 
@@ -72,18 +72,18 @@ impl Hub {
             roster: Roster::new(runtime.node()),
             stage: Stage::Absent,
             generation: None,
-            wishes: Wishes::default(),
+            requests: Requests::default(),
             driver: None,
             leaving: false,
-            left: Err(LeaveError::NotRunning),
-            leavers: Vec::new(),
+            leave_result: Err(LeaveError::NotRunning),
+            leave_waiters: Vec::new(),
             queues: BTreeMap::new(),
             subscriptions: 0,
             reports: ReportOnce::default(),
             counts: MembershipCounts::default(),
         };
         Arc::new(Self {
-            cluster: ClusterId::of(&config.cluster),
+            envelope: Envelope::new(VERSION, &config.cluster),
             runtime,
             config,
             state: Mutex::new(state),
@@ -98,46 +98,56 @@ impl Hub {
     }
 
     pub(super) fn peers(&self) -> Vec<Peer> {
-        self.state().roster.peers()
+        self.state.lock().roster.peers()
     }
 
     pub(super) fn peer(&self, node: NodeId) -> Option<Peer> {
-        self.state().roster.peer(node)
+        self.state.lock().roster.peer(node)
     }
 
     /// Returns the later incarnation that supersedes `identity`, if any. See
-    /// [`Roster::later_than`].
-    pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
-        self.state().roster.later_than(identity)
+    /// [`Roster::superseding`].
+    pub(super) fn superseding(&self, identity: Identity) -> Option<foca::Member<Identity>> {
+        self.state.lock().roster.superseding(identity)
     }
 
     pub(super) fn identities(&self) -> Vec<Identity> {
-        self.state().roster.identities()
+        self.state.lock().roster.identities()
     }
 
     pub(super) fn has_departed(&self) -> bool {
-        self.state().stage == Stage::Departed
+        self.state.lock().stage == Stage::Departed
     }
 
     pub(super) fn counts(&self) -> MembershipCounts {
-        self.state().counts
+        self.state.lock().counts
     }
 
     pub(super) fn count(&self, count: impl FnOnce(&mut MembershipCounts)) {
-        count(&mut self.state().counts);
+        count(&mut self.state.lock().counts);
+    }
+
+    /// Records a problem. Returns `true` if it is new and should be reported.
+    pub(super) fn raise(&self, problem: Problem) -> bool {
+        self.state.lock().reports.raise(problem)
+    }
+
+    /// Clears a problem, so that its next occurrence is reported.
+    pub(super) fn resolve(&self, problem: Problem) {
+        self.state.lock().reports.resolve(problem);
     }
 
     pub(super) fn with_reports<T>(&self, change: impl FnOnce(&mut ReportOnce) -> T) -> T {
-        change(&mut self.state().reports)
+        change(&mut self.state.lock().reports)
     }
 
     /// Registers a starting driver. Returns its identity and the previous member table, or
     /// `Err` with the last identity if the node has left.
-    pub(super) fn begin(
+    pub(super) fn driver_started(
         &self,
         context: &Context,
     ) -> Result<(Identity, Vec<foca::Member<Identity>>), Identity> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         if state.stage == Stage::Departed {
             return Err(self.identity(state.generation.unwrap_or(0)));
         }
@@ -148,7 +158,7 @@ impl Hub {
 
     /// Records the driver's renewed identity.
     pub(super) fn renew(&self, context: &Context, identity: Identity) {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.generation = Some(identity.generation);
         announce_renewal(context, identity.member(), identity.generation);
     }
@@ -157,43 +167,43 @@ impl Hub {
     /// and to subscriptions.
     pub(super) fn publish(&self, context: &Context, table: &[&foca::Member<Identity>]) {
         let mut readers = Vec::new();
-        let stepped_back;
+        let regressions;
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             let State { roster, queues, .. } = &mut *state;
             let changes = roster.update(table);
             if changes.is_empty() {
                 return;
             }
-            for fact in changes.iter().filter_map(fact) {
+            for event in changes.iter().filter_map(event_of) {
                 // Emit under the lock, so that events are ordered like roster updates.
-                context.announce(&Event::Membership(fact));
+                context.announce(&Event::Membership(event));
             }
             for queue in queues.values_mut() {
                 readers.extend(queue.push(&changes, || roster.peers()));
             }
-            stepped_back = roster.take_stepped_back();
+            regressions = roster.take_regressions();
         }
         readers.into_iter().for_each(Waker::wake);
-        for (member, before) in stepped_back {
+        for (member, before) in regressions {
             let error = MembershipError::SteppedBack { member, before };
             context.node().failure(error).report(Severity::Warning);
         }
     }
 
     /// Records that the node has left, and clears the member list.
-    pub(super) fn depart(&self, context: &Context, answered: bool) {
+    pub(super) fn depart(&self, context: &Context, acknowledged: bool) {
         let mut wakers = Vec::new();
         {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             state.stage = Stage::Departed;
-            state.left = answered.then_some(()).ok_or(LeaveError::Unanswered);
-            state.wishes.leave = false;
+            state.leave_result = acknowledged.then_some(()).ok_or(LeaveError::Unanswered);
+            state.requests.leave = false;
             state.leaving = false;
             state.roster.clear();
             let member = self.own();
             context.announce(&Event::Membership(MembershipEvent::Departed { member }));
-            wakers.append(&mut state.leavers);
+            wakers.append(&mut state.leave_waiters);
             for queue in state.queues.values_mut() {
                 wakers.extend(queue.restart(Vec::new()));
             }
@@ -203,33 +213,33 @@ impl Hub {
 
     /// Records that the node rejoins after leaving. Returns its new identity.
     pub(super) fn rejoin(&self, context: &Context) -> Identity {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         state.stage = Stage::Running;
         self.next_identity(&mut state, context)
     }
 
     /// Records the driver's exit. A departed node stays departed when the driver restarts,
     /// unless the driver was stopped by an exit signal.
-    pub(super) fn end(&self, stopped: bool) {
-        let leavers = {
-            let mut state = self.state();
+    pub(super) fn driver_exited(&self, stopped: bool) {
+        let leave_waiters = {
+            let mut state = self.state.lock();
             if stopped || state.stage == Stage::Running {
                 state.stage = Stage::Absent;
             }
             state.driver = None;
             // Complete pending leave calls even if another driver starts before they poll.
-            state.wishes.leave = false;
+            state.requests.leave = false;
             state.leaving = false;
-            std::mem::take(&mut state.leavers)
+            std::mem::take(&mut state.leave_waiters)
         };
-        leavers.into_iter().for_each(Waker::wake);
+        leave_waiters.into_iter().for_each(Waker::wake);
     }
 
     /// Requests that the driver join through a node.
-    pub(super) fn wish_to_join(&self, node: NodeId) -> Result<(), JoinError> {
+    pub(super) fn request_join(&self, node: NodeId) -> Result<(), JoinError> {
         let driver = {
-            let mut state = self.state();
-            let join = &mut state.wishes.join;
+            let mut state = self.state.lock();
+            let join = &mut state.requests.join;
             if join.len() >= MembershipConfig::SEEDS_MAX && !join.contains(&node) {
                 return Err(JoinError::TooManyPending);
             }
@@ -241,18 +251,18 @@ impl Hub {
     }
 
     /// Requests that the driver leave.
-    fn wish_to_leave(&self) {
+    fn request_leave(&self) {
         let driver = {
-            let mut state = self.state();
+            let mut state = self.state.lock();
             if state.stage != Stage::Absent {
-                state.wishes.join.clear();
+                state.requests.join.clear();
             }
             if state.stage != Stage::Running {
                 return;
             }
-            state.wishes.leave = true;
+            state.requests.leave = true;
             state.leaving = true;
-            state.left = Err(LeaveError::NotRunning);
+            state.leave_result = Err(LeaveError::NotRunning);
             state.driver.take()
         };
         driver.into_iter().for_each(Waker::wake);
@@ -261,7 +271,7 @@ impl Hub {
     /// Requests that the driver leave, and waits for completion.
     pub(super) fn leave(&self, limit: Duration) -> BoxFuture<'_, Result<(), LeaveError>> {
         Box::pin(async move {
-            self.wish_to_leave();
+            self.request_leave();
             let departed = std::future::poll_fn(|context| self.poll_departed(context.waker()));
             timeout(&self.runtime, limit, departed)
                 .await
@@ -271,14 +281,15 @@ impl Hub {
 
     /// Polls for completion of the leave.
     fn poll_departed(&self, waker: &Waker) -> Poll<Result<(), LeaveError>> {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         match state.stage {
             Stage::Absent => Poll::Ready(Err(LeaveError::NotRunning)),
-            Stage::Departed => Poll::Ready(state.left),
-            Stage::Running if !state.leaving => Poll::Ready(state.left),
+            Stage::Departed => Poll::Ready(state.leave_result),
+            Stage::Running if !state.leaving => Poll::Ready(state.leave_result),
             Stage::Running => {
-                if !state.leavers.iter().any(|known| known.will_wake(waker)) {
-                    state.leavers.push(waker.clone());
+                let waiters = &mut state.leave_waiters;
+                if !waiters.iter().any(|known| known.will_wake(waker)) {
+                    waiters.push(waker.clone());
                 }
                 Poll::Pending
             }
@@ -286,17 +297,17 @@ impl Hub {
     }
 
     /// Polls for pending user requests.
-    pub(super) fn poll_wishes(&self, waker: &Waker) -> Poll<Wishes> {
-        let mut state = self.state();
-        if std::mem::take(&mut state.wishes.leave) {
-            return Poll::Ready(Wishes {
+    pub(super) fn poll_requests(&self, waker: &Waker) -> Poll<Requests> {
+        let mut state = self.state.lock();
+        if std::mem::take(&mut state.requests.leave) {
+            return Poll::Ready(Requests {
                 leave: true,
                 join: BTreeSet::new(),
             });
         }
         // A join waits until the leave has completed.
-        if !state.leaving && !state.wishes.join.is_empty() {
-            return Poll::Ready(std::mem::take(&mut state.wishes));
+        if !state.leaving && !state.requests.join.is_empty() {
+            return Poll::Ready(std::mem::take(&mut state.requests));
         }
         match &state.driver {
             Some(known) if known.will_wake(waker) => {}
@@ -307,29 +318,25 @@ impl Hub {
 
     /// Creates a subscription and returns its ID.
     pub(super) fn subscribe(&self, capacity: usize) -> u64 {
-        let mut state = self.state();
+        let mut state = self.state.lock();
         let snapshot = MemberChange::Snapshot {
             peers: state.roster.peers(),
             resync: false,
         };
         state.subscriptions += 1;
-        let number = state.subscriptions;
-        state.queues.insert(number, Queue::new(capacity, snapshot));
-        number
+        let id = state.subscriptions;
+        state.queues.insert(id, Queue::new(capacity, snapshot));
+        id
     }
 
-    pub(super) fn unsubscribe(&self, number: u64) {
+    pub(super) fn unsubscribe(&self, id: u64) {
         // Dropped after the lock is released: it may hold a waker.
-        let queue = self.state().queues.remove(&number);
+        let queue = self.state.lock().queues.remove(&id);
         drop(queue);
     }
 
-    pub(super) fn with_queue<T>(
-        &self,
-        number: u64,
-        ask: impl FnOnce(&mut Queue) -> T,
-    ) -> Option<T> {
-        self.state().queues.get_mut(&number).map(ask)
+    pub(super) fn with_queue<T>(&self, id: u64, f: impl FnOnce(&mut Queue) -> T) -> Option<T> {
+        self.state.lock().queues.get_mut(&id).map(f)
     }
 
     /// Allocates the first identity, or the next generation.
@@ -346,11 +353,6 @@ impl Hub {
         let own = self.own();
         Identity::new(own.node, own.incarnation, generation)
     }
-
-    fn state(&self) -> MutexGuard<'_, State> {
-        // Observers must not panic, and nothing else under this lock can.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
 }
 
 fn announce_renewal(context: &Context, member: Member, generation: u32) {
@@ -361,15 +363,36 @@ fn announce_renewal(context: &Context, member: Member, generation: u32) {
 }
 
 /// Returns the event for a change, if it has one.
-const fn fact(change: &MemberChange) -> Option<MembershipEvent> {
-    match change {
-        MemberChange::Snapshot { .. } => None,
-        MemberChange::Up(member) => Some(MembershipEvent::MemberUp { member: *member }),
-        MemberChange::Suspected(member) => {
-            Some(MembershipEvent::MemberSuspected { member: *member })
-        }
-        MemberChange::Refuted(member) => Some(MembershipEvent::MemberRefuted { member: *member }),
-        MemberChange::Down(member) => Some(MembershipEvent::MemberDown { member: *member }),
-        MemberChange::Left(member) => Some(MembershipEvent::MemberLeft { member: *member }),
-    }
+const fn event_of(change: &MemberChange) -> Option<MembershipEvent> {
+    Some(match *change {
+        MemberChange::Snapshot { .. } => return None,
+        MemberChange::Up(member) => MembershipEvent::MemberUp { member },
+        MemberChange::Suspected(member) => MembershipEvent::MemberSuspected { member },
+        MemberChange::Refuted(member) => MembershipEvent::MemberRefuted { member },
+        MemberChange::Down(member) => MembershipEvent::MemberDown { member },
+        MemberChange::Left(member) => MembershipEvent::MemberLeft { member },
+    })
+}
+
+/// Counts of messages dropped by a membership, cumulative across driver restarts.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct MembershipCounts {
+    /// Received messages that were malformed or corrupt.
+    pub garbage: u64,
+    /// Received messages that belong to another cluster.
+    pub foreign: u64,
+    /// Received messages with another protocol version.
+    pub other_version: u64,
+    /// Received messages that named a node beyond the member limit.
+    pub unadmitted: u64,
+    /// Received messages from or about an incarnation superseded by one that was seen up.
+    pub outdated: u64,
+    /// Outgoing messages that the network rejected.
+    pub refused: u64,
+    /// Outgoing messages dropped by the rate limit.
+    pub over_ration: u64,
+    /// Number of times this node was found to have been paused. Paused time does not count
+    /// against its peers.
+    pub stood_still: u64,
 }

@@ -5,14 +5,43 @@
 //! the table.
 
 use std::collections::BTreeMap;
+use std::fmt;
 
 use foca::State;
+use serde::{Deserialize, Serialize};
 
-use super::identity::{Identity, Rank};
-use super::peer::{Peer, PeerState};
 use super::subscription::MemberChange;
+use super::wire::{Identity, Rank};
 use crate::runtime::NodeId;
 use crate::types::Member;
+
+/// The liveness state of a member.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub enum PeerState {
+    /// The member is not suspected.
+    Alive,
+    /// The member failed a probe and has not yet refuted the suspicion. It is still a
+    /// member.
+    Suspect,
+}
+
+/// A member and its state in one node's view.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Peer {
+    /// The member.
+    pub member: Member,
+    /// The member's liveness state.
+    pub state: PeerState,
+}
+
+impl fmt::Display for PeerState {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(match self {
+            Self::Alive => "alive",
+            Self::Suspect => "suspect",
+        })
+    }
+}
 
 /// The state of one other node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -36,8 +65,17 @@ impl Entry {
         foca::Member::new(self.identity, self.refutations, self.state)
     }
 
+    fn is_up(&self) -> bool {
+        self.state != State::Down
+    }
+
+    fn peer(&self) -> Option<Peer> {
+        let member = self.identity.member();
+        self.visible_state().map(|state| Peer { member, state })
+    }
+
     /// Returns the user-visible state, or `None` if the member is down.
-    const fn seen(&self) -> Option<PeerState> {
+    const fn visible_state(&self) -> Option<PeerState> {
         match self.state {
             State::Alive => Some(PeerState::Alive),
             State::Suspect => Some(PeerState::Suspect),
@@ -54,7 +92,7 @@ pub(super) struct Roster {
     /// The highest rank of each node that was ever seen up.
     latest: BTreeMap<NodeId, Rank>,
     /// Incarnations with a lower number than their predecessor, paired with it.
-    stepped_back: Vec<(Member, Member)>,
+    regressions: Vec<(Member, Member)>,
 }
 
 impl Roster {
@@ -63,7 +101,7 @@ impl Roster {
             own,
             entries: BTreeMap::new(),
             latest: BTreeMap::new(),
-            stepped_back: Vec::new(),
+            regressions: Vec::new(),
         }
     }
 
@@ -84,13 +122,13 @@ impl Roster {
         for (node, before) in &self.entries {
             // The protocol forgets only dead members.
             if !table.contains_key(node) {
-                compare(Some(before), None, &mut changes);
+                diff(Some(before), None, &mut changes);
             }
         }
         for (node, after) in &table {
-            compare(self.entries.get(node), Some(after), &mut changes);
+            diff(self.entries.get(node), Some(after), &mut changes);
         }
-        for (node, entry) in table.iter().filter(|(_, entry)| entry.seen().is_some()) {
+        for (node, entry) in table.iter().filter(|(_, entry)| entry.is_up()) {
             let rank = entry.identity.rank();
             let latest = self.latest.entry(*node).or_insert(rank);
             if rank <= *latest {
@@ -98,7 +136,7 @@ impl Roster {
             }
             if rank.incarnation < latest.incarnation {
                 let before = latest.identity(*node).member();
-                self.stepped_back.push((entry.identity.member(), before));
+                self.regressions.push((entry.identity.member(), before));
             }
             *latest = rank;
         }
@@ -113,13 +151,13 @@ impl Roster {
 
     /// Takes the incarnations that came up with a lower number than their predecessor,
     /// paired with it.
-    pub(super) fn take_stepped_back(&mut self) -> Vec<(Member, Member)> {
-        std::mem::take(&mut self.stepped_back)
+    pub(super) fn take_regressions(&mut self) -> Vec<(Member, Member)> {
+        std::mem::take(&mut self.regressions)
     }
 
     /// Returns the current state of a later incarnation of the node, if one was seen up.
     /// All updates about `identity` are then stale.
-    pub(super) fn later_than(&self, identity: Identity) -> Option<foca::Member<Identity>> {
+    pub(super) fn superseding(&self, identity: Identity) -> Option<foca::Member<Identity>> {
         let node = identity.node;
         let latest = self.latest.get(&node).copied();
         let latest = latest.filter(|latest| identity.rank() < *latest)?;
@@ -131,22 +169,16 @@ impl Roster {
 
     /// Returns the other members, sorted by node.
     pub(super) fn peers(&self) -> Vec<Peer> {
-        let peers = self.entries.values().filter_map(|entry| {
-            let member = entry.identity.member();
-            entry.seen().map(|state| Peer { member, state })
-        });
-        peers.collect()
+        self.entries.values().filter_map(Entry::peer).collect()
     }
 
     pub(super) fn peer(&self, node: NodeId) -> Option<Peer> {
-        let entry = self.entries.get(&node)?;
-        let member = entry.identity.member();
-        entry.seen().map(|state| Peer { member, state })
+        self.entries.get(&node)?.peer()
     }
 
     /// Returns the identities of the other members, sorted by node.
     pub(super) fn identities(&self) -> Vec<Identity> {
-        let members = self.entries.values().filter(|entry| entry.seen().is_some());
+        let members = self.entries.values().filter(|entry| entry.is_up());
         members.map(|entry| entry.identity).collect()
     }
 
@@ -157,10 +189,9 @@ impl Roster {
 }
 
 /// Appends the changes between two versions of a node's entry.
-fn compare(before: Option<&Entry>, after: Option<&Entry>, changes: &mut Vec<MemberChange>) {
-    let was = before.and_then(|entry| Some((entry.identity.member(), entry.seen()?)));
-    let is = after.and_then(|entry| Some((entry.identity.member(), entry.seen()?)));
-    match (was, is) {
+fn diff(before: Option<&Entry>, after: Option<&Entry>, changes: &mut Vec<MemberChange>) {
+    let visible = |entry: &Entry| Some((entry.identity.member(), entry.visible_state()?));
+    match (before.and_then(visible), after.and_then(visible)) {
         (None, None) => {}
         (None, Some((member, state))) => up(member, state, changes),
         (Some((member, _)), None) => {
@@ -210,7 +241,7 @@ mod tests {
     }
 
     /// Applies the tables in order and returns the changes of each.
-    fn story(tables: &[&[foca::Member<Identity>]]) -> Vec<Vec<MemberChange>> {
+    fn changes_of(tables: &[&[foca::Member<Identity>]]) -> Vec<Vec<MemberChange>> {
         let mut roster = Roster::new(OWN);
         let changes = tables
             .iter()
@@ -219,9 +250,9 @@ mod tests {
     }
 
     #[test]
-    fn suspicion_and_its_refutation_are_told_although_the_protocol_keeps_silent() {
+    fn suspicion_and_refutation_are_derived_from_the_table() {
         let two = identity(2, 1, 0);
-        let changes = story(&[
+        let changes = changes_of(&[
             &[row(two, State::Alive)],
             &[row(two, State::Suspect)],
             &[row(two, State::Suspect)],
@@ -242,8 +273,8 @@ mod tests {
     }
 
     #[test]
-    fn a_restart_takes_the_place_of_the_old_at_once() {
-        let changes = story(&[
+    fn restart_replaces_the_old_incarnation_immediately() {
+        let changes = changes_of(&[
             &[row(identity(2, 1, 3), State::Suspect)],
             &[row(identity(2, 2, 0), State::Alive)],
         ]);
@@ -255,21 +286,21 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_is_seen_only_by_those_who_had_taken_the_member_for_dead() {
+    fn renewal_is_reported_only_if_the_member_was_down() {
         let renewed = row(identity(2, 1, 1), State::Alive);
-        let alive = story(&[
+        let alive = changes_of(&[
             &[row(identity(2, 1, 0), State::Alive)],
             std::slice::from_ref(&renewed),
         ]);
         assert_eq!(alive[1], vec![]);
-        let down = story(&[&[row(identity(2, 1, 0), State::Down)], &[renewed]]);
+        let down = changes_of(&[&[row(identity(2, 1, 0), State::Down)], &[renewed]]);
         assert_eq!(down[1], vec![MemberChange::Up(member(2, 1))]);
     }
 
     #[test]
-    fn a_departure_is_not_a_death() {
+    fn graceful_leave_is_reported_as_left() {
         let two = identity(2, 1, 0);
-        let changes = story(&[
+        let changes = changes_of(&[
             &[row(two, State::Alive)],
             &[row(two.departing(), State::Down)],
         ]);
@@ -277,26 +308,26 @@ mod tests {
     }
 
     #[test]
-    fn who_was_never_up_does_not_go_down() {
+    fn member_that_was_never_up_is_not_reported_down() {
         let two = identity(2, 1, 0);
         assert_eq!(
-            story(&[&[row(two, State::Down)], &[]]),
+            changes_of(&[&[row(two, State::Down)], &[]]),
             vec![vec![], vec![]]
         );
     }
 
     #[test]
-    fn the_own_node_is_not_its_own_peer() {
+    fn local_node_is_not_a_peer() {
         let own = Identity::new(OWN, Incarnation(1), 0);
-        assert_eq!(story(&[&[row(own, State::Down)]]), vec![vec![]]);
+        assert_eq!(changes_of(&[&[row(own, State::Down)]]), vec![vec![]]);
     }
 
     #[test]
-    fn an_earlier_start_stays_outdated_when_the_node_is_forgotten() {
+    fn earlier_incarnation_stays_outdated_after_the_node_is_forgotten() {
         let mut roster = Roster::new(OWN);
         roster.update(&[&row(identity(2, 3, 5), State::Suspect)]);
         let later = |roster: &Roster, node, incarnation| {
-            let later = roster.later_than(identity(node, incarnation, 7));
+            let later = roster.superseding(identity(node, incarnation, 7));
             later.map(|later| (later.id().member(), later.state()))
         };
         assert_eq!(later(&roster, 2, 2), Some((member(2, 3), State::Suspect)));
@@ -307,24 +338,24 @@ mod tests {
     }
 
     #[test]
-    fn an_earlier_start_that_outranks_the_later_one_takes_its_place() {
+    fn earlier_incarnation_with_a_higher_rank_replaces_the_later_one() {
         let mut roster = Roster::new(OWN);
         let (early, late) = (identity(2, 3, 0), identity(2, 9, 4));
         roster.update(&[&row(late, State::Alive)]);
         roster.update(&[&row(late, State::Down)]);
-        assert!(roster.later_than(early).is_some());
+        assert!(roster.superseding(early).is_some());
         let early = early.outrank(late).unwrap();
         let changes = roster.update(&[&row(early, State::Alive)]);
         assert_eq!(changes, [MemberChange::Up(member(2, 3))]);
-        assert!(roster.later_than(early).is_none());
-        assert!(roster.later_than(late).is_some());
-        let told = [(member(2, 3), member(2, 9))];
-        assert_eq!(roster.take_stepped_back(), told);
-        assert_eq!(roster.take_stepped_back(), []);
+        assert!(roster.superseding(early).is_none());
+        assert!(roster.superseding(late).is_some());
+        let expected = [(member(2, 3), member(2, 9))];
+        assert_eq!(roster.take_regressions(), expected);
+        assert_eq!(roster.take_regressions(), []);
     }
 
     #[test]
-    fn the_table_comes_back_as_it_was_taken_in() {
+    fn table_round_trips() {
         let mut roster = Roster::new(OWN);
         let table = vec![
             foca::Member::new(identity(2, 1, 4), 3, State::Suspect),

@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::shared::Shared;
 use crate::label::Label;
 use crate::process::{Address, DeliveryError, ProcessId};
-use crate::registry::entry::Entry;
+use crate::registry::data::Entry;
 use crate::runtime::panic_text;
 
 /// The outcome of sending a message to one group member.
@@ -52,7 +52,7 @@ pub(super) fn send<M: Clone + Send + 'static>(
 ) -> Vec<Dispatched> {
     let sent = members.into_iter().map(|entry| Dispatched {
         process: entry.process,
-        outcome: if shared.is_local(entry.process) {
+        outcome: if shared.host.is_local(entry.process) {
             send_one(&entry, message)
         } else {
             Outcome::Elsewhere
@@ -61,17 +61,17 @@ pub(super) fn send<M: Clone + Send + 'static>(
     sent.collect()
 }
 
-/// Calls `act` with each local member.
+/// Calls `f` with each local member.
 pub(super) fn call<T>(
     shared: &Shared,
     members: Vec<Entry>,
-    mut act: impl FnMut(&Entry) -> T,
+    mut f: impl FnMut(&Entry) -> T,
 ) -> Vec<CallResult<T>> {
     let members = members.into_iter();
-    let local = members.filter(|entry| shared.is_local(entry.process));
+    let local = members.filter(|entry| shared.host.is_local(entry.process));
     let called = local.map(|entry| {
-        // A panic can only corrupt the state of `act`, and is reported to the caller.
-        let done = catch_unwind(AssertUnwindSafe(|| act(&entry)));
+        // A panic can only corrupt the state of `f`, and is reported to the caller.
+        let done = catch_unwind(AssertUnwindSafe(|| f(&entry)));
         let done = done.map_err(|panic| panic_text(&*panic).into());
         CallResult { entry, done }
     });

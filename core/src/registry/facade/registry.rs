@@ -4,32 +4,29 @@ use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::changes::{self, RegisterAllError};
-use super::clearing::{self, Cleared};
+use super::clear::{self, Cleared};
 use super::dispatch::{self, CallResult, Dispatched};
-use super::meter::OperationStats;
+use super::key_lock::KeyGuard;
+use super::metrics::OperationStats;
 use super::shared::Shared;
-use super::starting::{self, StartRegistryError};
-use super::switch::{SwitchError, SwitchOptions, Switched};
-use super::switching;
-use super::tree::{self, Tree};
+use super::start::{self, StartRegistryError};
+use super::subscription::Subscription;
+use super::supervisors::{self, SupervisionTree};
+use super::switch::{self, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
-use super::waiting;
+use super::wait;
+use super::writes::{self, RegisterAllError};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{Address, Node, ProcessId};
-use crate::registry::backend::{Backend, SharedHost};
-use crate::registry::backend_spec::{BackendSpec, Fitted};
+use crate::registry::backend::{
+    Backend, BackendHealth, BackendParts, BackendSpec, BackendStats, SharedHost,
+};
 use crate::registry::config::RegistryConfig;
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
-use crate::registry::key_lock::KeyGuard;
-use crate::registry::metadata::Value;
-use crate::registry::operation::{Registered, Registration, Removal, Update, Updated};
-use crate::registry::query::Query;
-use crate::registry::report::{BackendHealth, BackendStats};
-use crate::registry::watch::Subscription;
+use crate::registry::data::{
+    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
+    Value,
+};
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::{ChildSpec, SupervisorRef};
 
@@ -42,7 +39,7 @@ use crate::supervision::{ChildSpec, SupervisorRef};
 pub struct Registry<R: Runtime = AnyRuntime> {
     pub(super) node: Node<R>,
     pub(super) shared: Arc<Shared>,
-    pub(super) tree: Arc<Tree>,
+    pub(super) tree: Arc<SupervisionTree>,
     pub(super) config: Arc<RegistryConfig>,
     /// The timeout for changes.
     pub(super) limit: Duration,
@@ -71,7 +68,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let registry = starting::start(node.erased(), name.into(), config).await?;
+        let registry = start::start(node.erased(), name.into(), config).await?;
         Ok(registry.cast())
     }
 
@@ -104,7 +101,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
-        let registry = starting::new(node.erased(), name.into(), config).await?;
+        let registry = start::new(node.erased(), name.into(), config).await?;
         Ok(registry.cast())
     }
 
@@ -121,7 +118,7 @@ impl<R: Runtime> Registry<R> {
         config: RegistryConfig,
     ) -> Result<Self, StartRegistryError> {
         let (node, backend) = (node.erased(), backend.cast());
-        let registry = starting::new_on(node, name.into(), backend, config).await?;
+        let registry = start::new_on(node, name.into(), backend, config).await?;
         Ok(registry.cast())
     }
 
@@ -131,12 +128,12 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         make: impl FnOnce(SharedHost) -> B,
     ) -> Self {
-        let make = Box::new(|_: &Node, host| Fitted {
+        let make = Box::new(|_: &Node, host| BackendParts {
             backend: Arc::new(make(host)),
             driver: None,
         });
         let config = RegistryConfig::default();
-        starting::assembled(node.erased(), name.into(), config, make).cast()
+        start::assemble(node.erased(), name.into(), config, make).cast()
     }
 
     /// Returns a handle to the same registry with the runtime type erased.
@@ -173,8 +170,8 @@ impl<R: Runtime> Registry<R> {
         self.shared.name()
     }
 
-    pub(in crate::registry) fn announce(&self, event: RegistryEvent) {
-        self.shared.announce(event);
+    pub(super) fn announce(&self, event: RegistryEvent) {
+        self.shared.host.announce(event);
     }
 
     /// Returns the initial configuration. A switch may have replaced the backend since.
@@ -196,7 +193,7 @@ impl<R: Runtime> Registry<R> {
     /// These processes do not own the registrations, so a crash loses no data.
     #[must_use]
     pub fn child_spec(&self) -> ChildSpec<R> {
-        tree::child_spec(self.erased()).cast()
+        supervisors::child_spec(self.erased()).cast()
     }
 
     /// Replaces the backend and migrates all registrations while the registry is in use.
@@ -230,7 +227,7 @@ impl<R: Runtime> Registry<R> {
         backend: BackendSpec<R>,
         options: SwitchOptions,
     ) -> Result<Switched, SwitchError> {
-        switching::switch(self.erased(), backend.cast(), options).await
+        switch::switch(self.erased(), backend.cast(), options).await
     }
 }
 
@@ -246,7 +243,7 @@ impl<R: Runtime> Registry<R> {
 /// determine whether it took effect.
 impl<R: Runtime> Registry<R> {
     /// Maximum number of registrations in one call to [`register_all`](Self::register_all).
-    pub const ROWS_MAX: usize = changes::ROWS_MAX;
+    pub const ROWS_MAX: usize = writes::ROWS_MAX;
 
     /// Opens a scope, which is a separate namespace. Reopening a scope with the same key
     /// kind has no effect.
@@ -281,8 +278,8 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns the errors of [`Backend::register`], `InvalidKey`, `InvalidMetadata` or
     /// `DeadlineExceeded`.
-    pub async fn register(&self, wanted: Registration) -> Result<Registered, RegistryError> {
-        self.shared.register(wanted, self.limit).finished().await
+    pub async fn register(&self, request: Registration) -> Result<Registered, RegistryError> {
+        self.shared.register(request, self.limit).finished().await
     }
 
     /// Applies [`register`](Self::register) to each request in order, atomically: either
@@ -294,9 +291,9 @@ impl<R: Runtime> Registry<R> {
     /// if there are more than [`ROWS_MAX`](Self::ROWS_MAX) rows.
     pub async fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Result<Vec<Registered>, RegisterAllError> {
-        let registered = self.shared.register_all(wanted, self.limit);
+        let registered = self.shared.register_all(requests, self.limit);
         registered.finished().await
     }
 
@@ -412,7 +409,7 @@ impl<R: Runtime> Registry<R> {
         scope: &str,
         limit: Duration,
     ) -> Result<Cleared, RegistryError> {
-        clearing::clear_scope(&self.shared, scope.into(), limit, self.limit).await
+        clear::clear_scope(&self.shared, scope.into(), limit, self.limit).await
     }
 }
 
@@ -431,7 +428,9 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn whereis(&self, scope: &str, name: &str) -> Result<Option<ProcessId>, RegistryError> {
-        self.shared.find(|backend| backend.whereis(scope, name))
+        self.shared
+            .backend
+            .find(|backend| backend.whereis(scope, name))
     }
 
     /// Returns the registration of a unique name in this node's view.
@@ -440,7 +439,9 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
     pub fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
-        self.shared.find(|backend| backend.lookup(scope, name))
+        self.shared
+            .backend
+            .find(|backend| backend.lookup(scope, name))
     }
 
     /// Returns all registrations of a name, sorted by process and revision: at most one for
@@ -450,7 +451,9 @@ impl<R: Runtime> Registry<R> {
     ///
     /// Returns `UnknownScope` if the scope is not open.
     pub fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
-        self.shared.read(|backend| backend.members(scope, name))
+        self.shared
+            .backend
+            .read(|backend| backend.members(scope, name))
     }
 
     /// Returns the registrations that match a query, from one consistent snapshot. They are
@@ -461,7 +464,9 @@ impl<R: Runtime> Registry<R> {
     /// Returns `UnknownScope` or `InvalidQuery`.
     pub fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
         query.check()?;
-        self.shared.read(|backend| backend.select(scope, query))
+        self.shared
+            .backend
+            .read(|backend| backend.select(scope, query))
     }
 
     /// Returns the number of entries that [`select`](Self::select) would return.
@@ -471,7 +476,9 @@ impl<R: Runtime> Registry<R> {
     /// Returns `UnknownScope` or `InvalidQuery`.
     pub fn count(&self, scope: &str, query: &Query) -> Result<usize, RegistryError> {
         query.check()?;
-        self.shared.read(|backend| backend.count(scope, query))
+        self.shared
+            .backend
+            .read(|backend| backend.count(scope, query))
     }
 
     /// Returns all registrations of a scope, sorted by name, process and revision.
@@ -481,6 +488,7 @@ impl<R: Runtime> Registry<R> {
     /// Returns `UnknownScope` if the scope is not open.
     pub fn list(&self, scope: &str) -> Result<Vec<Entry>, RegistryError> {
         self.shared
+            .backend
             .read(|backend| backend.select(scope, &Query::all()))
     }
 
@@ -499,20 +507,20 @@ impl<R: Runtime> Registry<R> {
     /// Returns all scopes, sorted by name.
     #[must_use]
     pub fn scopes(&self) -> Vec<(Label, Keys)> {
-        self.shared.read(|backend| backend.scopes())
+        self.shared.backend.read(|backend| backend.scopes())
     }
 
     /// Returns the names that a process is registered under, sorted and deduplicated.
     #[must_use]
     pub fn held_by(&self, process: ProcessId) -> Vec<Key> {
-        self.shared.read(|backend| backend.held_by(process))
+        self.shared.backend.read(|backend| backend.held_by(process))
     }
 
     /// Returns a registry-wide value, or `None` if it is absent. Null is a value, not
     /// absence.
     #[must_use]
     pub fn meta(&self, field: &str) -> Option<Value> {
-        self.shared.read(|backend| backend.meta(field))
+        self.shared.backend.read(|backend| backend.meta(field))
     }
 
     /// Subscribes to the changes in a scope that match a query. The first notice is a
@@ -534,39 +542,39 @@ impl<R: Runtime> Registry<R> {
     /// Returns the total number of filters across all subscriptions.
     #[must_use]
     pub fn filter_count(&self) -> usize {
-        self.shared.hub().filters()
+        self.shared.hub.filters()
     }
 
     /// Returns the kind of the active backend.
     #[must_use]
     pub fn backend_kind(&self) -> &'static str {
-        self.shared.read(|backend| backend.kind())
+        self.shared.backend.read(|backend| backend.kind())
     }
 
     /// Measures and returns the current health of the backend.
     #[must_use]
     pub fn health(&self) -> BackendHealth {
-        self.shared.read(|backend| backend.health())
+        self.shared.backend.read(|backend| backend.health())
     }
 
     /// Returns the current size statistics of the backend.
     #[must_use]
     pub fn stats(&self) -> BackendStats {
-        self.shared.read(|backend| backend.stats())
+        self.shared.backend.read(|backend| backend.stats())
     }
 
     /// Returns counts and durations of each mutating operation since the registry started,
     /// across backend switches.
     #[must_use]
     pub fn operation_stats(&self) -> Vec<OperationStats> {
-        self.shared.meters().read()
+        self.shared.metrics.read()
     }
 
     /// Returns the backend's internal inconsistencies. The result is empty unless there is
     /// a bug.
     #[must_use]
     pub fn audit(&self) -> Vec<Label> {
-        self.shared.read(|backend| backend.audit())
+        self.shared.backend.read(|backend| backend.audit())
     }
 }
 
@@ -588,7 +596,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         limit: Duration,
     ) -> Result<Entry, RegistryError> {
-        waiting::registered(&self.shared, Key::new(scope, name), limit).await
+        wait::registered(&self.shared, Key::new(scope, name), limit).await
     }
 
     /// Acquires a node-local advisory lock on a name, for example to make a lookup followed
@@ -613,7 +621,7 @@ impl<R: Runtime> Registry<R> {
         name: impl Into<Label>,
         limit: Duration,
     ) -> Result<KeyGuard, RegistryError> {
-        waiting::locked(&self.shared, Key::new(scope, name), limit).await
+        wait::locked(&self.shared, Key::new(scope, name), limit).await
     }
 
     /// Returns the mailbox address registered under a unique name with
@@ -662,21 +670,21 @@ impl<R: Runtime> Registry<R> {
         Ok(dispatch::send(&self.shared, members, message))
     }
 
-    /// Calls `act` with every local member of a group (or the holder of a name). A panic in
+    /// Calls `f` with every local member of a group (or the holder of a name). A panic in
     /// one call does not prevent the others. Returns each call's result or panic message,
     /// sorted by process and revision.
     ///
     /// # Errors
     ///
-    /// Returns `UnknownScope`, without calling `act`, if the scope is not open.
+    /// Returns `UnknownScope`, without calling `f`, if the scope is not open.
     pub fn dispatch_with<T>(
         &self,
         scope: &str,
         name: &str,
-        act: impl FnMut(&Entry) -> T,
+        f: impl FnMut(&Entry) -> T,
     ) -> Result<Vec<CallResult<T>>, RegistryError> {
         let members = self.members(scope, name)?;
-        Ok(dispatch::call(&self.shared, members, act))
+        Ok(dispatch::call(&self.shared, members, f))
     }
 }
 

@@ -1,24 +1,19 @@
 //! State shared by the handles of a registry: the backend, and the gate that blocks changes
 //! during a backend switch.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard};
 
 use super::active_backend::ActiveBackend;
-use super::meter::Meters;
-use super::notify::Notify;
-use crate::event::RegistryEvent;
+use super::key_lock::KeyLocks;
+use super::metrics::Metrics;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
-use crate::registry::answer::Answer;
-use crate::registry::backend::{Backend, SharedHost};
-use crate::registry::entry::Entry;
-use crate::registry::error::RegistryError;
-use crate::registry::key::Key;
-use crate::registry::key_lock::KeyLocks;
-use crate::registry::query::Query;
+use crate::registry::backend::{Answer, Backend, SharedHost};
+use crate::registry::data::{Entry, Key, Query, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
+use crate::sync::{Notify, RwLock};
 
 /// The state of the gate that admits changes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -30,22 +25,22 @@ pub(super) enum Gate {
 
 /// State shared by the handles and subscriptions of one registry.
 pub(in crate::registry) struct Shared {
-    backend: ActiveBackend,
+    pub(super) backend: ActiveBackend,
     /// Read-locked while a change is submitted to the backend, and write-locked to exclude
     /// all changes.
     gate: RwLock<Gate>,
     /// Number of in-flight changes.
-    underway: AtomicUsize,
+    in_flight: AtomicUsize,
     /// Notified when the gate opens and when the last in-flight change completes.
     notify: Notify,
-    node: Node,
-    host: SharedHost,
-    hub: Arc<Hub>,
-    locks: Arc<KeyLocks>,
+    pub(super) node: Node,
+    pub(super) host: SharedHost,
+    pub(super) hub: Arc<Hub>,
+    pub(in crate::registry) locks: Arc<KeyLocks>,
     /// Serializes backend switches.
-    switches: Arc<KeyLocks>,
-    meters: Meters,
-    watch_capacity: usize,
+    pub(super) switches: Arc<KeyLocks>,
+    pub(super) metrics: Metrics,
+    pub(super) watch_capacity: usize,
 }
 
 impl Shared {
@@ -58,79 +53,24 @@ impl Shared {
         Self {
             backend: ActiveBackend::new(backend),
             gate: RwLock::new(Gate::Open),
-            underway: AtomicUsize::new(0),
+            in_flight: AtomicUsize::new(0),
             notify: Notify::default(),
             node,
             host,
             hub,
             locks: Arc::default(),
             switches: Arc::default(),
-            meters: Meters::default(),
+            metrics: Metrics::default(),
             watch_capacity,
         }
     }
 
-    pub(in crate::registry) fn name(&self) -> &Label {
+    pub(super) fn name(&self) -> &Label {
         self.host.registry()
-    }
-
-    pub(in crate::registry) fn hub(&self) -> &Arc<Hub> {
-        &self.hub
-    }
-
-    pub(in crate::registry) const fn watch_capacity(&self) -> usize {
-        self.watch_capacity
-    }
-
-    pub(in crate::registry) const fn locks(&self) -> &Arc<KeyLocks> {
-        &self.locks
-    }
-
-    pub(super) const fn switches(&self) -> &Arc<KeyLocks> {
-        &self.switches
-    }
-
-    pub(super) const fn node(&self) -> &Node {
-        &self.node
     }
 
     pub(super) fn clock(&self) -> &AnyRuntime {
         self.node.runtime()
-    }
-
-    pub(super) const fn host(&self) -> &SharedHost {
-        &self.host
-    }
-
-    pub(super) const fn meters(&self) -> &Meters {
-        &self.meters
-    }
-
-    pub(in crate::registry) fn admits(&self, process: ProcessId) -> bool {
-        self.host.admits(process)
-    }
-
-    pub(super) fn is_local(&self, process: ProcessId) -> bool {
-        self.host.is_local(process)
-    }
-
-    pub(in crate::registry) fn announce(&self, event: RegistryEvent) {
-        self.host.announce(event);
-    }
-
-    /// Runs a read on the active backend. `read` may be called twice.
-    #[inline]
-    pub(super) fn read<T>(&self, read: impl Fn(&dyn Backend) -> T) -> T {
-        self.backend.read(read)
-    }
-
-    /// Runs a lookup on the active backend. `find` may be called twice.
-    #[inline(always)]
-    pub(super) fn find<T, E>(
-        &self,
-        find: impl Fn(&dyn Backend) -> Result<Option<T>, E>,
-    ) -> Result<Option<T>, E> {
-        self.backend.find(find)
     }
 
     /// Returns the mailbox address registered under a unique name.
@@ -140,9 +80,9 @@ impl Shared {
         name: &str,
     ) -> Result<Address<M>, RegistryError> {
         let key = || Key::new(scope, name);
-        let entry = self.find(|backend| backend.lookup(scope, name))?;
+        let entry = self.backend.find(|backend| backend.lookup(scope, name))?;
         let entry = entry.ok_or_else(|| RegistryError::NotRegistered { key: key() })?;
-        if !self.is_local(entry.process) {
+        if !self.host.is_local(entry.process) {
             let process = entry.process;
             return Err(RegistryError::NotLocal { process });
         }
@@ -155,86 +95,76 @@ impl Shared {
     }
 
     /// Submits a change to the backend. If the gate is closed, returns the change so that
-    /// it can be retried after [`opened`](Self::opened).
-    pub(super) fn admit<T, C>(&self, change: C) -> Result<Admitted<'_, T>, C>
+    /// it can be retried after [`wait_until_open`](Self::wait_until_open).
+    pub(super) fn submit<T, C>(&self, change: C) -> Result<Submitted<'_, T>, C>
     where
         C: FnOnce(&dyn Backend) -> Answer<T>,
     {
-        let gate = self.pass();
+        let gate = self.gate.read();
         if *gate == Gate::Closed {
             return Err(change);
         }
-        let answer = self.backend.with(change);
-        Ok(match answer {
-            Answer::Now(answer) => Admitted::Now(answer),
+        let result = self.backend.with(change);
+        Ok(match result {
+            Answer::Now(result) => Submitted::Now(result),
             later @ (Answer::Later(_) | Answer::Taken) => {
-                self.underway.fetch_add(1, Ordering::AcqRel);
-                Admitted::Later(later, Underway(self))
+                self.in_flight.fetch_add(1, Ordering::AcqRel);
+                Submitted::Later(later, InFlight(self))
             }
         })
     }
 
     /// Waits until the gate is open.
-    pub(super) async fn opened(&self) {
-        self.notify.until(|| *self.pass() == Gate::Open).await;
+    pub(super) async fn wait_until_open(&self) {
+        self.notify.until(|| *self.gate.read() == Gate::Open).await;
     }
 
-    /// Runs `act` while no change can be submitted.
-    pub(super) fn exclusive<T>(&self, act: impl FnOnce(&dyn Backend) -> T) -> T {
-        let _alone = self.gate.write().unwrap_or_else(PoisonError::into_inner);
-        self.backend.with(act)
+    /// Runs `f` while no change can be submitted.
+    pub(super) fn exclusive<T>(&self, f: impl FnOnce(&dyn Backend) -> T) -> T {
+        let _gate = self.gate.write();
+        self.backend.with(f)
     }
 
     /// Closes the gate until the returned guard is dropped. Switches are serialized, so
     /// there is at most one guard.
-    pub(super) fn close(&self) -> ClosedGate<'_> {
-        self.set_gate(Gate::Closed);
+    pub(super) fn close_gate(&self) -> ClosedGate<'_> {
+        *self.gate.write() = Gate::Closed;
         ClosedGate(self)
     }
 
     /// Waits until no change is in flight.
-    pub(super) async fn drained(&self) {
-        self.notify.until(|| self.underway() == 0).await;
+    pub(super) async fn wait_until_idle(&self) {
+        self.notify.until(|| self.in_flight() == 0).await;
     }
 
     /// Returns the number of in-flight changes.
-    pub(super) fn underway(&self) -> usize {
-        self.underway.load(Ordering::Acquire)
+    pub(super) fn in_flight(&self) -> usize {
+        self.in_flight.load(Ordering::Acquire)
     }
 
-    /// Activates the backend returned by `act`, then calls `then` with the other returned
+    /// Activates the backend returned by `f`, then calls `then` with the other returned
     /// value. Changes, local process exits and new subscriptions are blocked throughout.
-    pub(super) fn exchange<T, U, E>(
+    pub(super) fn replace_backend<T, U, E>(
         &self,
-        act: impl FnOnce(&dyn Backend) -> Result<(Arc<dyn Backend>, T), E>,
+        f: impl FnOnce(&dyn Backend) -> Result<(Arc<dyn Backend>, T), E>,
         then: impl FnOnce(T) -> U,
     ) -> Result<U, E> {
-        let _alone = self.gate.write().unwrap_or_else(PoisonError::into_inner);
-        let (backend, rest) = self.backend.with(act)?;
+        let _gate = self.gate.write();
+        let (backend, output) = self.backend.with(f)?;
         self.backend.replace(backend);
-        Ok(then(rest))
-    }
-
-    fn set_gate(&self, gate: Gate) {
-        *self.gate.write().unwrap_or_else(PoisonError::into_inner) = gate;
+        Ok(then(output))
     }
 
     /// Calls [`Backend::frozen`] while preventing a switch, so that no subscription starts
     /// on a backend that has just been replaced.
-    pub(in crate::registry) fn frozen(
+    pub(super) fn frozen(
         &self,
         scope: &str,
         query: &Query,
-        act: &mut dyn FnMut(),
+        f: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError> {
-        let _passed = self.pass();
-        self.backend
-            .with(|backend| backend.frozen(scope, query, act))
-    }
-
-    fn pass(&self) -> RwLockReadGuard<'_, Gate> {
-        // A backend that panics under this lock cannot have modified the gate.
-        self.gate.read().unwrap_or_else(PoisonError::into_inner)
+        let _gate = self.gate.read();
+        self.backend.with(|backend| backend.frozen(scope, query, f))
     }
 }
 
@@ -255,7 +185,7 @@ impl ExitHook for Shared {
     fn process_exited(&self, process: ProcessId) {
         {
             // A closed gate does not block this, because a process exit must not wait.
-            let _passed = self.pass();
+            let _gate = self.gate.read();
             self.backend.with(|backend| backend.process_exited(process));
         }
         self.hub.process_exited(process);
@@ -267,25 +197,25 @@ pub(super) struct ClosedGate<'a>(&'a Shared);
 
 impl Drop for ClosedGate<'_> {
     fn drop(&mut self) {
-        self.0.set_gate(Gate::Open);
+        *self.0.gate.write() = Gate::Open;
         self.0.notify.notify_all();
     }
 }
 
 /// The result of submitting a change to the backend.
-pub(super) enum Admitted<'a, T> {
+pub(super) enum Submitted<'a, T> {
     /// The change has completed.
     Now(T),
     /// The change is in flight. The result must be dropped before the guard.
-    Later(Answer<T>, Underway<'a>),
+    Later(Answer<T>, InFlight<'a>),
 }
 
 /// A guard that counts a change as in flight until it completes or is cancelled.
-pub(super) struct Underway<'a>(&'a Shared);
+pub(super) struct InFlight<'a>(&'a Shared);
 
-impl Drop for Underway<'_> {
+impl Drop for InFlight<'_> {
     fn drop(&mut self) {
-        if self.0.underway.fetch_sub(1, Ordering::AcqRel) == 1 {
+        if self.0.in_flight.fetch_sub(1, Ordering::AcqRel) == 1 {
             self.0.notify.notify_all();
         }
     }

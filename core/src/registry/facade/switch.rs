@@ -1,18 +1,26 @@
-//! Options, results and errors of a live backend switch.
+//! The live switch from one backend to another: its options, results and steps.
 
+use std::collections::{BTreeMap, BTreeSet};
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::sync::Arc;
 use std::time::Duration;
 
+use super::registry::Registry;
+use super::shared::ClosedGate;
+use super::supervisors::{self, SupervisionTree};
+use crate::event::RegistryEvent;
 use crate::label::Label;
-use crate::process::{ProcessId, ends_a_process};
-use crate::registry::error::RegistryError;
-use crate::registry::key::Key;
+use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
+use crate::registry::backend::{Backend, BackendParts, BackendSnapshot, BackendSpec, NameConflict};
+use crate::registry::data::{Cause, Change, Entry, Key, Query, RegistryError, Rule};
+use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
 
 /// Options for a backend switch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SwitchOptions {
-    pub(super) limit: Duration,
-    pub(super) gives_up_remote: bool,
-    pub(super) gives_up_taken: bool,
+    limit: Duration,
+    gives_up_remote: bool,
+    gives_up_taken: bool,
 }
 
 impl SwitchOptions {
@@ -95,7 +103,7 @@ pub enum SwitchError {
     /// Remote processes hold names that local processes also hold, and the caller has not
     /// accepted losing them. See [`SwitchOptions::giving_up_taken_names`]. Retryable once
     /// one side has released each name.
-    #[error("{} names are held on other nodes, including {}", names.len(), first(names))]
+    #[error("{} names are held on other nodes, including {}", names.len(), describe_first(names))]
     NamesTaken {
         /// The conflicting names and their remote holders, in local registration order.
         names: Vec<(Key, ProcessId)>,
@@ -144,7 +152,347 @@ pub enum SwitchError {
 
 ends_a_process!(SwitchError);
 
-fn first(names: &[(Key, ProcessId)]) -> String {
+fn describe_first(names: &[(Key, ProcessId)]) -> String {
     let first = names.first();
     first.map_or_else(String::new, |(name, holder)| format!("{name} by {holder}"))
+}
+
+/// The result of migrating the registrations.
+struct Migration {
+    from: &'static str,
+    /// Number of local registrations migrated.
+    entries: usize,
+    /// Local registrations whose names are held by remote processes.
+    taken: Vec<(Entry, NameConflict)>,
+    /// Remote registrations that were dropped.
+    lost: Vec<Entry>,
+}
+
+type Exits = Vec<(ProcessId, ExitReason)>;
+
+/// See [`Registry::switch_to`].
+pub(super) fn switch(
+    registry: Registry,
+    backend: BackendSpec,
+    options: SwitchOptions,
+) -> BoxFuture<'static, Result<Switched, SwitchError>> {
+    Box::pin(async move {
+        let started_at = registry.node.runtime().now();
+        let switch = Switch {
+            registry,
+            options,
+            started_at,
+        };
+        switch.run(backend).await
+    })
+}
+
+/// A switch in progress.
+struct Switch {
+    registry: Registry,
+    options: SwitchOptions,
+    started_at: Timestamp,
+}
+
+impl Switch {
+    async fn run(&self, backend: BackendSpec) -> Result<Switched, SwitchError> {
+        let (node, shared) = (&self.registry.node, &self.registry.shared);
+        let limit = self.options.limit;
+        let busy = SwitchError::Busy { limit };
+        // A full queue is reported like a timeout.
+        let claim = shared.switches.claim(Key::new("switch", "switch"));
+        let guard = claim.map_err(|_| busy.clone())?;
+        timeout(node.runtime(), limit, guard.granted())
+            .await
+            .map_err(|_| busy)?;
+
+        let parts = backend.make(node, shared.host.clone());
+        let to = parts.backend.kind();
+        let switched = if parts.backend.claimant().is_some() {
+            self.to_prepared(parts).await
+        } else {
+            self.to_unprepared(parts).await
+        };
+        switched.inspect_err(|why| self.report_failure(to, why))
+    }
+
+    /// Returns the time remaining until the timeout.
+    fn remaining(&self) -> Duration {
+        let now = self.registry.node.runtime().now();
+        self.options
+            .limit
+            .saturating_sub(now.since(self.started_at))
+    }
+
+    fn report_failure(&self, to: &str, why: &SwitchError) {
+        if matches!(why, SwitchError::Driver { .. }) {
+            // The new backend is active despite this error.
+            return;
+        }
+        self.registry.announce(RegistryEvent::SwitchRefused {
+            registry: self.registry.name().clone(),
+            from: self.registry.backend_kind().into(),
+            to: to.into(),
+            why: crate::process::ErrorCause::new(why).to_string().into(),
+        });
+    }
+
+    /// Switches to a backend whose driver, if any, starts after the takeover.
+    async fn to_unprepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
+        let Registry { node, tree, .. } = &self.registry;
+        let BackendParts { backend, driver } = parts;
+        let gate = self.close_gate_and_drain().await?;
+        if driver.is_some() && !tree.is_running(node) {
+            return Err(SwitchError::NoSupervisor);
+        }
+        let (switched, _) = self.take_over(&backend, &[])?;
+        let stale = tree
+            .set_driver(driver)
+            .then(|| StaleDriver(Some((&**tree, node))));
+        drop(gate);
+        if let Some(mut stale) = stale {
+            let restarted = tree.restart_driver(self.remaining()).await;
+            restarted.map_err(|error| SwitchError::Driver {
+                why: error.to_string().into(),
+            })?;
+            stale.0 = None;
+        }
+        Ok(switched)
+    }
+
+    /// Switches to a backend that must first reserve all names through its driver.
+    async fn to_prepared(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
+        let Registry { node, tree, .. } = &self.registry;
+        if !tree.is_running(node) {
+            return Err(SwitchError::NoSupervisor);
+        }
+        let switched = self.prepare_and_take_over(parts).await;
+        // Stop the old backend's driver, or the new one's if the switch failed.
+        tree.stop_other_driver(self.remaining()).await;
+        switched
+    }
+
+    async fn prepare_and_take_over(&self, parts: BackendParts) -> Result<Switched, SwitchError> {
+        let BackendParts { backend, driver } = parts;
+        let mut candidate = Candidate(Some(&*backend));
+        if let Some(claimant) = backend.claimant() {
+            claimant.stand_by(self.registry.backend_kind());
+        }
+        if let Some(driver) = driver {
+            let started =
+                supervisors::start_next_driver(&self.registry, driver, self.remaining()).await;
+            started.map_err(|error| SwitchError::NotReady {
+                why: error.to_string().into(),
+            })?;
+        }
+        let gate = self.close_gate_and_drain().await?;
+        let taken = self.claim(&*backend).await?;
+        let (switched, exits) = self.take_over(&backend, &taken)?;
+        candidate.0 = None;
+        self.registry.tree.promote_next_driver();
+        drop(gate);
+        for (process, reason) in exits {
+            self.registry.shared.host.exit(process, &reason);
+        }
+        Ok(switched)
+    }
+
+    /// Closes the gate and waits until no change is in flight.
+    async fn close_gate_and_drain(&self) -> Result<ClosedGate<'_>, SwitchError> {
+        let shared = &self.registry.shared;
+        let gate = shared.close_gate();
+        let idle = timeout(shared.clock(), self.remaining(), shared.wait_until_idle()).await;
+        idle.map_err(|_| SwitchError::Underway {
+            changes: shared.in_flight(),
+            limit: self.options.limit,
+        })?;
+        Ok(gate)
+    }
+
+    /// Reserves the old backend's names in the new one. Returns the names held elsewhere.
+    async fn claim(&self, new: &dyn Backend) -> Result<Vec<NameConflict>, SwitchError> {
+        let Some(claimant) = new.claimant() else {
+            return Ok(Vec::new());
+        };
+        let (shared, options) = (&self.registry.shared, self.options);
+        let exported = |old: &dyn Backend| catch_panic(|| export(old, new, options));
+        let (snapshot, _) = shared.exclusive(exported)?;
+        let claimed = timeout(shared.clock(), self.remaining(), claimant.claim(snapshot)).await;
+        let limit = options.limit;
+        let claimed = claimed.unwrap_or(Err(RegistryError::DeadlineExceeded { limit }));
+        let taken = claimed.map_err(SwitchError::Import)?;
+        if taken.is_empty() || options.gives_up_taken {
+            return Ok(taken);
+        }
+        let names = taken.into_iter().map(|taken| (taken.key, taken.holder));
+        Err(SwitchError::NamesTaken {
+            names: names.collect(),
+        })
+    }
+
+    /// Migrates the state atomically. Also returns the exit signals to send.
+    fn take_over(
+        &self,
+        new: &Arc<dyn Backend>,
+        taken: &[NameConflict],
+    ) -> Result<(Switched, Exits), SwitchError> {
+        let migrate = |old: &dyn Backend| {
+            let migration = catch_panic(|| self.migrate(old, &**new, taken))?;
+            old.retire();
+            Ok((new.clone(), migration))
+        };
+        self.registry.shared.replace_backend(migrate, |migration| {
+            let switched = Switched {
+                from: migration.from.into(),
+                to: new.kind().into(),
+                entries: migration.entries,
+                given_up: migration.lost.len(),
+                taken: migration.taken.len(),
+            };
+            let mut exits = self.report_switch(&switched, migration);
+            if let Some(claimant) = new.claimant() {
+                exits.extend(claimant.take_charge());
+            }
+            (switched, exits)
+        })
+    }
+
+    /// Migrates all registrations except those whose names are held elsewhere.
+    fn migrate(
+        &self,
+        old: &dyn Backend,
+        new: &dyn Backend,
+        taken: &[NameConflict],
+    ) -> Result<Migration, SwitchError> {
+        let (mut snapshot, remote) = export(old, new, self.options)?;
+        let visible = if remote > 0 {
+            all_entries(old)
+        } else {
+            Vec::new()
+        };
+        let taken: BTreeMap<_, _> = taken.iter().map(|taken| (&taken.key, taken)).collect();
+        let mut losses = Vec::new();
+        snapshot.entries.retain(|row| {
+            let taken = taken.get(&row.entry.key);
+            losses.extend(taken.map(|taken| (row.entry.clone(), NameConflict::clone(taken))));
+            taken.is_none()
+        });
+        let entries = snapshot.entries.len();
+        let scopes = snapshot.scopes.iter();
+        let scopes: Vec<_> = scopes.map(|(scope, _)| scope.clone()).collect();
+        new.import(snapshot).map_err(SwitchError::Import)?;
+        let counts = scopes.iter();
+        let counts = counts.map(|scope| new.count(scope, &Query::all()).unwrap_or(0));
+        let found = counts.sum();
+        if found < entries {
+            let expected = entries;
+            return Err(SwitchError::Incomplete { expected, found });
+        }
+        let remote = visible.into_iter();
+        let remote = remote.filter(|entry| !self.registry.shared.host.is_local(entry.process));
+        let kept = all_entries(new).into_iter();
+        let kept: BTreeSet<_> = kept
+            .map(|entry| (entry.key.clone(), entry.process))
+            .collect();
+        let lost = remote.filter(|it| !kept.contains(&(it.key.clone(), it.process)));
+        Ok(Migration {
+            from: old.kind(),
+            entries,
+            taken: losses,
+            lost: lost.collect(),
+        })
+    }
+
+    /// Reports the lost registrations and the completed switch. Returns the exit signals to
+    /// send.
+    fn report_switch(&self, switched: &Switched, migration: Migration) -> Exits {
+        let shared = &self.registry.shared;
+        let registry = || shared.name().clone();
+        let mut exits = Exits::new();
+        for (entry, NameConflict { key, holder, exit }) in migration.taken {
+            let (winner, loser, rule) = (holder, entry.process, Rule::Store);
+            let cause = Cause::Conflict { winner, rule };
+            let change = Change::Unregistered { entry, cause };
+            shared.host.changed(&[change]);
+            shared.host.announce(RegistryEvent::ConflictLost {
+                registry: registry(),
+                key,
+                winner,
+                loser,
+                rule,
+            });
+            exits.extend(exit.map(|reason| (loser, reason)));
+        }
+        shared.host.announce(RegistryEvent::BackendSwitched {
+            registry: registry(),
+            from: switched.from.clone(),
+            to: switched.to.clone(),
+            entries: switched.entries as u64,
+        });
+        let removal = |entry| Change::Unregistered {
+            entry,
+            cause: Cause::NodeGone,
+        };
+        let lost: Vec<_> = migration.lost.into_iter().map(removal).collect();
+        if !lost.is_empty() {
+            shared.host.changed(&lost);
+        }
+        exits
+    }
+}
+
+/// Returns the state exported by `old`, and the number of remote registrations visible in
+/// it.
+fn export(
+    old: &dyn Backend,
+    new: &dyn Backend,
+    options: SwitchOptions,
+) -> Result<(BackendSnapshot, usize), SwitchError> {
+    let mut snapshot = old.export().map_err(SwitchError::Export)?;
+    let remote = snapshot.remote_entries;
+    if !new.sees_other_nodes() || new.claimant().is_some() {
+        if remote > 0 && !options.gives_up_remote {
+            return Err(SwitchError::RemoteEntries { entries: remote });
+        }
+        snapshot.remote_entries = 0;
+    }
+    Ok((snapshot, remote))
+}
+
+/// Returns all registrations visible in a backend.
+fn all_entries(backend: &dyn Backend) -> Vec<Entry> {
+    let scopes = backend.scopes().into_iter();
+    let entries = scopes.filter_map(|(scope, _)| backend.select(&scope, &Query::all()).ok());
+    entries.flatten().collect()
+}
+
+/// Runs `f`, converting a backend panic into an error.
+fn catch_panic<T>(f: impl FnOnce() -> Result<T, SwitchError>) -> Result<T, SwitchError> {
+    catch_unwind(AssertUnwindSafe(f)).unwrap_or_else(|panic| {
+        let text = Label::from(panic_text(&*panic));
+        Err(SwitchError::Panicked { text })
+    })
+}
+
+/// A guard that retires a candidate backend, releasing its reservations, unless it becomes
+/// active.
+struct Candidate<'a>(Option<&'a dyn Backend>);
+
+impl Drop for Candidate<'_> {
+    fn drop(&mut self) {
+        if let Some(backend) = self.0 {
+            backend.retire();
+        }
+    }
+}
+
+/// A guard that restarts the driver of a replaced backend even if the switch is cancelled.
+struct StaleDriver<'a>(Option<(&'a SupervisionTree, &'a Node)>);
+
+impl Drop for StaleDriver<'_> {
+    fn drop(&mut self) {
+        if let Some((tree, node)) = self.0 {
+            tree.request_driver_restart(node);
+        }
+    }
 }

@@ -9,9 +9,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::Rule;
-use crate::registry::key::Key;
-use crate::registry::stamp::Stamp;
+use crate::registry::data::{Key, Rule, Stamp};
 use crate::runtime::panic_text;
 
 /// A claim to a name, containing all inputs to conflict resolution. It is fixed at
@@ -78,6 +76,8 @@ impl fmt::Debug for Resolver {
 pub(super) struct Rank(Option<u64>);
 
 impl Rank {
+    pub(super) const LOWEST: Self = Self(None);
+
     /// Ranks a claim with the resolver, if any.
     ///
     /// # Errors
@@ -85,12 +85,12 @@ impl Rank {
     /// Returns the panic message, together with the lowest rank, if the resolver panics.
     pub(super) fn of(claim: &Claim, resolver: Option<&Resolver>) -> (Self, Result<(), Label>) {
         let Some(Resolver(rank)) = resolver else {
-            return (Self(None), Ok(()));
+            return (Self::LOWEST, Ok(()));
         };
         // The claim is immutable, and the resolver is responsible for its own state.
         match catch_unwind(AssertUnwindSafe(|| rank(claim))) {
             Ok(rank) => (Self(Some(rank)), Ok(())),
-            Err(panic) => (Self(None), Err(panic_text(&*panic).into())),
+            Err(panic) => (Self::LOWEST, Err(panic_text(&*panic).into())),
         }
     }
 }
@@ -141,7 +141,7 @@ mod tests {
     }
 
     #[test]
-    fn each_rule_decides_where_those_before_it_do_not() {
+    fn each_rule_breaks_ties_of_the_previous_ones() {
         let plain = claim(2, 0, 5);
         assert_eq!(winner([&plain, &claim(1, 0, 5)], None), (1, Rule::Identity));
         assert_eq!(winner([&plain, &claim(1, 0, 6)], None), (2, Rule::Earlier));
@@ -154,19 +154,19 @@ mod tests {
     }
 
     #[test]
-    fn a_resolver_that_panics_ranks_the_claim_below_all_others() {
-        let picky = Resolver::new(|claim| {
+    fn resolver_panic_ranks_the_claim_last() {
+        let panicking = Resolver::new(|claim| {
             assert!(claim.process.node.0 != 1, "not this one");
             0
         });
         let (bad, good) = (claim(1, 9, 1), claim(2, 0, 9));
-        assert_eq!(winner([&bad, &good], Some(&picky)), (2, Rule::Resolver));
-        let (_, failed) = Rank::of(&bad, Some(&picky));
+        assert_eq!(winner([&bad, &good], Some(&panicking)), (2, Rule::Resolver));
+        let (_, failed) = Rank::of(&bad, Some(&panicking));
         assert!(failed.is_err_and(|text| text.contains("not this one")));
     }
 
     #[test]
-    fn where_the_resolver_always_panics_the_default_rules_apply() {
+    fn default_rules_apply_if_the_resolver_always_panics() {
         let broken = Resolver::new(|_| panic!("broken"));
         let claims = [&claim(1, 0, 7), &claim(2, 0, 3)];
         assert_eq!(winner(claims, Some(&broken)), (2, Rule::Earlier));
@@ -179,7 +179,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn the_rule_is_a_total_order(a in claims(), b in claims(), c in claims(), ranked: bool) {
+        fn claims_are_totally_ordered(a in claims(), b in claims(), c in claims(), ranked: bool) {
             let resolver = ranked.then(|| Resolver::new(|claim| claim.stamp.clock % 2));
             let rank = |claim| Rank::of(claim, resolver.as_ref()).0;
             let order = |one, other| decide((one, rank(one)), (other, rank(other))).0;

@@ -4,9 +4,7 @@ use super::wire::Body;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
-use crate::registry::key::Keys;
+use crate::registry::data::{Change, Entry, Keys};
 use crate::runtime::NodeId;
 
 /// A side effect produced by a replica. Effects must be applied in order.
@@ -32,7 +30,7 @@ pub(super) enum Effect {
     /// The snapshot is complete and visible.
     Arrived,
     /// Emits an event.
-    Fact(RegistryEvent),
+    Emit(RegistryEvent),
     /// Reports a warning to the operator.
     Warn(Label),
     /// Sends an exit signal to a local process after the backend's lock is released.

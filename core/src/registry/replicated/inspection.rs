@@ -1,23 +1,23 @@
 //! Statistics, audits, export and import of a replica.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+use std::time::Duration;
+
 use serde::{Deserialize, Serialize};
 
+use super::conflict::Claim;
 use super::log::Log;
 use super::peer::Peer;
 use super::replica::Replica;
 use super::row::{Row, ScopeClaim, Step};
-use super::snapshot::Cuts;
+use super::snapshot::SnapshotCache;
 use super::view::{Contender, View};
 use crate::label::Label;
 use crate::membership::Member;
-use crate::registry::backend_snapshot::{BackendSnapshot, TransferEntry};
-use crate::registry::error::RegistryError;
-use crate::registry::key::{Key, Keys};
+use crate::registry::backend::{BackendSnapshot, TransferEntry};
+use crate::registry::data::{Key, Keys, RegistryError};
 use crate::runtime::{NodeId, Timestamp};
-use std::sync::Arc;
-use std::time::Duration;
-
-use super::conflict::Claim;
 
 /// The state of replication with one other node.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -60,7 +60,7 @@ pub(super) fn peer_stats(replica: &Replica, now: Timestamp) -> Vec<PeerStats> {
 
 /// Returns the members whose changes have been missing for longer than `lag_max`, and those
 /// whose buffer overflowed.
-pub(super) fn laggards(replica: &Replica, now: Timestamp) -> (Vec<NodeId>, Vec<NodeId>) {
+pub(super) fn lagging_peers(replica: &Replica, now: Timestamp) -> (Vec<NodeId>, Vec<NodeId>) {
     let is_late = |peer: &Peer| {
         let since = peer.behind_since;
         since.is_some_and(|since| now.since(since) > replica.config.lag_max)
@@ -89,7 +89,7 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
     BackendSnapshot {
         scopes: scopes.map(|(name, it)| (name.clone(), it.keys)).collect(),
         revision: replica.view.revision(),
-        remote_entries: replica.view.shown() - entries.len(),
+        remote_entries: replica.view.visible_count() - entries.len(),
         entries,
         meta: meta
             .map(|(field, value)| (field.clone(), value.clone()))
@@ -97,21 +97,21 @@ pub(super) fn export(replica: &Replica) -> BackendSnapshot {
     }
 }
 
-/// Loads what another backend of this node has exported.
+/// Loads the state exported by another backend of this node.
 pub(super) fn import(
     replica: &mut Replica,
-    transfer: BackendSnapshot,
+    snapshot: BackendSnapshot,
 ) -> Result<(), RegistryError> {
     let limit = replica.config.entries_max;
-    if transfer.entries.len() > limit {
-        let what = "the number of registrations on this node".into();
-        return Err(RegistryError::LimitReached { what, limit });
+    if snapshot.entries.len() > limit {
+        let what = "the number of registrations on this node";
+        return Err(RegistryError::limit_reached(what, limit));
     }
-    replica.view.count_from(transfer.revision);
-    for (scope, keys) in &transfer.scopes {
+    replica.view.continue_revisions(snapshot.revision);
+    for (scope, keys) in &snapshot.scopes {
         replica.open_scope(scope, *keys)?;
     }
-    for row in transfer.entries {
+    for row in snapshot.entries {
         let TransferEntry { entry, claimed } = row;
         let (fresh, number) = (replica.stamp(), replica.own.sequence + 1);
         let stamp = claimed.unwrap_or(fresh);
@@ -124,7 +124,7 @@ pub(super) fn import(
             handle: entry.handle.clone(),
         })));
     }
-    for (field, value) in transfer.meta {
+    for (field, value) in snapshot.meta {
         replica.write_field(field, Some(value));
     }
     replica.resolve();
@@ -135,54 +135,52 @@ pub(super) fn import(
 /// the termination.
 pub(super) fn clear(replica: &mut Replica) -> impl Sized + use<> {
     let config = &replica.config;
+    let own = std::mem::take(&mut replica.own);
     replica.log = Log::new(config.log_steps_max, config.log_bytes_max);
-    replica.cuts = Cuts::default();
-    replica.cuttings.clear();
+    replica.snapshot_cache = SnapshotCache::default();
+    replica.splitters.clear();
     replica.held.clear();
     replica.ready.clear();
-    replica.questions.clear();
-    let moves = (
-        std::mem::take(&mut replica.arrivals),
-        std::mem::take(&mut replica.departures),
-    );
+    replica.deferred_pulls.clear();
+    let arrivals = std::mem::take(&mut replica.arrivals);
+    let bulk_work = (arrivals, std::mem::take(&mut replica.departures));
     let peers = replica.peers.values_mut();
-    let theirs: Vec<_> = peers.filter_map(Peer::drop_state).collect();
+    let peer_holdings: Vec<_> = peers.filter_map(Peer::drop_state).collect();
     let view = View::new(replica.registry.clone(), config.resolver.clone());
     let view = std::mem::replace(&mut replica.view, view);
-    (std::mem::take(&mut replica.own), theirs, view, moves)
+    (own, peer_holdings, view, bulk_work)
 }
 
 fn contender<'a>(replica: &'a Replica, owner: NodeId, row: &Row) -> Option<&'a Contender> {
-    let contenders = replica.view.contenders(&row.claim.key).iter();
-    let mut found = contenders.filter(|it| it.owner == owner && it.row.number == row.number);
-    found.next()
+    let mut contenders = replica.view.contenders(&row.claim.key).iter();
+    contenders.find(|it| it.is(owner, row.number))
 }
 
 /// Returns inconsistencies between the view and the owners' holdings, between visible
 /// entries and the conflict rules, and between local rows and live processes.
 pub(super) fn audit(replica: &Replica, lives: &dyn Fn(&Row) -> bool) -> Vec<Label> {
     let mut problems: Vec<Label> = Vec::new();
-    let others = replica
-        .up()
-        .filter_map(|(node, peer)| Some((node, peer.holdings.as_ref()?)));
+
     let mut backed = 0;
-    for (owner, holdings) in others.chain([(replica.me.node, &replica.own)]) {
+    for (owner, holdings) in replica.all_holdings() {
         for row in holdings.rows.values() {
             let claim = holdings.scopes.get(&row.claim.key.scope);
             let kind = claim.map(|ScopeClaim { keys, .. }| *keys);
-            let wanted = kind.is_some() && replica.view.keys(&row.claim.key.scope) == kind;
+            let expected = kind.is_some() && replica.view.keys(&row.claim.key.scope) == kind;
             let known = contender(replica, owner, row);
-            if known.is_some() != wanted {
+            if known.is_some() != expected {
                 let (key, number) = (&row.claim.key, row.number);
                 problems.push(format!("{key}, row {number} of {owner}: not in view").into());
             }
             if known.is_some_and(|known| known.row.metadata != row.metadata) {
                 problems.push(format!("{}: old metadata in view", row.claim.key).into());
             }
-            backed += usize::from(wanted);
+            backed += usize::from(expected);
         }
     }
-    let all: usize = names(replica).map(|(_, _, them)| them.len()).sum();
+    let all: usize = names(replica)
+        .map(|(_, _, contenders)| contenders.len())
+        .sum();
     if all != backed {
         problems.push(format!("{all} rows in view, {backed} have an owner").into());
     }
@@ -195,33 +193,35 @@ fn names(replica: &Replica) -> impl Iterator<Item = (Key, Keys, &[Contender])> {
     let scopes = replica.view.scopes().iter();
     scopes.flat_map(|(scope, view)| {
         let names = view.names.iter();
-        names.map(move |(name, them)| (Key::new(scope, name), view.keys, them.as_slice()))
+        names.map(move |(name, contenders)| {
+            (Key::new(scope, name), view.keys, contenders.as_slice())
+        })
     })
 }
 
 fn audit_names(replica: &Replica, problems: &mut Vec<Label>) {
-    let mut shown = 0;
+    let mut visible = 0;
     for (key, keys, contenders) in names(replica) {
         let seen = contenders.iter().filter(|it| it.entry().is_some()).count();
-        shown += seen;
-        let wanted = match keys {
+        visible += seen;
+        let expected = match keys {
             Keys::Unique => 1,
             Keys::Duplicate => contenders.len(),
         };
-        if seen != wanted || wanted == 0 {
-            problems.push(format!("{key}: {seen} shown, not {wanted}").into());
+        if seen != expected || expected == 0 {
+            problems.push(format!("{key}: {seen} shown, not {expected}").into());
         }
         let best = contenders.first().and_then(Contender::entry);
         if best.is_none() {
             problems.push(format!("{key}: the best claim is not shown").into());
         }
-        if keys == Keys::Unique && replica.view.beaten(replica.me.node, &key).is_some() {
+        if keys == Keys::Unique && replica.view.lost_conflict(replica.me.node, &key).is_some() {
             problems.push(format!("{key} lost a conflict but was not released").into());
         }
     }
-    if shown != replica.view.shown() {
-        let counted = replica.view.shown();
-        problems.push(format!("{shown} shown, {counted} counted").into());
+    if visible != replica.view.visible_count() {
+        let counted = replica.view.visible_count();
+        problems.push(format!("{visible} shown, {counted} counted").into());
     }
 }
 
@@ -230,11 +230,7 @@ fn audit_own(replica: &Replica, lives: &dyn Fn(&Row) -> bool, problems: &mut Vec
         let (key, process) = (&row.claim.key, row.claim.process);
         problems.push(format!("{process} has ended and holds {key}").into());
     }
-    let held: usize = replica
-        .held
-        .values()
-        .map(std::collections::BTreeSet::len)
-        .sum();
+    let held: usize = replica.held.values().map(BTreeSet::len).sum();
     let rows = replica.own.rows.len();
     if held != rows || replica.own.sequence != replica.log.last() {
         let (sequence, last) = (replica.own.sequence, replica.log.last());

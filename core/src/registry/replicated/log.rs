@@ -47,7 +47,7 @@ impl Log {
     }
 
     /// Returns `true` if all steps after `number` are retained.
-    pub(super) const fn reaches_back_to(&self, number: u64) -> bool {
+    pub(super) const fn retains_after(&self, number: u64) -> bool {
         number + 1 >= self.first
     }
 
@@ -76,7 +76,7 @@ fn weight(step: &Step) -> usize {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::registry::change::Cause;
+    use crate::registry::data::Cause;
 
     fn removed(row: u64) -> Step {
         let cause = Cause::Exited;
@@ -94,9 +94,9 @@ mod tests {
     }
 
     #[test]
-    fn steps_are_numbered_from_one_and_found_by_number() {
+    fn steps_are_numbered_from_one() {
         let mut log = Log::new(10, 10_000);
-        assert_eq!((log.last(), log.reaches_back_to(0)), (0, true));
+        assert_eq!((log.last(), log.retains_after(0)), (0, true));
         (1..=3).for_each(|row| log.push(removed(row)));
         assert_eq!(log.last(), 3);
         assert_eq!(rows(&log, 0), [1, 2, 3]);
@@ -105,11 +105,11 @@ mod tests {
     }
 
     #[test]
-    fn the_oldest_steps_go_when_there_are_too_many_or_too_much() {
+    fn oldest_steps_are_evicted_at_either_limit() {
         for mut log in [Log::new(2, 10_000), Log::new(10, 130)] {
             (1..=5).for_each(|row| log.push(removed(row)));
             assert_eq!(log.last(), 5);
-            assert!(log.reaches_back_to(3) && !log.reaches_back_to(2));
+            assert!(log.retains_after(3) && !log.retains_after(2));
             assert_eq!(rows(&log, 3), [4, 5]);
         }
     }

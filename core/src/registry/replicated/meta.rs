@@ -5,10 +5,9 @@ use std::collections::BTreeMap;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use super::origin::Origin;
+use super::row::Origin;
 use crate::label::Label;
-use crate::registry::metadata::Value;
-use crate::registry::stamp::Stamp;
+use crate::registry::data::{Stamp, Value};
 
 /// The last write to a field.
 ///
@@ -40,7 +39,7 @@ impl Meta {
     }
 
     /// Returns `true` if the field was ever written.
-    pub(super) fn knows(&self, field: &str) -> bool {
+    pub(super) fn was_written(&self, field: &str) -> bool {
         self.fields.contains_key(field)
     }
 
@@ -74,14 +73,12 @@ impl Meta {
     /// Applies a write if it wins over the stored one. Returns `true` if it did.
     pub(super) fn merge(&mut self, field: Label, written: Written) -> bool {
         let order = |written: &Written| (written.stamp.clock, written.stamp.alone, written.origin);
-        if let Some(known) = self.fields.get(&field)
-            && order(known) >= order(&written)
-        {
-            return false;
-        }
-        // Fingerprints are combined with XOR, so that the hash can be updated
-        // incrementally.
         if let Some(known) = self.fields.get(&field) {
+            if order(known) >= order(&written) {
+                return false;
+            }
+            // Fingerprints are combined with XOR, so that the hash can be updated
+            // incrementally.
             self.hash ^= fingerprint(&field, known);
         }
         self.hash ^= fingerprint(&field, &written);
@@ -108,16 +105,6 @@ mod tests {
     use proptest::prelude::*;
 
     use super::*;
-    use crate::runtime::{Incarnation, NodeId};
-
-    fn origin(node: u32, life: u64) -> Origin {
-        let (node, incarnation) = (NodeId(node), Incarnation(1));
-        Origin {
-            node,
-            incarnation,
-            life,
-        }
-    }
 
     fn writes() -> impl Strategy<Value = Vec<(Label, Written)>> {
         let writer = (1..4_u32, 0..2_u64);
@@ -126,7 +113,7 @@ mod tests {
             let alone = false;
             let written = Written {
                 stamp: Stamp { alone, clock },
-                origin: origin(node, life),
+                origin: Origin::of(node, 1, life),
                 value: value.map(Value::Int),
             };
             (Label::from(format!("f{field}")), written)
@@ -150,7 +137,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn any_order_and_any_repetition_gives_the_same(
+        fn merge_is_commutative_and_idempotent(
             writes in writes(),
             order in any::<prop::sample::Index>(),
         ) {
@@ -165,13 +152,13 @@ mod tests {
     }
 
     #[test]
-    fn a_deletion_wins_over_what_it_deleted_and_stays() {
+    fn tombstone_wins_over_an_earlier_write() {
         let written = |clock, value| Written {
             stamp: Stamp {
                 alone: false,
                 clock,
             },
-            origin: origin(1, 0),
+            origin: Origin::of(1, 1, 0),
             value,
         };
         let put = written(1, Some(Value::Int(7)));
@@ -179,16 +166,16 @@ mod tests {
         assert_eq!(meta.get("f"), Some(&Value::Int(7)));
         assert!(meta.merge("f".into(), written(2, None)));
         assert!(!meta.merge("f".into(), put));
-        assert_eq!((meta.get("f"), meta.knows("f")), (None, true));
+        assert_eq!((meta.get("f"), meta.was_written("f")), (None, true));
     }
     #[test]
-    fn two_lives_of_a_node_that_wrote_at_the_same_stamp_are_told_apart() {
+    fn equal_stamps_are_ordered_by_origin() {
         let written = |life| Written {
             stamp: Stamp {
                 alone: true,
                 clock: 1,
             },
-            origin: origin(2, life),
+            origin: Origin::of(2, 1, life),
             value: Some(Value::Int(life as i64)),
         };
         let write = |life| (Label::from("f"), written(life));

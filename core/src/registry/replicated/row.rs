@@ -1,5 +1,6 @@
-//! Replicated data: rows, and the steps that change them.
+//! Replicated data: rows, their owners, and the steps that change them.
 
+use std::fmt;
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
@@ -7,11 +8,50 @@ use serde::{Deserialize, Serialize};
 use super::conflict::Claim;
 use crate::label::Label;
 use crate::membership::Member;
-use crate::registry::change::Cause;
-use crate::registry::entry::Handle;
-use crate::registry::key::Keys;
-use crate::registry::metadata::Metadata;
-use crate::registry::stamp::Stamp;
+use crate::registry::data::{Cause, Handle, Keys, Metadata, Stamp};
+use crate::runtime::{Incarnation, NodeId};
+
+/// One replica on one incarnation of a node: the single writer of its rows. Displayed as
+/// `n1.2+5`.
+///
+/// A node that switches its registry to another backend and back starts a new *life*, with
+/// no rows, within the same incarnation. A greater origin of a node permanently supersedes
+/// a smaller one.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
+pub struct Origin {
+    /// The node.
+    pub node: NodeId,
+    /// The incarnation of the node.
+    pub incarnation: Incarnation,
+    /// The replica within that incarnation. Later replicas have greater numbers.
+    pub life: u64,
+}
+
+impl Origin {
+    #[cfg(test)]
+    pub(super) const fn of(node: u32, incarnation: u32, life: u64) -> Self {
+        Self {
+            node: NodeId(node),
+            incarnation: Incarnation(incarnation),
+            life,
+        }
+    }
+
+    /// Returns the cluster member that this origin belongs to.
+    #[must_use]
+    pub const fn member(self) -> Member {
+        Member {
+            node: self.node,
+            incarnation: self.incarnation,
+        }
+    }
+}
+
+impl fmt::Display for Origin {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}+{}", self.member(), self.life)
+    }
+}
 
 /// One registration as replicated by its owner. Immutable: an update creates a new row with
 /// the same number.
@@ -66,17 +106,14 @@ impl Row {
 impl Step {
     /// Returns `true` if this is valid as step `number` of `member`.
     pub(super) fn is_valid(&self, number: u64, member: Member) -> bool {
-        match self {
-            Self::Registered(row) => row.number == number && row.is_of(member),
-            Self::ScopeOpened { .. }
-            | Self::ScopeClosed { .. }
-            | Self::Updated { .. }
-            | Self::Removed { .. } => true,
-        }
+        let Self::Registered(row) = self else {
+            return true;
+        };
+        row.number == number && row.is_of(member)
     }
 
     /// Returns `true` if the step removes a row or a scope.
-    pub(super) const fn takes_away(&self) -> bool {
+    pub(super) const fn is_removal(&self) -> bool {
         match self {
             Self::ScopeClosed { .. } | Self::Removed { .. } => true,
             Self::ScopeOpened { .. } | Self::Registered(_) | Self::Updated { .. } => false,
@@ -86,13 +123,10 @@ impl Step {
     /// Strips the handle, so that retaining the step keeps none of the holder's resources
     /// alive.
     pub(super) fn without_handle(self) -> Self {
-        match self {
-            Self::Registered(row) => Self::Registered(without_handle(row)),
-            Self::ScopeOpened { .. }
-            | Self::ScopeClosed { .. }
-            | Self::Updated { .. }
-            | Self::Removed { .. } => self,
-        }
+        let Self::Registered(row) = self else {
+            return self;
+        };
+        Self::Registered(without_handle(row))
     }
 }
 
@@ -120,5 +154,18 @@ impl Record {
             Self::Row(row) => Self::Row(without_handle(row)),
             Self::Scope { .. } => self,
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn origins_are_ordered_by_incarnation_then_life() {
+        let origin = |incarnation, life| Origin::of(1, incarnation, life);
+        assert!(origin(1, 9) < origin(2, 1));
+        assert!(origin(2, 1) < origin(2, 2));
+        assert_eq!(origin(2, 5).to_string(), "n1.2+5");
     }
 }

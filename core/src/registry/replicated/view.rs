@@ -4,16 +4,13 @@
 use std::collections::BTreeMap;
 use std::sync::Arc;
 
-use super::conflict::{Rank, Resolver, decide};
+use super::conflict::{Claim, Rank, Resolver, decide};
 use super::effect::Effect;
 use super::row::Row;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::{Cause, Change, Rule};
-use crate::registry::entry::{Entry, EntryParts};
-use crate::registry::key::{Key, Keys};
-use crate::registry::metadata::Metadata;
+use crate::registry::data::{Cause, Change, Entry, EntryParts, Key, Keys, Metadata, Rule};
 use crate::registry::tables::Held;
 use crate::runtime::NodeId;
 
@@ -42,7 +39,11 @@ impl Contender {
         }))
     }
 
-    fn is(&self, owner: NodeId, number: u64) -> bool {
+    fn ranked_claim(&self) -> (&Claim, Rank) {
+        (&self.row.claim, self.rank.unwrap_or(Rank::LOWEST))
+    }
+
+    pub(super) fn is(&self, owner: NodeId, number: u64) -> bool {
         self.owner == owner && self.row.number == number
     }
 }
@@ -65,14 +66,16 @@ pub(super) struct ScopeView {
     pub(super) names: BTreeMap<Label, Vec<Contender>>,
 }
 
+type Scopes = BTreeMap<Label, ScopeView>;
+
 /// The view of all visible scopes.
 #[derive(Debug)]
 pub(super) struct View {
     registry: Label,
     resolver: Option<Resolver>,
-    scopes: BTreeMap<Label, ScopeView>,
+    scopes: Scopes,
     revision: u64,
-    shown: usize,
+    visible: usize,
     /// Number of entries that became visible, and number removed.
     pub(super) registered: u64,
     pub(super) removed: u64,
@@ -85,7 +88,7 @@ impl View {
             resolver,
             scopes: BTreeMap::new(),
             revision: 0,
-            shown: 0,
+            visible: 0,
             registered: 0,
             removed: 0,
         }
@@ -97,11 +100,11 @@ impl View {
     }
 
     /// Continues the revision numbering of the previous backend.
-    pub(super) fn count_from(&mut self, revision: u64) {
+    pub(super) fn continue_revisions(&mut self, revision: u64) {
         self.revision = self.revision.max(revision);
     }
 
-    pub(super) const fn scopes(&self) -> &BTreeMap<Label, ScopeView> {
+    pub(super) const fn scopes(&self) -> &Scopes {
         &self.scopes
     }
 
@@ -110,8 +113,8 @@ impl View {
     }
 
     /// Returns the number of visible entries.
-    pub(super) const fn shown(&self) -> usize {
-        self.shown
+    pub(super) const fn visible_count(&self) -> usize {
+        self.visible
     }
 
     /// Returns all rows that claim a name. In a unique scope the winner is first.
@@ -134,7 +137,7 @@ impl View {
         };
         let all = view.names.into_values().flatten();
         let entries: Vec<_> = all.filter_map(|contender| contender.entry()).collect();
-        self.shown -= entries.len();
+        self.visible -= entries.len();
         self.removed += entries.len() as u64;
         let count = entries.len();
         for entry in entries {
@@ -172,7 +175,7 @@ impl View {
         &mut self,
         owner: NodeId,
         row: Arc<Row>,
-        told: bool,
+        notify: bool,
         out: &mut Vec<Effect>,
     ) {
         let number = row.number;
@@ -180,17 +183,15 @@ impl View {
         let Some(contender) = self.find(&key, owner, number) else {
             return;
         };
-        let (old, before) = (
-            contender.entry(),
-            std::mem::replace(&mut contender.row, row),
-        );
+        let old = contender.entry();
+        let before = std::mem::replace(&mut contender.row, row);
         let Some(old) = old else { return };
-        if told {
+        if notify {
             contender.revision = Some(revision);
         }
         let entry = contender.entry();
-        self.revision += u64::from(told);
-        out.extend(entry.map(|entry| match told {
+        self.revision += u64::from(notify);
+        out.extend(entry.map(|entry| match notify {
             true => Effect::Change(Change::Updated {
                 entry,
                 before: before.metadata.clone(),
@@ -209,15 +210,15 @@ impl View {
         let Some(contenders) = scope.names.get_mut(&key.name) else {
             return;
         };
-        let Some(place) = contenders.iter().position(|it| it.is(owner, row.number)) else {
+        let Some(index) = contenders.iter().position(|it| it.is(owner, row.number)) else {
             return;
         };
-        let gone = contenders.remove(place);
+        let removed = contenders.remove(index);
         if contenders.is_empty() {
             scope.names.remove(&key.name);
         }
-        if let Some(entry) = gone.entry() {
-            self.shown -= 1;
+        if let Some(entry) = removed.entry() {
+            self.visible -= 1;
             self.removed += 1;
             out.push(Effect::Change(Change::Unregistered { entry, cause }));
             if keys == Keys::Unique {
@@ -228,69 +229,63 @@ impl View {
 
     /// If a row of `owner` has lost a unique name, returns that row, the winner and the
     /// deciding rule.
-    pub(super) fn beaten(&self, owner: NodeId, key: &Key) -> Option<(Arc<Row>, Arc<Row>, Rule)> {
+    pub(super) fn lost_conflict(
+        &self,
+        owner: NodeId,
+        key: &Key,
+    ) -> Option<(Arc<Row>, Arc<Row>, Rule)> {
         let contenders = self.contenders(key);
         let (best, others) = contenders.split_first()?;
         let lost = others.iter().find(|contender| contender.owner == owner)?;
-        let unranked = || Rank::of(&lost.row.claim, None).0;
-        let rank = |contender: &Contender| contender.rank.unwrap_or_else(unranked);
-        let order = decide((&best.row.claim, rank(best)), (&lost.row.claim, rank(lost)));
-        Some((lost.row.clone(), best.row.clone(), order.1))
+        let (_, rule) = decide(best.ranked_claim(), lost.ranked_claim());
+        Some((lost.row.clone(), best.row.clone(), rule))
     }
 
     /// Ranks all rows of a unique name and makes the winner visible.
     fn contend(&mut self, key: &Key, out: &mut Vec<Effect>) {
-        let Some(scope) = self.scopes.get_mut(&key.scope) else {
-            return;
-        };
-        let Some(contenders) = scope.names.get_mut(&key.name) else {
+        let Some(contenders) = contenders_mut(&mut self.scopes, key) else {
             return;
         };
         for contender in contenders.iter_mut().filter(|it| it.rank.is_none()) {
-            let (rank, asked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
+            let (rank, ranked) = Rank::of(&contender.row.claim, self.resolver.as_ref());
             contender.rank = Some(rank);
-            out.extend(asked.err().map(|what| {
+            out.extend(ranked.err().map(|what| {
                 let (registry, key) = (self.registry.clone(), key.clone());
-                Effect::Fact(RegistryEvent::ResolverFailed {
+                Effect::Emit(RegistryEvent::ResolverFailed {
                     registry,
                     key,
                     what,
                 })
             }));
         }
-        contenders.sort_by(|one, other| versus(one, other).0);
-        let Some(seen) = contenders.iter().position(|it| it.revision.is_some()) else {
+        contenders.sort_by(|one, other| compare(one, other).0);
+        let Some(visible_index) = contenders.iter().position(|it| it.revision.is_some()) else {
             return;
         };
-        if seen == 0 {
+        if visible_index == 0 {
             return;
         }
-        let (best, rule) = (
-            contenders[0].row.claim.process,
-            versus(&contenders[0], &contenders[seen]).1,
-        );
-        let hidden = contenders[seen].entry();
-        contenders[seen].revision = None;
-        self.shown -= 1;
+        let winner = contenders[0].row.claim.process;
+        let (_, rule) = compare(&contenders[0], &contenders[visible_index]);
+        let hidden = contenders[visible_index].entry();
+        contenders[visible_index].revision = None;
+        self.visible -= 1;
         self.removed += 1;
         out.extend(hidden.map(|entry| {
-            let cause = Cause::Conflict { winner: best, rule };
+            let cause = Cause::Conflict { winner, rule };
             Effect::Change(Change::Unregistered { entry, cause })
         }));
         self.show(key, 0, out);
     }
 
-    /// Makes the contender at index `place` visible, if there is one.
-    fn show(&mut self, key: &Key, place: usize, out: &mut Vec<Effect>) {
-        let Some(scope) = self.scopes.get_mut(&key.scope) else {
-            return;
-        };
-        let contenders = scope.names.get_mut(&key.name);
-        let Some(contender) = contenders.and_then(|them| them.get_mut(place)) else {
+    /// Makes the contender at `index` visible, if there is one.
+    fn show(&mut self, key: &Key, index: usize, out: &mut Vec<Effect>) {
+        let contenders = contenders_mut(&mut self.scopes, key);
+        let Some(contender) = contenders.and_then(|contenders| contenders.get_mut(index)) else {
             return;
         };
         self.revision += 1;
-        self.shown += 1;
+        self.visible += 1;
         self.registered += 1;
         contender.revision = Some(self.revision);
         let entry = contender.entry();
@@ -298,15 +293,17 @@ impl View {
     }
 
     fn find(&mut self, key: &Key, owner: NodeId, number: u64) -> Option<&mut Contender> {
-        let scope = self.scopes.get_mut(&key.scope)?;
-        let contenders = scope.names.get_mut(&key.name)?;
+        let contenders = contenders_mut(&mut self.scopes, key)?;
         contenders.iter_mut().find(|it| it.is(owner, number))
     }
 }
 
-fn versus(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
-    let rank = |it: &Contender| it.rank.unwrap_or_else(|| Rank::of(&it.row.claim, None).0);
-    let (order, rule) = decide((&one.row.claim, rank(one)), (&other.row.claim, rank(other)));
+fn contenders_mut<'a>(scopes: &'a mut Scopes, key: &Key) -> Option<&'a mut Vec<Contender>> {
+    scopes.get_mut(&key.scope)?.names.get_mut(&key.name)
+}
+
+fn compare(one: &Contender, other: &Contender) -> (std::cmp::Ordering, Rule) {
+    let (order, rule) = decide(one.ranked_claim(), other.ranked_claim());
     // A process can hold a name twice only on a node that has not yet received the removal
     // of the first row.
     (order.then(one.row.number.cmp(&other.row.number)), rule)

@@ -1,10 +1,11 @@
 //! Hides a node's registrations from readers until all of them are inserted.
 
+use std::sync::RwLockWriteGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{PoisonError, RwLock, RwLockWriteGuard};
 
-use crate::registry::entry::Entry;
+use crate::registry::data::Entry;
 use crate::runtime::NodeId;
+use crate::sync::RwLock;
 
 /// The registrations in a table that are not yet visible: those of one node after a
 /// revision.
@@ -55,41 +56,33 @@ impl Visibility {
     }
 
     /// Blocks readers until the returned guard is dropped, then reveals all entries.
-    pub(crate) fn reveal(&self) -> Revealing<'_> {
-        // Nothing that can panic runs under this lock.
-        let waits = self
-            .revealing
-            .write()
-            .unwrap_or_else(PoisonError::into_inner);
+    pub(crate) fn reveal(&self) -> RevealGuard<'_> {
+        let guard = self.revealing.write();
         self.node.store(REVEALING, Ordering::Release);
-        Revealing {
+        RevealGuard {
             visibility: self,
-            _waits: waits,
+            _guard: guard,
         }
     }
 
-    /// Returns the result of `look` and the filter to apply to it.
+    /// Returns the result of `read` and the filter to apply to it.
     #[inline(always)]
-    pub(crate) fn look<T>(&self, look: impl Fn() -> T) -> (T, Option<Hidden>) {
+    pub(crate) fn filtered<T>(&self, read: impl Fn() -> T) -> (T, Option<Hidden>) {
         loop {
-            let seen = look();
+            let result = read();
             // Load after the lookup: an entry that was hidden when inserted is either still
             // hidden or has been revealed.
             match self.node.load(Ordering::Acquire) {
-                NOTHING => return (seen, None),
+                NOTHING => return (result, None),
                 REVEALING => self.wait(),
-                node => return (seen, Some(self.hidden(node))),
+                node => return (result, Some(self.hidden(node))),
             }
         }
     }
 
     #[cold]
     fn wait(&self) {
-        drop(
-            self.revealing
-                .read()
-                .unwrap_or_else(PoisonError::into_inner),
-        );
+        drop(self.revealing.read());
     }
 
     #[cold]
@@ -103,12 +96,12 @@ impl Visibility {
 }
 
 /// A guard that blocks readers.
-pub(crate) struct Revealing<'a> {
+pub(crate) struct RevealGuard<'a> {
     visibility: &'a Visibility,
-    _waits: RwLockWriteGuard<'a, ()>,
+    _guard: RwLockWriteGuard<'a, ()>,
 }
 
-impl Drop for Revealing<'_> {
+impl Drop for RevealGuard<'_> {
     fn drop(&mut self) {
         self.visibility.node.store(NOTHING, Ordering::Release);
     }

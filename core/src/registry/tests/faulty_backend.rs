@@ -5,18 +5,17 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, Mutex};
 use std::task::{Poll, Waker};
 
+use super::mock_host::Seeded;
 use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
-use crate::registry::key::Key;
+use crate::registry::data::{
+    Change, Entry, EntryParts, Key, Keys, Metadata, Query, Registered, Registration, RegistryError,
+    Removal, Update, Updated, Value,
+};
 use crate::registry::local::LocalOptions;
-use crate::registry::local::tests::fixture::Seeded;
-use crate::registry::metadata::Value;
 use crate::registry::{
-    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, EntryParts, Keys, Local,
-    Metadata, Query, Registered, Registration, RegistryError, Removal, SharedHost, Update, Updated,
+    Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Local, SharedHost,
 };
 
 /// The faults and response timing of a backend.
@@ -38,7 +37,7 @@ pub(super) struct Faults {
 }
 
 impl Faults {
-    pub(super) fn late(&self, late: bool) {
+    pub(super) fn delay_responses(&self, late: bool) {
         self.late.store(late, Ordering::SeqCst);
         let waiting = std::mem::take(&mut *self.waiting.lock().unwrap());
         waiting.into_iter().for_each(Waker::wake);
@@ -140,15 +139,15 @@ impl Backend for FaultyBackend {
         self.inner.scopes()
     }
 
-    fn register(&self, wanted: Registration) -> Answer<Result<Registered, RegistryError>> {
-        self.write(|inner| inner.register(wanted))
+    fn register(&self, request: Registration) -> Answer<Result<Registered, RegistryError>> {
+        self.write(|inner| inner.register(request))
     }
 
     fn register_all(
         &self,
-        wanted: Vec<Registration>,
+        requests: Vec<Registration>,
     ) -> Answer<Result<Vec<Registered>, (usize, RegistryError)>> {
-        self.faults.respond(self.inner.register_all(wanted))
+        self.faults.respond(self.inner.register_all(requests))
     }
 
     fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>> {
@@ -203,9 +202,9 @@ impl Backend for FaultyBackend {
         &self,
         scope: &str,
         query: &Query,
-        act: &mut dyn FnMut(),
+        f: &mut dyn FnMut(),
     ) -> Result<Vec<Entry>, RegistryError> {
-        let found = self.inner.frozen(scope, query, act)?;
+        let found = self.inner.frozen(scope, query, f)?;
         let next = self.faults.after_snapshot.lock().unwrap().take();
         if let Some((key, process)) = next {
             let registration = Registration::new(key.scope, key.name, process);

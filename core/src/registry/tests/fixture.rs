@@ -1,16 +1,17 @@
 //! Fixture for registry tests.
 
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::{Arc, Mutex};
 use std::time::Duration;
 
 use super::faulty_backend::{Faults, FaultyBackend};
 use crate::event::{Event, RegistryEvent};
 use crate::process::{Context, Node, ProcessId, ProcessSpec};
-use crate::registry::change::Change;
-use crate::registry::entry::Entry;
+use crate::registry::data::{Change, Entry, Keys, Registration};
+use crate::registry::facade::Subscription;
 use crate::registry::local::LocalOptions;
-use crate::registry::watch::Subscription;
-use crate::registry::{BackendSpec, Keys, Local, Notice, Registration, Registry, RegistryConfig};
+use crate::registry::{BackendSpec, Local, Notice, Registry, RegistryConfig};
+use crate::runtime::Clock;
+use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
 use crate::testing::{self, TestRuntime};
 
 pub(super) const SEEDS: u64 = 50;
@@ -99,7 +100,7 @@ impl Fixture {
         }
     }
 
-    /// A process that waits for ever.
+    /// Starts a process that never exits on its own.
     pub(super) fn idle_process(&self) -> ProcessId {
         let spec = ProcessSpec::new("idler");
         let body = |_context| std::future::pending::<()>();
@@ -115,6 +116,41 @@ impl Fixture {
     pub(super) async fn register(&self, scope: &str, name: &str, process: ProcessId) {
         let registration = Registration::new(scope, name, process);
         self.registry.register(registration).await.unwrap();
+    }
+
+    /// Starts an idle process and registers it in the scope `names`.
+    pub(super) async fn holder_of(&self, name: &str) -> ProcessId {
+        let process = self.idle_process();
+        self.register("names", name, process).await;
+        process
+    }
+
+    /// Returns the spec of a backend that shares this fixture's faults.
+    pub(super) fn spec(&self, kind: Kind) -> BackendSpec<TestRuntime> {
+        kind.spec(self.faults.clone())
+    }
+
+    pub(super) async fn sleep(&self, time: Duration) {
+        self.node.runtime().sleep(time).await;
+    }
+
+    /// Starts a second registry.
+    pub(super) async fn start(&self, config: RegistryConfig) -> Registry<TestRuntime> {
+        Registry::start(&self.node, "second", config).await.unwrap()
+    }
+
+    /// Starts a second registry on `backend`, below a supervisor.
+    pub(super) async fn start_on(
+        &self,
+        backend: BackendSpec<TestRuntime>,
+        config: RegistryConfig,
+    ) -> Registry<TestRuntime> {
+        let config = config.scope("names", Keys::Unique);
+        let registry = Registry::new_on(&self.node, "second", backend, config);
+        let registry = registry.await.unwrap();
+        let spec = SupervisorSpec::new(Strategy::OneForOne).child(registry.child_spec());
+        Supervisor::start(&self.node, "top", spec).await.unwrap();
+        registry
     }
 
     /// Runs `work` concurrently with the test.
@@ -134,15 +170,15 @@ impl Fixture {
         F::Output: Send + 'static,
     {
         let result = Arc::new(Mutex::new(None));
-        let place = result.clone();
+        let slot = result.clone();
         let body = |context: Context<TestRuntime>| {
             let work = work(context.id());
             async move {
                 let output = work.await;
-                *place.lock().unwrap() = Some(output);
+                *slot.lock().unwrap() = Some(output);
             }
         };
-        let process = self.node.start(ProcessSpec::new("beside"), body).unwrap();
+        let process = self.node.start(ProcessSpec::new("task"), body).unwrap();
         let node = self.node.clone();
         JoinHandle {
             node,
@@ -153,15 +189,11 @@ impl Fixture {
 
     pub(super) fn events(&self) -> Vec<RegistryEvent> {
         let events = self.node.runtime().events().into_iter();
-        let events = events.filter_map(|event| match event {
-            Event::Registry(event) => Some(event),
-            Event::Process(_)
-            | Event::Supervision(_)
-            | Event::Boot(_)
-            | Event::Membership(_)
-            | Event::Store(_)
-            | Event::Coordination(_)
-            | Event::Failure(_) => None,
+        let events = events.filter_map(|event| {
+            let Event::Registry(event) = event else {
+                return None;
+            };
+            Some(event)
         });
         events.collect()
     }
@@ -178,8 +210,7 @@ impl<T> JoinHandle<T> {
     /// Waits for the result; returns `None` if the process was killed.
     pub(super) async fn result(self) -> Option<T> {
         self.node.exited(self.process).await;
-        let mut result = self.result.lock().unwrap_or_else(PoisonError::into_inner);
-        result.take()
+        self.result.lock().unwrap().take()
     }
 }
 

@@ -3,10 +3,9 @@
 use proptest::prelude::*;
 use proptest::sample::select;
 
-use super::model::Filter;
-use crate::registry::local::tests::fixture::process;
-use crate::registry::metadata::Value;
-use crate::registry::{Keys, Metadata, Registration, Removal};
+use super::mock_host::process;
+use super::reference_model::Filter;
+use crate::registry::data::{Keys, Metadata, Registration, Removal, Value};
 
 pub(super) const SCOPES: [(&str, Keys); 3] = [
     ("g", Keys::Duplicate),
@@ -60,9 +59,9 @@ pub(super) fn holder() -> impl Strategy<Value = u64> {
 pub(super) fn registration() -> impl Strategy<Value = Registration> {
     (scope(), select(&NAMES[..]), holder(), metadata(), 0..8_u64).prop_map(
         |(scope, name, holder, metadata, by)| {
-            let wanted = Registration::new(scope, name, process(holder)).metadata(metadata);
+            let request = Registration::new(scope, name, process(holder)).metadata(metadata);
             // Mostly on its own behalf.
-            if by == 0 { wanted.by(None) } else { wanted }
+            if by == 0 { request.by(None) } else { request }
         },
     )
 }
@@ -80,9 +79,9 @@ pub(super) fn batch() -> impl Strategy<Value = Vec<Registration>> {
 }
 
 pub(super) fn removal() -> impl Strategy<Value = Removal> {
-    (scope(), select(&NAMES[..]), holder(), 0..4_u8).prop_map(|(scope, name, holder, who)| {
+    (scope(), select(&NAMES[..]), holder(), 0..4_u8).prop_map(|(scope, name, holder, caller)| {
         let removal = Removal::new(scope, name);
-        match who {
+        match caller {
             0 => removal,
             1 => removal.by(Some(process(holder))),
             _ => removal.of(process(holder)),
@@ -120,9 +119,9 @@ pub(super) fn step() -> impl Strategy<Value = Step> {
         3 => removal().prop_map(Step::Unregister),
         1 => (scope(), filter(), holder())
             .prop_map(|(scope, filter, owner)| Step::UnregisterMatching(scope, filter, owner)),
-        3 => (removal(), metadata()).prop_map(|(whose, new)| Step::Replace(whose, new)),
+        3 => (removal(), metadata()).prop_map(|(target, new)| Step::Replace(target, new)),
         2 => (removal(), metadata(), metadata())
-            .prop_map(|(whose, old, new)| Step::CompareAndSet(whose, old, new)),
+            .prop_map(|(target, old, new)| Step::CompareAndSet(target, old, new)),
         1 => holder().prop_map(Step::BeginExit),
         1 => holder().prop_map(Step::Exit),
         1 => (0..SCOPES.len()).prop_map(Step::Open),

@@ -1,21 +1,18 @@
 //! Matching of changes against subscription filters.
 
 use crate::label::Label;
-use crate::registry::change::Change;
-use crate::registry::error::RegistryError;
-use crate::registry::key::check_scope;
-use crate::registry::query::Query;
+use crate::registry::data::{Change, Query, RegistryError, check_scope};
 
 /// A scope and a query that select changes. Equal filters are treated as the same filter.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Filter {
-    pub(super) scope: Label,
-    pub(super) query: Query,
+pub(crate) struct Filter {
+    pub(crate) scope: Label,
+    pub(crate) query: Query,
 }
 
 impl Filter {
     /// Creates a validated filter.
-    pub(super) fn new(scope: Label, query: Query) -> Result<Self, RegistryError> {
+    pub(crate) fn new(scope: Label, query: Query) -> Result<Self, RegistryError> {
         check_scope(&scope)?;
         query.check()?;
         if query.most().is_some() {
@@ -27,15 +24,15 @@ impl Filter {
     }
 
     /// Returns `true` if the entry matches the query, or matched it before this change.
-    pub(super) fn concerns(&self, change: &Change) -> bool {
+    pub(crate) fn matches_change(&self, change: &Change) -> bool {
         let entry = change.entry();
         if self.scope != entry.key.scope {
             return false;
         }
-        let means_it = self.query.matches(entry);
+        let matches = self.query.matches(entry);
         match change {
-            Change::Registered(_) | Change::Unregistered { .. } => means_it,
-            Change::Updated { before, .. } => means_it || self.query.matches_with(entry, before),
+            Change::Registered(_) | Change::Unregistered { .. } => matches,
+            Change::Updated { before, .. } => matches || self.query.matches_with(entry, before),
         }
     }
 }
@@ -43,60 +40,42 @@ impl Filter {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::process::ProcessId;
-    use crate::registry::entry::Entry;
-    use crate::registry::key::Key;
-    use crate::registry::{Cause, EntryParts, Metadata};
-    use crate::runtime::{Incarnation, NodeId};
-
-    fn entry(metadata: Metadata) -> Entry {
-        Entry::from(EntryParts {
-            key: Key::new("s", "a/1"),
-            process: ProcessId {
-                node: NodeId(1),
-                incarnation: Incarnation(1),
-                local: 1,
-            },
-            metadata,
-            revision: 1,
-            priority: 0,
-            handle: None,
-        })
-    }
+    use crate::registry::data::{Cause, Metadata};
+    use crate::registry::tests::mock_host::entry;
 
     #[test]
-    fn a_change_that_ends_a_match_is_told_and_one_that_never_matched_is_not() {
+    fn change_matches_if_the_old_or_new_entry_does() {
         let filter = Filter::new("s".into(), Query::all().is("tier", 1)).unwrap();
         let (one, two) = (
             Metadata::new().with("tier", 1),
             Metadata::new().with("tier", 2),
         );
         let updated = |before: &Metadata, now: &Metadata| Change::Updated {
-            entry: entry(now.clone()),
+            entry: entry("a/1", now.clone()),
             before: before.clone(),
         };
-        assert!(filter.concerns(&updated(&one, &two)));
-        assert!(filter.concerns(&updated(&two, &one)));
-        assert!(!filter.concerns(&updated(&two, &two)));
-        assert!(filter.concerns(&Change::Registered(entry(one.clone()))));
-        assert!(!filter.concerns(&Change::Registered(entry(two.clone()))));
+        assert!(filter.matches_change(&updated(&one, &two)));
+        assert!(filter.matches_change(&updated(&two, &one)));
+        assert!(!filter.matches_change(&updated(&two, &two)));
+        assert!(filter.matches_change(&Change::Registered(entry("a/1", one.clone()))));
+        assert!(!filter.matches_change(&Change::Registered(entry("a/1", two.clone()))));
         let cause = Cause::Exited;
-        let gone = |metadata| Change::Unregistered {
-            entry: entry(metadata),
+        let removed = |metadata| Change::Unregistered {
+            entry: entry("a/1", metadata),
             cause: cause.clone(),
         };
-        assert!(filter.concerns(&gone(one)));
-        assert!(!filter.concerns(&gone(two)));
+        assert!(filter.matches_change(&removed(one)));
+        assert!(!filter.matches_change(&removed(two)));
     }
 
     #[test]
-    fn equal_names_in_another_scope_are_another_matter() {
+    fn change_in_another_scope_does_not_match() {
         let filter = Filter::new("t".into(), Query::all()).unwrap();
-        assert!(!filter.concerns(&Change::Registered(entry(Metadata::new()))));
+        assert!(!filter.matches_change(&Change::Registered(entry("a/1", Metadata::new()))));
     }
 
     #[test]
-    fn a25_a_filter_that_makes_no_sense_is_refused() {
+    fn invalid_filter_is_rejected() {
         assert!(Filter::new("s".into(), Query::all().limit(1)).is_err());
         assert!(Filter::new("s".into(), Query::all().is("", 1)).is_err());
         assert!(Filter::new("".into(), Query::all()).is_err());

@@ -1,20 +1,21 @@
 //! All subscribers of one registry.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
-use std::sync::{Arc, PoisonError, RwLock, RwLockReadGuard, RwLockWriteGuard};
 use std::task::Waker;
 
 use super::filter::Filter;
 use super::queue::Queue;
 use super::routes::Routes;
 use crate::process::ProcessId;
-use crate::registry::change::Change;
+use crate::registry::data::Change;
+use crate::sync::RwLock;
 
 /// The subscribers of one registry, independent of its backend.
 ///
 /// Lock order: the backend's lock is acquired before the hub's, never the reverse.
 #[derive(Default)]
-pub(in crate::registry) struct Hub {
+pub(crate) struct Hub {
     /// Number of filters. If it is zero, a change costs only this load.
     filters: AtomicUsize,
     subscriptions: AtomicU64,
@@ -22,18 +23,18 @@ pub(in crate::registry) struct Hub {
 }
 
 impl Hub {
-    pub(super) fn subscribe(&self, capacity: usize) -> Arc<Queue> {
+    pub(crate) fn subscribe(&self, capacity: usize) -> Arc<Queue> {
         let id = self.subscriptions.fetch_add(1, Ordering::Relaxed);
         Arc::new(Queue::new(id, capacity))
     }
 
     /// Delivers changes to the matching subscribers. Called with the backend's lock held.
-    pub(in crate::registry) fn changed(&self, changes: &[Change]) {
+    pub(crate) fn changed(&self, changes: &[Change]) {
         if self.filters.load(Ordering::Acquire) == 0 {
             return;
         }
         let wakers: Vec<Waker> = {
-            let routes = self.read();
+            let routes = self.routes.read();
             let queues = routes.candidates(changes);
             let pushed = queues.into_iter().map(|queue| queue.push(changes));
             pushed.flatten().collect()
@@ -42,35 +43,35 @@ impl Hub {
     }
 
     /// Routes changes that match a filter to a queue.
-    pub(super) fn connect(&self, filter: &Filter, queue: &Arc<Queue>) {
-        self.write().connect(filter, queue);
+    pub(crate) fn connect(&self, filter: &Filter, queue: &Arc<Queue>) {
+        self.routes.write().connect(filter, queue);
         self.filters.fetch_add(1, Ordering::Release);
     }
 
     /// Undoes one [`connect`](Self::connect).
-    pub(super) fn disconnect(&self, filter: &Filter, queue: &Queue) {
-        if self.write().disconnect(filter, queue) {
+    pub(crate) fn disconnect(&self, filter: &Filter, queue: &Queue) {
+        if self.routes.write().disconnect(filter, queue) {
             self.filters.fetch_sub(1, Ordering::Release);
         }
     }
 
     /// Ties a subscription to the lifetime of a process.
-    pub(super) fn tie(&self, process: ProcessId, queue: &Arc<Queue>) {
-        self.write().tie(process, queue);
+    pub(crate) fn tie(&self, process: ProcessId, queue: &Arc<Queue>) {
+        self.routes.write().tie(process, queue);
     }
 
     /// Undoes [`tie`](Self::tie).
-    pub(super) fn untie(&self, process: ProcessId, queue: &Queue) {
-        self.write().untie(process, queue);
+    pub(crate) fn untie(&self, process: ProcessId, queue: &Queue) {
+        self.routes.write().untie(process, queue);
     }
 
     /// Closes the subscriptions tied to an exited process.
-    pub(in crate::registry) fn process_exited(&self, process: ProcessId) {
+    pub(crate) fn process_exited(&self, process: ProcessId) {
         // Most processes have no subscriptions, so avoid contending for the write lock.
-        if !self.read().has_tied(process) {
+        if !self.routes.read().has_tied(process) {
             return;
         }
-        let tied = self.write().take_tied(process);
+        let tied = self.routes.write().take_tied(process);
         for queue in tied {
             for filter in queue.filters() {
                 self.disconnect(&filter, &queue);
@@ -82,16 +83,7 @@ impl Hub {
     }
 
     /// Returns the number of filters.
-    pub(in crate::registry) fn filters(&self) -> usize {
+    pub(crate) fn filters(&self) -> usize {
         self.filters.load(Ordering::Acquire)
-    }
-
-    fn read(&self) -> RwLockReadGuard<'_, Routes> {
-        // Nothing that can panic runs under this lock.
-        self.routes.read().unwrap_or_else(PoisonError::into_inner)
-    }
-
-    fn write(&self) -> RwLockWriteGuard<'_, Routes> {
-        self.routes.write().unwrap_or_else(PoisonError::into_inner)
     }
 }

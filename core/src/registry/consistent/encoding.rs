@@ -1,0 +1,188 @@
+//! The encoding of registrations and registry-wide values as keys and values of the store.
+
+use serde::{Deserialize, Serialize};
+
+use crate::label::Label;
+use crate::process::ProcessId;
+use crate::registry::data::{Key, Keys, Metadata};
+use crate::runtime::{Incarnation, NodeId};
+use crate::store::{self, KeyRange};
+
+/// A decoded store key.
+#[derive(Debug, PartialEq, Eq)]
+pub(super) enum DecodedKey {
+    /// A unique name, or one membership in a group.
+    Registration(Key, Keys),
+    /// A registry-wide value.
+    Field(Label),
+}
+
+/// The key layout of one registry. Every component but the last is length-prefixed, so that
+/// one name cannot be mistaken for a prefix of another.
+#[derive(Debug)]
+pub(super) struct KeyLayout {
+    prefix: Vec<u8>,
+}
+
+const NAME: u8 = b'n';
+const MEMBER: u8 = b'g';
+const FIELD: u8 = b'm';
+
+impl KeyLayout {
+    pub(super) fn new(registry: &Label) -> Self {
+        let mut prefix = b"steadfast/registry/".to_vec();
+        put_part(&mut prefix, registry);
+        Self { prefix }
+    }
+
+    /// Returns the range of all keys of the registry.
+    pub(super) fn all(&self) -> KeyRange {
+        KeyRange::prefix(self.prefix.clone())
+    }
+
+    pub(super) fn name(&self, key: &Key) -> store::Key {
+        let mut bytes = self.start_key(NAME);
+        put_part(&mut bytes, &key.scope);
+        bytes.extend_from_slice(key.name.as_bytes());
+        bytes.into()
+    }
+
+    /// Returns the key of one group membership, made unique by its creator and a sequence
+    /// number.
+    pub(super) fn member(
+        &self,
+        key: &Key,
+        node: NodeId,
+        incarnation: Incarnation,
+        life: u64,
+        number: u64,
+    ) -> store::Key {
+        let mut bytes = self.start_key(MEMBER);
+        put_part(&mut bytes, &key.scope);
+        put_part(&mut bytes, &key.name);
+        bytes.extend_from_slice(&node.0.to_be_bytes());
+        bytes.extend_from_slice(&incarnation.0.to_be_bytes());
+        bytes.extend_from_slice(&life.to_be_bytes());
+        bytes.extend_from_slice(&number.to_be_bytes());
+        bytes.into()
+    }
+
+    pub(super) fn field(&self, field: &str) -> store::Key {
+        let mut bytes = self.start_key(FIELD);
+        bytes.extend_from_slice(field.as_bytes());
+        bytes.into()
+    }
+
+    /// Decodes a key. Returns `None` if it does not follow this layout.
+    pub(super) fn decode(&self, key: &store::Key) -> Option<DecodedKey> {
+        let rest = key.as_bytes().strip_prefix(self.prefix.as_slice())?;
+        let (kind, rest) = rest.split_first()?;
+        match *kind {
+            NAME => {
+                let (scope, name) = take_part(rest)?;
+                let key = Key::new(scope, text(name)?);
+                Some(DecodedKey::Registration(key, Keys::Unique))
+            }
+            MEMBER => {
+                let (scope, rest) = take_part(rest)?;
+                let (name, _) = take_part(rest)?;
+                let key = Key::new(scope, name);
+                Some(DecodedKey::Registration(key, Keys::Duplicate))
+            }
+            FIELD => Some(DecodedKey::Field(text(rest)?)),
+            _ => None,
+        }
+    }
+
+    fn start_key(&self, kind: u8) -> Vec<u8> {
+        let mut bytes = self.prefix.clone();
+        bytes.push(kind);
+        bytes
+    }
+}
+
+/// Appends a length-prefixed component. Names are validated earlier and never exceed 65 535
+/// bytes.
+fn put_part(bytes: &mut Vec<u8>, text: &str) {
+    let len = u16::try_from(text.len()).unwrap_or(u16::MAX);
+    bytes.extend_from_slice(&len.to_be_bytes());
+    bytes.extend_from_slice(text.as_bytes());
+}
+
+fn take_part(bytes: &[u8]) -> Option<(Label, &[u8])> {
+    let (len, rest) = bytes.split_first_chunk::<2>()?;
+    let (part, rest) = rest.split_at_checked(usize::from(u16::from_be_bytes(*len)))?;
+    Some((text(part)?, rest))
+}
+
+fn text(bytes: &[u8]) -> Option<Label> {
+    std::str::from_utf8(bytes).ok().map(Label::from)
+}
+
+/// The stored value of one registration.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Row {
+    pub(super) process: ProcessId,
+    pub(super) metadata: Metadata,
+    /// The priority of the first registration, kept for export to other backends.
+    pub(super) priority: i32,
+}
+
+/// Encodes a value.
+pub(super) fn encoded<T: Serialize>(value: &T) -> store::Value {
+    let bytes = postcard::to_allocvec(value);
+    bytes.expect("encoding to memory cannot fail").into()
+}
+
+/// Decodes a value. Returns `None` if the bytes are malformed.
+pub(super) fn decoded<T: for<'de> Deserialize<'de>>(value: &store::Value) -> Option<T> {
+    postcard::from_bytes(value.as_bytes()).ok()
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::read_damaged;
+
+    #[test]
+    fn keys_round_trip() {
+        let layout = KeyLayout::new(&"r".into());
+        let key = Key::new("s/x", "a/b*");
+        let registration = |keys| Some(DecodedKey::Registration(key.clone(), keys));
+        assert_eq!(
+            layout.decode(&layout.name(&key)),
+            registration(Keys::Unique)
+        );
+        let member = layout.member(&key, NodeId(1), Incarnation(2), 3, 4);
+        assert_eq!(layout.decode(&member), registration(Keys::Duplicate));
+        let field = layout.decode(&layout.field("f"));
+        assert_eq!(field, Some(DecodedKey::Field("f".into())));
+        assert_eq!(layout.decode(&"elsewhere".into()), None);
+    }
+
+    #[test]
+    fn names_with_a_common_prefix_have_distinct_keys() {
+        let (short, long) = (KeyLayout::new(&"r".into()), KeyLayout::new(&"rn".into()));
+        let key = Key::new("s", "k");
+        assert!(!short.all().contains(&long.name(&key)));
+        assert_eq!(short.decode(&long.name(&key)), None);
+        let (one, other) = (Key::new("ab", "c"), Key::new("a", "bc"));
+        assert_ne!(short.name(&one), short.name(&other));
+    }
+
+    #[test]
+    fn decoding_a_damaged_row_does_not_panic() {
+        let row = Row {
+            process: ProcessId {
+                node: NodeId(1),
+                incarnation: Incarnation(300),
+                local: 70_000,
+            },
+            metadata: Metadata::from_iter([("zone", "a"), ("weight", "7")]),
+            priority: -1,
+        };
+        read_damaged(&[encoded(&row).to_vec()], |bytes| {
+            drop(decoded::<Row>(&store::Value::from(bytes)));
+        });
+    }
+}

@@ -1,0 +1,284 @@
+//! Tests of switches to and from a store.
+
+use std::time::Duration;
+
+use super::fixture::{TTL, WITHIN, run_in_memory};
+use crate::event::{Event, ProcessEvent, RegistryEvent};
+use crate::label::Label;
+use crate::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
+use crate::registry::data::{
+    Cause, Change, Key, Metadata, Query, Registration, Removal, Rule, Value,
+};
+use crate::registry::{Notice, SwitchError};
+use crate::runtime::Clock;
+
+/// Returns the exit reason of a process.
+fn exit_reason(events: &[Event], of: ProcessId) -> Option<ExitReason> {
+    events.iter().find_map(|event| {
+        if let Event::Process(ProcessEvent::Exited { process, reason }) = event {
+            (*process == of).then(|| reason.clone())
+        } else {
+            None
+        }
+    })
+}
+
+#[test]
+fn switch_to_a_store_and_back_is_invisible_to_subscribers() {
+    run_in_memory(|fixture| async move {
+        let registry = &fixture.registry;
+        let process = fixture.process();
+        let (address, _mailbox) = mailbox::<u32>(1, FullPolicy::Wait);
+        let metadata = Metadata::new().with("role", "leader");
+        let request = Registration::new("s", "a", process).priority(3);
+        let request = request.metadata(metadata).address(&address);
+        registry.register(request).await.unwrap();
+        for number in 0..70 {
+            fixture
+                .register_in("s", &format!("many/{number}"), process)
+                .await;
+        }
+        for _ in 0..2 {
+            fixture.register_in("groups", "g", process).await;
+        }
+        registry.put_meta("epoch", 7).await.unwrap();
+        let view = || {
+            let of = |scope| {
+                let entries = registry.list(scope).unwrap().into_iter();
+                let parts = |it: crate::registry::RegistryEntry| {
+                    (it.key.clone(), it.process, it.metadata.clone())
+                };
+                let entries = entries.map(parts);
+                entries.collect::<Vec<_>>()
+            };
+            (of("s"), of("groups"), registry.scopes())
+        };
+        let revisions = || {
+            registry
+                .list("s")
+                .unwrap()
+                .into_iter()
+                .map(|it| it.revision)
+        };
+        let before = view();
+        let mut watch = fixture.watch();
+        for _ in 0..2 {
+            let last = revisions().max();
+            assert_eq!(fixture.switch(WITHIN).await, Ok(73));
+            assert_eq!(registry.backend_kind(), "consistent");
+            assert_eq!(view(), before);
+            assert!(revisions().min() > last, "revisions decreased");
+            assert!(registry.address::<u32>("s", "a").is_ok());
+            assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
+            fixture.assert_audit_passes();
+            // The registry's value is written slightly later.
+            fixture.sleep(TTL * 3).await;
+            assert_eq!((view(), fixture.rows().await), (before.clone(), 74));
+            let last = revisions().max();
+            let back = registry.switch_to(fixture.memory(), WITHIN).await.unwrap();
+            assert_eq!(
+                (&*back.from, &*back.to, back.entries),
+                ("consistent", "memory", 73)
+            );
+            assert_eq!(view(), before);
+            assert!(revisions().max() >= last, "revisions decreased");
+            assert_eq!(registry.meta("epoch"), Some(Value::Int(7)));
+            fixture.assert_audit_passes();
+            // Only the value of the registry belongs to no node.
+            assert_eq!(fixture.rows().await, 1);
+        }
+        assert_eq!(watch.try_next(), None, "nothing has changed");
+        fixture.register_in("s", "b", process).await;
+        assert!(matches!(watch.try_next(), Some(Notice::Changes(_))));
+    });
+}
+
+#[test]
+fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
+    run_in_memory(|fixture| async move {
+        let (loser, keeper) = (fixture.process(), fixture.process());
+        fixture.register_in("s", "lost", loser).await;
+        fixture.register_in("s", "kept", keeper).await;
+        let winner = fixture.register_remote("lost").await;
+        let mut watch = fixture.watch();
+        let key = Key::new("s", "lost");
+        let names = vec![(key.clone(), winner)];
+        let rejected = fixture.switch(WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::NamesTaken { names }));
+        assert_eq!(fixture.registry.backend_kind(), "memory");
+        assert_eq!(fixture.holder("lost"), Some(loser));
+        assert_eq!(watch.try_next(), None);
+        // The claimed names are released.
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert_eq!(fixture.rows().await, 1);
+
+        let moved = fixture.switch(WITHIN.giving_up_taken_names()).await;
+        assert_eq!(moved, Ok(1));
+        fixture.node.exited(loser).await;
+        let events = fixture.node.runtime().events();
+        let why = exit_reason(&events, loser);
+        assert!(
+            matches!(&why, Some(ExitReason::Shutdown(Some(why))) if why.contains("s:lost is held by")),
+            "{why:?}"
+        );
+        assert!(fixture.node.is_alive(keeper));
+        assert_eq!(fixture.holder("lost"), Some(winner));
+        assert_eq!(fixture.holder("kept"), Some(keeper));
+        let mut changes = Vec::new();
+        while let Some(Notice::Changes(some)) = watch.try_next() {
+            changes.extend(some.iter().cloned());
+        }
+        let rule = Rule::Store;
+        assert!(
+            matches!(
+                &changes[..],
+                [
+                    Change::Unregistered { entry, cause },
+                    Change::Registered(now)
+                ] if entry.process == loser
+                    && *cause == Cause::Conflict { winner, rule }
+                    && now.process == winner
+            ),
+            "{changes:?}"
+        );
+        let lost = events.iter().filter(|event| {
+            let expected = RegistryEvent::ConflictLost {
+                registry: "names".into(),
+                key: key.clone(),
+                winner,
+                loser,
+                rule,
+            };
+            **event == Event::Registry(expected)
+        });
+        assert_eq!(lost.count(), 1);
+        fixture.assert_audit_passes();
+    });
+}
+
+#[test]
+fn switch_from_a_store_drops_remote_entries_only_if_allowed() {
+    run_in_memory(|fixture| async move {
+        fixture.register("kept").await.unwrap();
+        fixture.register_remote("foreign").await;
+        fixture.switch(WITHIN).await.unwrap();
+        let rejected = fixture.registry.switch_to(fixture.memory(), WITHIN).await;
+        assert_eq!(rejected, Err(SwitchError::RemoteEntries { entries: 1 }));
+        let options = WITHIN.giving_up_remote_entries();
+        let back = fixture.registry.switch_to(fixture.memory(), options).await;
+        let back = back.unwrap();
+        assert_eq!((back.entries, back.given_up), (1, 1));
+        assert_eq!(fixture.registry.names("s").unwrap(), ["kept"]);
+        assert_eq!(fixture.rows().await, 1, "the other node keeps its own");
+    });
+}
+
+#[test]
+fn exit_during_the_claim_leaves_no_entry_and_is_reported_once() {
+    run_in_memory(|fixture| async move {
+        let mut watch = fixture.registry.watch("s", Query::all()).unwrap();
+        let processes: Vec<_> = (0..50).map(|_| fixture.process()).collect();
+        for (number, process) in processes.iter().enumerate() {
+            fixture
+                .register_in("s", &number.to_string(), *process)
+                .await;
+            fixture.register_in("groups", "g", *process).await;
+        }
+        let killing = (fixture.node.clone(), processes.clone());
+        let killer = ProcessSpec::new("killer");
+        let killer = fixture.node.start(killer, move |_context| async move {
+            let (node, processes) = killing;
+            for process in processes.iter().step_by(3) {
+                node.kill(*process);
+                node.exited(*process).await;
+            }
+        });
+        let killer = killer.unwrap();
+        fixture.switch(WITHIN).await.unwrap();
+        fixture.node.exited(killer).await;
+        let left: Vec<_> = processes
+            .iter()
+            .filter(|it| fixture.node.is_alive(**it))
+            .collect();
+        assert_eq!(left.len(), 33);
+        assert_eq!(fixture.registry.names("s").unwrap().len(), 33);
+        assert_eq!(fixture.registry.members("groups", "g").unwrap().len(), 33);
+        let mut balance = 0;
+        while let Some(notice) = watch.try_next() {
+            if let Notice::Changes(changes) = notice {
+                balance += changes.iter().fold(0, |sum, change| match change {
+                    Change::Registered(_) => sum + 1,
+                    Change::Unregistered { cause, .. } => {
+                        assert_eq!(*cause, Cause::Exited);
+                        sum - 1
+                    }
+                    Change::Updated { .. } => panic!("{change:?}"),
+                });
+            }
+        }
+        assert_eq!(balance, 33);
+        fixture.sleep(Duration::from_millis(1)).await;
+        assert_eq!(fixture.rows().await, 66);
+        fixture.assert_audit_passes();
+    });
+}
+
+#[test]
+fn switches_under_load_lose_no_name() {
+    run_in_memory(|fixture| async move {
+        let mut users = Vec::new();
+        for number in 1..5_u64 {
+            let (registry, node) = (fixture.registry.clone(), fixture.node.clone());
+            let user = ProcessSpec::new("user");
+            let user = fixture.node.start(user, move |context| async move {
+                let mut held: Vec<Label> = Vec::new();
+                for step in 0..30_u64 {
+                    let name: Label = format!("{number}/{step}").into();
+                    let request = Registration::new("s", &name, context.id());
+                    registry.register(request).await.unwrap();
+                    held.push(name);
+                    if step % 3 == number % 3 {
+                        let removal = Removal::new("s", held.remove(0)).of(context.id());
+                        registry.unregister(removal).await.unwrap();
+                    }
+                    for name in &held {
+                        let holder = registry.whereis("s", name);
+                        assert_eq!(holder, Ok(Some(context.id())), "{name} was lost");
+                    }
+                    let pause = Duration::from_micros(step * number % 7);
+                    node.runtime().sleep(pause).await;
+                }
+                std::future::pending::<()>().await;
+            });
+            users.push(user.unwrap());
+        }
+        for _ in 0..6 {
+            fixture.switch(WITHIN).await.unwrap();
+            fixture.sleep(Duration::from_micros(11)).await;
+            let spec = fixture.memory();
+            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+            fixture.sleep(Duration::from_micros(7)).await;
+        }
+        fixture.sleep(Duration::from_secs(1)).await;
+        assert!(users.iter().all(|user| fixture.node.is_alive(*user)));
+        assert_eq!(fixture.registry.names("s").unwrap().len(), 4 * 20);
+        fixture.assert_audit_passes();
+    });
+}
+
+#[test]
+fn driver_crash_after_a_switch_keeps_all_names() {
+    run_in_memory(|fixture| async move {
+        let holder = fixture.register("k").await.unwrap();
+        for _ in 0..2 {
+            fixture.switch(WITHIN).await.unwrap();
+            let driver = fixture.session().await;
+            fixture.kill(driver).await;
+            fixture.sleep(TTL * 3).await;
+            assert_eq!(fixture.holder("k"), Some(holder));
+            assert!(fixture.in_store("k").await);
+            let spec = fixture.memory();
+            fixture.registry.switch_to(spec, WITHIN).await.unwrap();
+        }
+    });
+}

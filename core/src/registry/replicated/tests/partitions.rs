@@ -1,0 +1,437 @@
+//! Tests of partitions, false failure detections, restarts and stale updates.
+
+use std::time::Duration;
+
+use super::network::{GROUPS, Network, SCOPE};
+use crate::event::RegistryEvent;
+use crate::registry::data::{Cause, Change, Keys, Metadata, RegistryError, Update, Value};
+use crate::registry::replicated::MemberUpdate;
+use crate::registry::replicated::inspection::{export, import};
+use crate::registry::replicated::replica::Replica;
+use crate::runtime::NodeId;
+
+#[test]
+fn registration_reaches_each_peer_as_one_change() {
+    let mut network = Network::of(3);
+    (1..=3).for_each(|node| drop(network.changes(node)));
+    let process = network.claim(1, "k");
+    network.push(1);
+    for node in 2..=3 {
+        assert_eq!(network.holder(node, "k"), Some(process));
+        assert_eq!(network.changes(node).len(), 1);
+    }
+    network.settle();
+    assert!(
+        network.changes(2).is_empty(),
+        "no change is delivered twice"
+    );
+}
+
+#[test]
+fn late_joiner_receives_all_entries() {
+    let mut network = Network::of(2);
+    for number in 0..100 {
+        network.claim(1 + number % 2, &format!("k{number}"));
+        network
+            .register(1, GROUPS, "g")
+            .expect("the scope has groups");
+    }
+    network.settle();
+    network.start(3);
+    network.heal_and_settle();
+    assert_eq!(network.node(3).seen.len(), 200);
+}
+
+#[test]
+fn changes_of_one_owner_arrive_in_order() {
+    let mut network = Network::of(2);
+    network.changes(2);
+    let process = network.claim(1, "k");
+    let metadata = Metadata::new().with("v", 1);
+    let update = Update::replace(SCOPE, "k", metadata);
+    let updated = network.try_on(1, |replica| replica.update(update));
+    assert!(updated.is_some_and(|it| it.is_ok()));
+    network
+        .unregister(1, SCOPE, "k")
+        .expect("the holder is local");
+    network.push(1);
+    let changes = network.changes(2);
+    let [
+        Change::Registered(first),
+        Change::Updated { entry, .. },
+        Change::Unregistered { cause, .. },
+    ] = &changes[..]
+    else {
+        panic!("{changes:?}");
+    };
+    assert_eq!((first.process, entry.process), (process, process));
+    assert_eq!(*cause, Cause::Unregistered);
+}
+
+#[test]
+fn entries_of_dead_nodes_are_removed() {
+    let mut network = Network::of(4);
+    for node in 1..=4 {
+        network.claim(node, &format!("k{node}"));
+    }
+    network.settle();
+    for node in 2..=4 {
+        network.crash(node);
+        network.report_down(1, node);
+    }
+    assert_eq!(network.node(1).seen.len(), 1);
+    let dropped = |event: &&RegistryEvent| matches!(event, RegistryEvent::PeerDropped { .. });
+    assert_eq!(network.node(1).events.iter().filter(dropped).count(), 3);
+}
+
+#[test]
+fn node_falsely_declared_dead_gets_its_names_back() {
+    let mut network = Network::of(3);
+    let process = network.claim(1, "k");
+    network.settle();
+    network.report_down(2, 1);
+    assert_eq!(network.holder(2, "k"), None);
+    network.report_up(2, 1);
+    network.settle();
+    assert_eq!(network.holder(2, "k"), Some(process));
+}
+
+#[test]
+fn name_reused_during_a_false_failure_returns_to_the_earlier_claim() {
+    let mut network = Network::of(3);
+    let first = network.claim(1, "k");
+    network.settle();
+    network.report_down(2, 1);
+    let second = network.claim(2, "k");
+    network.push(2);
+    network.report_up(2, 1);
+    network.settle();
+    network.assert_holder("k", Some(first));
+    assert!(!network.node(2).alive.contains(&second));
+}
+
+#[test]
+fn delayed_delta_does_not_restore_a_removed_name() {
+    let mut network = Network::of(2);
+    network.claim(1, "k");
+    network.flush(1);
+    let late = network.in_flight.clone();
+    network.deliver_all();
+    network
+        .unregister(1, SCOPE, "k")
+        .expect("the holder is local");
+    network.settle();
+    network.report_down(2, 1);
+    network.in_flight.extend(late.clone());
+    network.deliver_all();
+    assert!(
+        network.node(2).seen.is_empty(),
+        "the sender is not a member"
+    );
+    network.report_up(2, 1);
+    network.in_flight.clear();
+    network.in_flight.extend(late);
+    network.deliver_all();
+    assert_eq!(network.holder(2, "k"), None, "the delta is stale");
+    network.settle();
+}
+
+#[test]
+fn stale_snapshot_is_ignored() {
+    let mut network = Network::of(2);
+    network.claim(1, "k");
+    // Keep a current snapshot in flight, not an earlier one.
+    network.pass(Duration::from_secs(5));
+    let now = network.now;
+    let one = network.member(1);
+    network.try_on(1, |replica| {
+        replica.serve_pull(NodeId(2), one, None, now);
+    });
+    let late = network.in_flight.clone();
+    assert!(!late.is_empty());
+    network
+        .unregister(1, SCOPE, "k")
+        .expect("the holder is local");
+    network.settle();
+    network.send_update(2, MemberUpdate::Down(one));
+    network.send_update(2, MemberUpdate::Up(one));
+    network.in_flight.clear();
+    network.in_flight.extend(late);
+    network.changes(2);
+    network.deliver_all();
+    let seen = network.changes(2);
+    assert!(seen.is_empty(), "the stale snapshot was applied: {seen:?}");
+    network.settle();
+}
+
+#[test]
+fn restart_drops_old_entries_and_ignores_old_messages() {
+    let mut network = Network::of(2);
+    network.claim(1, "old");
+    network.flush(1);
+    let late = network.in_flight.clone();
+    network.settle();
+    network.crash(1);
+    network.start(1);
+    network.heal();
+    let process = network.claim(1, "new");
+    network.settle();
+    assert_eq!(network.holder(2, "old"), None);
+    network.in_flight.extend(late);
+    network.deliver_all();
+    assert_eq!(network.holder(2, "old"), None);
+    assert_eq!(network.holder(2, "new"), Some(process));
+    network.settle();
+}
+
+#[test]
+fn flapping_membership_loses_no_entry() {
+    let mut network = Network::of(3);
+    for node in 1..=3 {
+        for number in 0..5 {
+            network.claim(node, &format!("k{node}.{number}"));
+        }
+    }
+    network.settle();
+    for time in 0..100 {
+        let (at, of) = (1 + time % 3, 1 + (time + 1) % 3);
+        network.report_down(at, of);
+        for _ in 0..time % 4 {
+            if !network.in_flight.is_empty() {
+                network.deliver(0);
+            }
+        }
+        network.report_up(at, of);
+        network.flush(of);
+    }
+    network.settle();
+    for node in 1..=3 {
+        assert_eq!(network.node(node).seen.len(), 15);
+    }
+}
+
+#[test]
+fn membership_update_about_the_local_node_is_ignored() {
+    let mut network = Network::of(2);
+    let own = network.member(1);
+    network.send_update(1, MemberUpdate::Up(own));
+    network.send_update(1, MemberUpdate::Down(own));
+    network.claim(1, "k");
+    network.settle();
+    let replica = network.replica(1);
+    assert!(!replica.peers.contains_key(&own.node));
+}
+
+#[test]
+fn removal_during_a_partition_is_not_undone() {
+    // Both 2 and 3 see 1 all the time, but not each other.
+    let mut network = Network::of(3);
+    network.claim(2, "k");
+    network.settle();
+    network.link(2, 3, false);
+    network.report_down(2, 3);
+    network.report_down(3, 2);
+    network
+        .unregister(2, SCOPE, "k")
+        .expect("the holder is local");
+    network.rounds(5);
+    network.heal_and_settle();
+    network.assert_holder("k", None);
+}
+
+#[test]
+fn name_has_one_holder_after_overlapping_partitions() {
+    // A ring of four in which each node reaches only its neighbours and considers the third
+    // down.
+    let mut network = Network::of(4);
+    for (one, other) in [(1, 3), (2, 4)] {
+        network.link(one, other, false);
+        network.report_down(one, other);
+        network.report_down(other, one);
+    }
+    network.claim(1, "k");
+    network.claim(3, "k");
+    network.rounds(8);
+    network.heal_and_settle();
+    let holders: Vec<_> = (1..=4).map(|node| network.holder(node, "k")).collect();
+    assert!(holders[0].is_some() && holders.iter().all(|it| *it == holders[0]));
+}
+
+#[test]
+fn closing_a_scope_removes_its_rows_from_peers_but_not_their_scope() {
+    let mut network = Network::of(2);
+    network.claim(1, "k");
+    network
+        .register(1, GROUPS, "g")
+        .expect("the scope has groups");
+    network.settle();
+    let closed = network.try_on(1, |replica| replica.close_scope(&SCOPE.into()));
+    assert_eq!(closed, Some(Ok(1)));
+    network.push(1);
+    assert_eq!(network.node(2).seen.len(), 1);
+    assert!(
+        network.node(2).scopes.contains_key(SCOPE),
+        "the peer has the scope open"
+    );
+}
+
+#[test]
+fn closing_and_reopening_a_scope_arrive_in_order() {
+    let mut network = Network::of(2);
+    network.claim(1, "k");
+    network.settle();
+    network.changes(2);
+    let keys = Keys::Unique;
+    let closed = network.try_on(1, |replica| replica.close_scope(&SCOPE.into()));
+    assert!(closed.is_some_and(|it| it.is_ok()));
+    let opened = network.try_on(1, |replica| replica.open_scope(&SCOPE.into(), keys));
+    assert_eq!(opened, Some(Ok(())));
+    let again = network.claim(1, "k");
+    network.settle();
+    let changes = network.changes(2);
+    let [
+        Change::Unregistered { cause, .. },
+        Change::Registered(entry),
+    ] = &changes[..]
+    else {
+        panic!("{changes:?}");
+    };
+    assert_eq!((cause, entry.process), (&Cause::ScopeClosed, again));
+}
+
+#[test]
+fn scope_exists_while_any_member_has_it_open() {
+    let mut network = Network::of(2);
+    let keys = Keys::Unique;
+    let opened = network.try_on(1, |replica| replica.open_scope(&"x".into(), keys));
+    assert_eq!(opened, Some(Ok(())));
+    network.settle();
+    let process = network
+        .register(2, "x", "k")
+        .expect("the scope was replicated");
+    network.settle();
+    // It is now open on both nodes, so losing the first changes nothing.
+    network.report_down(2, 1);
+    let mut entries = network.node(2).seen.values();
+    assert!(entries.any(|it| it.process == process));
+}
+
+#[test]
+fn registry_values_and_their_deletions_are_replicated() {
+    let mut network = Network::of(3);
+    let put = |network: &mut Network, node, value| {
+        let put = network.try_on(node, |replica| replica.write_meta("f".into(), value));
+        put.expect("the node is up")
+            .expect("the limit is not reached")
+    };
+    assert_eq!(put(&mut network, 1, Some(Value::Int(1))), None);
+    network.settle();
+    assert_eq!(
+        put(&mut network, 2, Some(Value::Int(2))),
+        Some(Value::Int(1))
+    );
+    network.settle();
+    let seen = |network: &Network, node: u32| {
+        let replica = network.replica(node);
+        replica.meta.get("f").cloned()
+    };
+    assert_eq!(seen(&network, 3), Some(Value::Int(2)));
+    assert_eq!(put(&mut network, 3, None), Some(Value::Int(2)));
+    network.settle();
+    assert_eq!(
+        [1, 2, 3].map(|node| seen(&network, node)),
+        [None, None, None]
+    );
+}
+
+#[test]
+fn value_deleted_during_a_partition_stays_deleted() {
+    let mut network = Network::of(3);
+    let value = Some(Value::Int(1));
+    drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
+    network.settle();
+    network.split(&[3]);
+    drop(network.try_on(1, |replica| replica.write_meta("f".into(), None)));
+    network.rounds(1_000);
+    network.heal_and_settle();
+    let replica = network.replica(3);
+    assert_eq!(replica.meta.get("f"), None);
+}
+
+#[test]
+fn value_outlives_its_writer() {
+    let mut network = Network::of(2);
+    let value = Some(Value::Int(1));
+    drop(network.try_on(1, |replica| replica.write_meta("f".into(), value)));
+    network.settle();
+    network.crash(1);
+    network.report_down(2, 1);
+    network.start(3);
+    network.heal_and_settle();
+    let replica = network.replica(3);
+    assert_eq!(replica.meta.get("f"), Some(&Value::Int(1)));
+}
+
+#[test]
+fn import_preserves_the_stamp_of_a_claim() {
+    let mut network = Network::of(2);
+    let holder = network.claim(1, "k");
+    network.settle();
+    let snapshot = network.try_on(1, |replica| export(replica));
+    network.try_on(1, Replica::end);
+    network.deliver_all();
+    network.claim(2, "k");
+    network.replace(1);
+    network.node(1).alive.insert(holder);
+    let imported = network.try_on(1, |replica| {
+        import(replica, snapshot.expect("the node is up"))
+    });
+    assert_eq!(imported, Some(Ok(())));
+    network.introduce(1);
+    network.settle();
+    let held = network.node(2).seen.values().next();
+    assert_eq!(held.map(|entry| entry.process), Some(holder));
+}
+
+#[test]
+fn drain_releases_names_and_rejects_registrations() {
+    let mut network = Network::of(2);
+    network.claim(1, "k");
+    network.settle();
+    assert_eq!(network.try_on(1, Replica::hand_over), Some(Ok(1)));
+    network.push(1);
+    network.claim(2, "k");
+    let rejected = network.register(1, SCOPE, "other");
+    assert!(matches!(rejected, Err(RegistryError::Unavailable { .. })));
+    network.settle();
+}
+
+#[test]
+fn member_that_comes_up_later_is_notified_of_the_termination() {
+    let mut network = Network::of(2);
+    network.claim(1, "k");
+    network.settle();
+    let other = network.member(2);
+    network.send_update(1, MemberUpdate::Down(other));
+    network.try_on(1, Replica::end);
+    network.deliver_all();
+    assert!(network.holder(2, "k").is_some());
+    network.send_update(1, MemberUpdate::Up(other));
+    network.deliver_all();
+    assert_eq!(network.holder(2, "k"), None);
+}
+
+#[test]
+fn anti_entropy_propagates_a_missed_termination() {
+    let mut network = Network::of(3);
+    network.claim(1, "k");
+    network.settle();
+    network.link(1, 3, false);
+    network.try_on(1, Replica::end);
+    network.deliver_all();
+    assert!(network.holder(2, "k").is_none() && network.holder(3, "k").is_some());
+    // The owner is gone; the other nodes propagate its removal.
+    network.crash(1);
+    network.rounds(12);
+    assert_eq!(network.holder(3, "k"), None);
+}

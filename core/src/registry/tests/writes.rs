@@ -1,0 +1,109 @@
+//! Tests of writes through the facade.
+
+use std::time::Duration;
+
+use super::fixture::{LIMIT, for_all_backends, on_faulty_backend};
+use crate::process::ProcessSpec;
+use crate::registry::data::{Keys, Registration, RegistryError, Removal};
+use crate::registry::facade::Operation;
+use crate::runtime::Clock;
+
+#[test]
+fn timed_out_registration_may_still_take_effect() {
+    on_faulty_backend(|fixture| async move {
+        let process = fixture.idle_process();
+        let limit = Duration::from_millis(300);
+        let registry = fixture.registry.clone().with_limit(limit);
+        fixture.faults.delay_responses(true);
+        let runtime = fixture.node.runtime().clone();
+        let started_at = runtime.now();
+        let registration = Registration::new("names", "a", process);
+        let timed_out = registry.register(registration).await;
+        assert_eq!(timed_out, Err(RegistryError::DeadlineExceeded { limit }));
+        assert_eq!(runtime.now().since(started_at), limit);
+        fixture.faults.delay_responses(false);
+        runtime.sleep(LIMIT).await;
+        assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
+        let stats = registry.operation_stats();
+        let of = |operation| stats.iter().find(|stats| stats.operation == operation);
+        assert_eq!(of(Operation::Register).map(|stats| stats.failed), Some(1));
+        assert_eq!(
+            of(Operation::Register).map(|stats| stats.time_max),
+            Some(limit)
+        );
+    });
+}
+
+#[test]
+fn local_backend_cannot_be_drained() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.holder_of("a").await;
+        let rejected = fixture.registry.drain().await;
+        assert!(matches!(rejected, Err(RegistryError::Unsupported { .. })));
+        assert_eq!(fixture.registry.whereis("names", "a"), Ok(Some(process)));
+    });
+}
+
+#[test]
+fn clear_scope_finishes_despite_concurrent_registrations() {
+    for_all_backends(|fixture| async move {
+        let registry = fixture.registry.clone();
+        registry.open_scope("test", Keys::Duplicate).await.unwrap();
+        let (node, own) = (fixture.node.clone(), registry.clone());
+        let busy = fixture.spawn(async move {
+            let mut processes = Vec::new();
+            loop {
+                let body = |_context| std::future::pending::<()>();
+                let process = node.start(ProcessSpec::new("late"), body).unwrap();
+                let registration = Registration::new("test", "late", process);
+                match own.register(registration).await {
+                    Ok(_) => processes.push(process),
+                    Err(_) => return processes,
+                }
+                node.runtime().sleep(Duration::from_millis(1)).await;
+            }
+        });
+        let runtime = fixture.node.runtime().clone();
+        runtime.sleep(Duration::from_millis(10)).await;
+        let started_at = runtime.now();
+        registry.clear_scope("test", LIMIT).await.unwrap();
+        assert!(runtime.now().since(started_at) <= LIMIT);
+        for process in busy.result().await.unwrap() {
+            assert!(!fixture.node.is_alive(process), "{process} was left");
+        }
+    });
+}
+
+#[test]
+fn interleaved_joins_and_leaves_duplicate_no_entry() {
+    for_all_backends(|fixture| async move {
+        let process = fixture.idle_process();
+        let tasks: Vec<_> = (0..4)
+            .map(|number| {
+                let registry = fixture.registry.clone();
+                fixture.spawn(async move {
+                    let mut joined = 0_i32;
+                    for step in 0..5 {
+                        if (step + number) % 2 == 0 {
+                            let registration = Registration::new("groups", "g", process);
+                            joined += i32::from(registry.register(registration).await.is_ok());
+                        } else {
+                            let removal = Removal::new("groups", "g").of(process);
+                            joined -= i32::from(registry.unregister(removal).await.is_ok());
+                        }
+                    }
+                    joined
+                })
+            })
+            .collect();
+        let mut expected = 0;
+        for task in tasks {
+            expected += task.result().await.unwrap();
+        }
+        let members = fixture.registry.members("groups", "g").unwrap();
+        assert_eq!(members.len(), usize::try_from(expected).unwrap());
+        let mut revisions: Vec<_> = members.iter().map(|entry| entry.revision).collect();
+        revisions.dedup();
+        assert_eq!(revisions.len(), members.len());
+    });
+}
