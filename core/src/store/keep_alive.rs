@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use super::handle::Store;
 use super::lease::LeaseId;
 use super::renewal::{LeaseEnd, LeaseState, Renewal, Step};
 use crate::runtime::{AnyRuntime, Clock, Timestamp};
+use crate::sync::Mutex;
 
 struct Shared {
     state: LeaseState,
@@ -23,18 +24,13 @@ struct Shared {
 struct Cell(Arc<Mutex<Shared>>);
 
 impl Cell {
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn state(&self) -> LeaseState {
-        self.lock().state
+        self.0.lock().state
     }
 
     /// Extends the deadline of a valid lease.
     fn prolong(&self, renewal: Renewal) {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         if let LeaseState::Valid { .. } = shared.state {
             let until = renewal.until();
             shared.state = LeaseState::Valid { until };
@@ -45,7 +41,7 @@ impl Cell {
     /// Marks the lease as ended. Returns the reason given to the first call.
     fn end(&self, end: LeaseEnd) -> LeaseEnd {
         let (end, woken) = {
-            let mut shared = self.lock();
+            let mut shared = self.0.lock();
             match shared.state {
                 LeaseState::Ended(first) => (first, Vec::new()),
                 LeaseState::Valid { .. } => {
@@ -59,7 +55,7 @@ impl Cell {
     }
 
     fn poll_ended(&self, waker: &Waker) -> Poll<LeaseEnd> {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         if let LeaseState::Ended(end) = shared.state {
             return Poll::Ready(end);
         }
@@ -138,7 +134,7 @@ impl LeaseHandle {
     /// extended until the first renewal is acknowledged. This handle remains in the ended
     /// state.
     pub(crate) fn resume<C: Clock>(&self, clock: C) -> KeepAlive<C> {
-        let renewal = self.cell.lock().renewal;
+        let renewal = self.cell.0.lock().renewal;
         KeepAlive::of(&self.store, clock, self.lease, renewal)
     }
 }

@@ -1,13 +1,14 @@
 //! Tracking and awaiting a store's readiness on its node.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
 use super::error::Unavailable;
 use crate::process::{Context, ExitReason};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
+use crate::sync::Mutex;
 
 /// The time allowed for a supervisor to restart a store that it stopped in a group restart.
 const RESTART_LIMIT: Duration = Duration::from_secs(1);
@@ -31,14 +32,9 @@ struct State {
 pub(super) struct Service(Arc<Mutex<State>>);
 
 impl Service {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn change(&self, change: impl FnOnce(&mut State)) {
         let woken = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             change(&mut state);
             state.changes += 1;
             std::mem::take(&mut state.waiting)
@@ -80,7 +76,7 @@ impl Service {
         let mut deadline = None;
         loop {
             let (until, seen) = {
-                let state = self.lock();
+                let state = self.0.lock();
                 if state.open {
                     return Ok(());
                 }
@@ -107,7 +103,7 @@ impl Service {
             number: None,
         };
         std::future::poll_fn(|task| {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             if state.changes != seen {
                 return Poll::Ready(());
             }
@@ -130,7 +126,7 @@ struct Wait<'a> {
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
-            self.service.lock().waiting.remove(&number);
+            self.service.0.lock().waiting.remove(&number);
         }
     }
 }

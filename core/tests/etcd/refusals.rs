@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use etcd_client::{AlarmAction, AlarmOptions, AlarmType, CompactionOptions};
+use futures_util::future::join_all;
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Mutex, Session, SessionOptions};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
@@ -10,7 +11,7 @@ use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Store, TransactError, Unknown};
 
-use super::server::{Server, all, is_missing, node, over, run, serves};
+use super::server::{Server, is_missing, node, over, run, serves};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -28,7 +29,7 @@ async fn fill(store: &Store) -> Vec<String> {
             (key, put)
         });
         let mut refused = Vec::new();
-        for (key, put) in all(puts).await {
+        for (key, put) in join_all(puts).await {
             match put {
                 Ok(_) => {}
                 Err(TransactError::Unknown(Unknown::Full { .. })) => refused.push(key),

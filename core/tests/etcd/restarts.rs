@@ -1,17 +1,16 @@
 //! A store recovers from etcd restarts, and its watches miss no events.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
+use futures_util::future::{join_all, join3};
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchError};
 
-use super::server::{Server, all, is_missing, node, over, run, serves};
+use super::server::{Server, is_missing, node, over, run, serves};
 
 /// Number of concurrent writers, enough for every kill to hit in-flight requests.
 const WRITERS: usize = 8;
@@ -42,7 +41,7 @@ async fn write(
 /// Runs all writers until `end` is set. Returns the acknowledged writes.
 async fn write_all(store: &Store, end: &AtomicBool) -> BTreeMap<String, Revision> {
     let writers = (0..WRITERS).map(|writer| write(store.clone(), writer, end));
-    let written = all(writers).await.into_iter();
+    let written = join_all(writers).await.into_iter();
     written.flat_map(Result::unwrap).collect()
 }
 
@@ -91,35 +90,20 @@ async fn play(
     times: usize,
 ) -> (BTreeMap<String, Revision>, Vec<(String, Revision)>) {
     let end = AtomicBool::new(false);
-    let mut written = pin!(async {
+    let written = async {
         let put = write_all(store, &end).await;
         store.put("w/end", "").await.unwrap();
         put
-    });
-    let mut followed = pin!(follow(store.clone()));
-    let mut disturbed = pin!(disturb(node, servers, times, &end));
-    let (mut put, mut told, mut over) = (None, None, false);
-    let all = std::future::poll_fn(|task| {
-        over = over || disturbed.as_mut().poll(task).is_ready();
-        if put.is_none()
-            && let Poll::Ready(ended) = written.as_mut().poll(task)
-        {
-            put = Some(ended);
-        }
-        if told.is_none()
-            && let Poll::Ready(ended) = followed.as_mut().poll(task)
-        {
-            told = Some(ended.unwrap());
-        }
-        if over && put.is_some() && told.is_some() {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    });
+    };
+    let followed = async { follow(store.clone()).await.unwrap() };
+    let all = Box::pin(join3(
+        disturb(node, servers, times, &end),
+        written,
+        followed,
+    ));
     let limit = Duration::from_secs(120);
-    timeout(node.runtime(), limit, all).await.unwrap();
-    (put.unwrap(), told.unwrap())
+    let ((), put, told) = timeout(node.runtime(), limit, all).await.unwrap();
+    (put, told)
 }
 
 /// Compares the watch events with the acknowledged writes and the final contents.

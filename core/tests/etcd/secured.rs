@@ -6,6 +6,7 @@ use std::process::{Command, Stdio};
 use std::time::Duration;
 
 use etcd_client::{Client, ConnectOptions, Permission};
+use futures_util::future::join_all;
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Election, Mutex, SessionOptions};
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore, EtcdTls};
@@ -13,7 +14,7 @@ use steadfast::store::{
     CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, Unavailable,
 };
 
-use super::server::{Server, all, is_missing, makes_no_certificates, node, over, run, serves};
+use super::server::{Server, is_missing, makes_no_certificates, node, over, run, serves};
 
 const PASSWORD: &str = "of a test";
 
@@ -120,7 +121,7 @@ fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
             let mut operator = operator(&server).await;
             operator.user_add(name, PASSWORD, None).await.unwrap();
             let puts = (0..20).map(|number| store.put(format!("{number}"), ""));
-            for put in all(puts).await {
+            for put in join_all(puts).await {
                 last = last.max(put.unwrap());
             }
         }

@@ -5,7 +5,6 @@ use std::net::TcpListener;
 use std::path::Path;
 use std::process::{Child, Command, Stdio};
 use std::sync::atomic::{AtomicU32, Ordering};
-use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::process::Node;
@@ -51,28 +50,6 @@ pub(crate) fn run<F: Future>(test: F) -> F::Output {
         .build()
         .unwrap();
     executor.block_on(test)
-}
-
-/// Runs the futures concurrently and returns their outputs in order.
-pub(crate) async fn all<F: Future>(work: impl IntoIterator<Item = F>) -> Vec<F::Output> {
-    let work = work.into_iter().map(|one| (Box::pin(one), None));
-    let mut work: Vec<_> = work.collect();
-    std::future::poll_fn(|task| {
-        for (one, output) in &mut work {
-            if output.is_none()
-                && let Poll::Ready(ended) = one.as_mut().poll(task)
-            {
-                *output = Some(ended);
-            }
-        }
-        if work.iter().all(|(_, output)| output.is_some()) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
-    work.into_iter().filter_map(|(_, output)| output).collect()
 }
 
 /// Creates a client node.

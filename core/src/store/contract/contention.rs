@@ -1,10 +1,9 @@
 //! Contract cases for concurrent transactions: no lost updates, exactly one winner.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
+
+use futures_util::future::try_join_all;
 
 use super::harness::Harness;
 use super::verdict::{Verdict, all_keys, broken, same, text};
@@ -23,42 +22,17 @@ promises! {
     "contention.order" "An acknowledged write is visible through every handle." order;
 }
 
-type Contender = Pin<Box<dyn Future<Output = Result<usize, Broken>> + Send>>;
-
-/// Runs all contenders concurrently and returns their results.
-async fn together(mut contenders: Vec<Contender>) -> Result<Vec<usize>, Broken> {
-    let mut ended: Vec<Option<usize>> = vec![None; contenders.len()];
-    std::future::poll_fn(|context| {
-        for (contender, ended) in contenders.iter_mut().zip(&mut ended) {
-            if ended.is_none()
-                && let Poll::Ready(answer) = contender.as_mut().poll(context)
-            {
-                match answer {
-                    Ok(answer) => *ended = Some(answer),
-                    Err(broken) => return Poll::Ready(Err(broken)),
-                }
-            }
-        }
-        if ended.iter().all(Option::is_some) {
-            return Poll::Ready(Ok(()));
-        }
-        Poll::Pending
-    })
-    .await?;
-    Ok(ended.into_iter().flatten().collect())
-}
-
 async fn one_wins<H: Harness>(harness: Arc<H>) -> Verdict {
-    let mut contenders: Vec<Contender> = Vec::new();
+    let mut contenders = Vec::new();
     for number in 0..8 {
         let store = harness.store().await;
-        contenders.push(Box::pin(async move {
+        contenders.push(async move {
             let create = Transaction::when([Compare::missing("a")])
                 .then([Operation::put("a", format!("{number}"))]);
-            Ok(usize::from(store.transact(create).await?.succeeded))
-        }));
+            Ok::<_, Broken>(usize::from(store.transact(create).await?.succeeded))
+        });
     }
-    let won = together(contenders).await?;
+    let won = try_join_all(contenders).await?;
     same("winners", won.iter().sum::<usize>(), 1)?;
     let winner = won.iter().position(|won| *won == 1);
     let value = text(harness.store().await.get("a").await?.as_ref());
@@ -127,18 +101,18 @@ async fn increment<H: Harness>(harness: &H, store: &Store) -> Verdict {
 
 async fn g21_increments<H: Harness>(harness: Arc<H>) -> Verdict {
     harness.store().await.put("counter", "0").await?;
-    let mut contenders: Vec<Contender> = Vec::new();
+    let mut contenders = Vec::new();
     for _ in 0..CLIENTS {
         let store = harness.store().await;
         let harness = harness.clone();
-        contenders.push(Box::pin(async move {
+        contenders.push(async move {
             for _ in 0..INCREMENTS {
                 increment(&*harness, &store).await?;
             }
-            Ok(0)
-        }));
+            Ok::<_, Broken>(())
+        });
     }
-    together(contenders).await?;
+    try_join_all(contenders).await?;
     let total = text(harness.store().await.get("counter").await?.as_ref());
     same(
         "the counter",

@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::harness::Harness;
-use super::verdict::{PATIENCE, Verdict, all_keys, both, broken, ensure, put_leased, same};
+use super::verdict::{PATIENCE, Verdict, all_keys, broken, ensure, put_leased, same};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
 use crate::runtime::{Clock, Timestamp, timeout};
@@ -14,6 +14,7 @@ use crate::store::keep_alive::KeepAlive;
 use crate::store::lease::LeaseId;
 use crate::store::range::KeyRange;
 use crate::store::renewal::{LeaseEnd, LeaseState};
+use crate::sync::join;
 
 promises! {
     "expiry.e20_time" "An unrenewed lease expires after its TTL, neither earlier nor much \
@@ -126,8 +127,8 @@ async fn e21_gone<H: Harness>(harness: Arc<H>) -> Verdict {
         harness.pass(harness.ttl() / 2).await;
         store.revoke(handle.lease()).await
     };
-    let (end, revoked) = match timeout(&clock, PATIENCE, both(renewed.run(), revoked)).await {
-        Ok(both) => both,
+    let (end, revoked) = match timeout(&clock, PATIENCE, join(renewed.run(), revoked)).await {
+        Ok(outputs) => outputs,
         Err(elapsed) => return Err(broken(elapsed)),
     };
     revoked?;
@@ -240,7 +241,7 @@ async fn e30_closed<H: Harness>(harness: Arc<H>) -> Verdict {
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
     ensure(handle.is_valid_at(clock.now()), "it is not valid at first")?;
-    let closing = both(renewed.run(), handle.close());
+    let closing = join(renewed.run(), handle.close());
     match timeout(&clock, PATIENCE, closing).await {
         Ok((end, closed)) => {
             closed?;

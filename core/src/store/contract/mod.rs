@@ -26,5 +26,3 @@ mod watches;
 pub use crate::runtime::contract::Case;
 pub use cases::{cases, run_all};
 pub use harness::Harness;
-#[cfg(test)]
-pub(in crate::store) use verdict::both;

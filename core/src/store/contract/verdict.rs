@@ -1,8 +1,6 @@
 //! Assertions and helpers for the contract cases.
 
 use std::fmt::Debug;
-use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use super::harness::Harness;
@@ -95,35 +93,6 @@ pub(super) async fn silent<H: Harness>(harness: &H, watch: &mut Watch) -> Verdic
         ))),
         Err(_) => Ok(()),
     }
-}
-
-/// Runs two futures concurrently until both complete.
-pub(in crate::store) async fn both<A: Future, B: Future>(
-    first: A,
-    second: B,
-) -> (A::Output, B::Output) {
-    let (mut first, mut second) = (pin!(first), pin!(second));
-    let (mut one, mut two) = (None, None);
-    std::future::poll_fn(|context| {
-        if one.is_none()
-            && let Poll::Ready(output) = first.as_mut().poll(context)
-        {
-            one = Some(output);
-        }
-        if two.is_none()
-            && let Poll::Ready(output) = second.as_mut().poll(context)
-        {
-            two = Some(output);
-        }
-        match (one.take(), two.take()) {
-            (Some(first), Some(second)) => Poll::Ready((first, second)),
-            (first, second) => {
-                (one, two) = (first, second);
-                Poll::Pending
-            }
-        }
-    })
-    .await
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "callers pass temporaries")]

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use crate::store::settle;
 use crate::store::transaction::{Transacted, Transaction};
 use crate::store::watch::{Changes, Watch, WatchFrom, WatchSource};
 use crate::store::watchers::Watchers;
+use crate::sync::Mutex;
 
 /// The maximum number of leases expired in one step.
 const EXPIRED_AT_ONCE_MAX: usize = 256;
@@ -80,7 +81,7 @@ impl LocalEngine {
     pub(super) fn open(&self) {
         let now = self.clock.now();
         {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if !state.open {
                 state.open = true;
                 state.clock = LeaseClock::restarted(&state.machine, now);
@@ -93,7 +94,7 @@ impl LocalEngine {
     pub(super) fn close(&self) {
         self.service.end();
         let woken = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.open = false;
             state.watchers.wake_all()
         };
@@ -103,7 +104,7 @@ impl LocalEngine {
     /// Returns the driver's next action and registers `waker` to be woken when it changes.
     pub(super) fn duty(&self, waker: &Waker) -> Duty {
         let now = self.clock.now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.driver = Some(waker.clone());
         match state.clock.next_deadline() {
             Some(deadline) if deadline <= now => Duty::Due,
@@ -116,7 +117,7 @@ impl LocalEngine {
     pub(super) fn expire(&self) {
         let now = self.clock.now();
         let (leases, grants) = {
-            let state = self.lock();
+            let state = self.state.lock();
             let due = state.clock.due(now, EXPIRED_AT_ONCE_MAX);
             (due, state.machine.grants())
         };
@@ -124,14 +125,8 @@ impl LocalEngine {
         drop(self.apply(Command::Expire { leases, grants }));
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // The state machine panics only on an internal bug, after which its state is lost
-        // anyway.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn serving(&self) -> Result<MutexGuard<'_, State>, Unavailable> {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.open {
             Ok(state)
         } else {
@@ -206,7 +201,7 @@ impl LocalEngine {
 
 impl Engine for LocalEngine {
     fn stored_bytes(&self) -> Option<usize> {
-        Some(self.lock().machine.bytes())
+        Some(self.state.lock().machine.bytes())
     }
 
     fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
@@ -310,15 +305,9 @@ struct LocalWatch {
     number: u64,
 }
 
-impl LocalWatch {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl WatchSource for LocalWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         if !state.open {
             return Poll::Ready(Err(Unavailable::NotRunning.into()));
@@ -330,7 +319,7 @@ impl WatchSource for LocalWatch {
     }
 
     fn position(&self) -> Revision {
-        let state = self.lock();
+        let state = self.state.lock();
         // The watcher is registered for the lifetime of `self`.
         state.watchers.position(self.number).unwrap_or_default()
     }
@@ -338,6 +327,6 @@ impl WatchSource for LocalWatch {
 
 impl Drop for LocalWatch {
     fn drop(&mut self) {
-        self.lock().watchers.end(self.number);
+        self.state.lock().watchers.end(self.number);
     }
 }

@@ -5,7 +5,7 @@
 //! learners.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{ChangeMembers, EmptyNode};
@@ -19,6 +19,7 @@ use super::rpc::{Admitted, Applicant, Request, Response, RpcError};
 use super::running::Running;
 use super::transfer::transfer;
 use crate::runtime::{BoxFuture, Clock, NodeId, Timestamp, timeout};
+use crate::sync::Mutex;
 
 /// A learner's polling interval, and the silence after which it is considered gone, in
 /// election timeouts.
@@ -48,11 +49,6 @@ impl Candidates {
             promotion: Gate::default(),
         }
     }
-
-    fn with<T>(&self, look: impl FnOnce(&mut BTreeMap<u32, Timestamp>) -> T) -> T {
-        // Nothing that can panic runs under this lock.
-        look(&mut self.asked.lock().unwrap_or_else(PoisonError::into_inner))
-    }
 }
 
 /// Selects the voters: all current ones, plus as many `others` as keep the count odd and at
@@ -77,11 +73,10 @@ fn candidates(running: &Running) -> BTreeSet<u32> {
     let members = latest(running);
     let limit = running.timeouts.election * GONE_AFTER;
     let now = running.node.runtime().now();
-    running.candidates.with(|asked| {
-        asked.retain(|_, at| now.since(*at) <= limit);
-        let learners = members.membership().learner_ids();
-        learners.filter(|node| asked.contains_key(node)).collect()
-    })
+    let mut asked = running.candidates.asked.lock();
+    asked.retain(|_, at| now.since(*at) <= limit);
+    let learners = members.membership().learner_ids();
+    learners.filter(|node| asked.contains_key(node)).collect()
 }
 
 fn is_member(running: &Running, node: u32) -> bool {
@@ -117,7 +112,7 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
         return Ok(Admitted::Learner);
     }
     let now = runtime.now();
-    running.candidates.with(|asked| asked.insert(node, now));
+    running.candidates.asked.lock().insert(node, now);
     if let Some(_exclusive) = running.candidates.promotion.try_enter(1)
         && changing_to(latest(running).membership()).is_none()
     {
@@ -152,7 +147,7 @@ async fn remove_member(running: &Running, node: u32) -> Result<Result<(), String
     if !is_committed || changing_to(members.membership()).is_some() {
         return Err(RpcError::Busy);
     }
-    running.candidates.with(|asked| asked.remove(&node));
+    running.candidates.asked.lock().remove(&node);
     if !is_member(running, node) {
         return Ok(Ok(()));
     }

@@ -1,10 +1,8 @@
 //! Tasks, time and random numbers for openraft, from the current node.
 
 use std::fmt;
-use std::future::Future;
 use std::ops::{Add, AddAssign, Sub, SubAssign};
 use std::pin::Pin;
-use std::sync::{Mutex, PoisonError};
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -15,6 +13,7 @@ use rand_core::RngCore;
 use super::current_runtime::{Work, current};
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::Timestamp;
+use crate::sync::Mutex;
 
 /// Runs openraft on the node whose future is being polled.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -85,8 +84,7 @@ impl Sleep {
 impl Future for Sleep {
     type Output = ();
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        let sleep = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
-        sleep.as_mut().poll(context)
+        self.0.get_mut().as_mut().poll(context)
     }
 }
 

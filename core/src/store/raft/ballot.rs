@@ -10,11 +10,12 @@
 //! requires two nodes that are not suspect, or all three.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::consensus::Vote;
 use super::pre_vote::is_majority;
+use crate::sync::Mutex;
 
 /// The nodes that have granted a vote, and whether each is suspect.
 pub(super) type Grants = BTreeMap<u32, bool>;
@@ -44,15 +45,10 @@ struct Tally {
 pub(super) struct Ballot(Arc<Mutex<Tally>>);
 
 impl Ballot {
-    fn lock(&self) -> MutexGuard<'_, Tally> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Adds grants for the candidacy `vote`.
     pub(super) fn add(&self, vote: Vote, grants: impl IntoIterator<Item = (u32, bool)>) {
         let waiting = {
-            let mut tally = self.lock();
+            let mut tally = self.0.lock();
             if tally.vote < Some(vote) {
                 (tally.vote, tally.grants) = (Some(vote), Grants::new());
             }
@@ -67,7 +63,7 @@ impl Ballot {
     /// Waits, on behalf of `voter`, until the election is safe. The caller sets the timeout.
     pub(super) async fn safe(&self, vote: Vote, voter: u32, voters: &[BTreeSet<u32>]) {
         std::future::poll_fn(|task| {
-            let mut tally = self.lock();
+            let mut tally = self.0.lock();
             if tally.vote == Some(vote) && is_safe(voters, &tally.grants) {
                 return Poll::Ready(());
             }

@@ -8,10 +8,8 @@
 //! to a different cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::future::Future;
-use std::pin::Pin;
-use std::task::Poll;
 
+use futures_util::future::join_all;
 use openraft::error::RaftError;
 
 use super::cluster::{Affiliation, ClusterId};
@@ -236,24 +234,8 @@ fn notice(running: &Running, answers: BTreeMap<u32, Answer>) -> Option<Notice> {
 async fn ask_all(running: &Running) -> BTreeMap<u32, Answer> {
     let others = running.initial_voters.iter().copied();
     let others = others.filter(|voter| *voter != running.id());
-    let mut asked: Vec<_> = others.map(|voter| Box::pin(ask(running, voter))).collect();
-    let mut answers = BTreeMap::new();
-    std::future::poll_fn(|task| {
-        asked.retain_mut(|answer| match Pin::new(answer).poll(task) {
-            Poll::Ready(answer) => {
-                answers.extend(answer);
-                false
-            }
-            Poll::Pending => true,
-        });
-        if asked.is_empty() {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
-    answers
+    let answers = join_all(others.map(|voter| ask(running, voter))).await;
+    answers.into_iter().flatten().collect()
 }
 
 async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::ops::Range;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -12,6 +12,7 @@ use super::peer_client::{Answer, PeerClient};
 use super::rpc::{Body, Note, Request, Response, encode, encoded_len};
 use super::window::{Bounds, Window};
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
+use crate::sync::Mutex;
 
 /// The timeouts of the attempts to transfer one chunk, in election timeouts. A transfer fails
 /// only if a chunk exhausts them, however long it takes as a whole.
@@ -38,13 +39,8 @@ impl Links {
         Self { bounds, links }
     }
 
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Link>> {
-        // Nothing that can panic runs under this lock.
-        self.links.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn with<T>(&self, peer: NodeId, act: impl FnOnce(&mut Link) -> T) -> T {
-        let mut links = self.lock();
+        let mut links = self.links.lock();
         act(links.entry(peer).or_insert_with(|| {
             let (window, chunks) = (Window::new(self.bounds), Gate::default());
             chunks.set_capacity(window.size());
@@ -66,6 +62,7 @@ impl Links {
     /// Changes a window. The second argument of `change` is the number of busy links.
     fn adjust(&self, peer: NodeId, change: impl FnOnce(&mut Window, usize)) {
         let busy = self
+            .links
             .lock()
             .values()
             .filter(|it| it.chunks.is_in_use())

@@ -9,13 +9,14 @@
 //! in the format of `runtime/file_format.rs`.
 
 use std::fmt;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
 use serde::{Deserialize, Serialize};
 
 use crate::runtime::file_format::{self, FormatError};
 use crate::runtime::{AnyRuntime, EntropyStream, FileName, Storage, StorageError};
+use crate::sync::Mutex;
 
 const VERSION: u32 = 1;
 
@@ -153,14 +154,8 @@ impl Identity {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Affiliation> {
-        // Nothing that can panic runs under this lock.
-        let now = &self.shared.now;
-        now.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn get(&self) -> Affiliation {
-        *self.lock()
+        *self.shared.now.lock()
     }
 
     /// Adopts the affiliation that was found on disk. Data without one, recognized by
@@ -172,7 +167,7 @@ impl Identity {
         entropy: &mut EntropyStream,
     ) -> Result<(), StorageError> {
         match found {
-            Some(found) => *self.lock() = found,
+            Some(found) => *self.shared.now.lock() = found,
             None if has_vote => {
                 let id = ClusterId::random(entropy);
                 self.set(Affiliation::Upgrading(id)).await?;
@@ -185,7 +180,7 @@ impl Identity {
     /// Stops this node from voting until it has received a snapshot. The file is unchanged.
     pub(super) fn abandon(&self, run: u64) {
         let must_join = true;
-        *self.lock() = Affiliation::New { run, must_join };
+        *self.shared.now.lock() = Affiliation::New { run, must_join };
     }
 
     /// Writes the affiliation to the file. It is durable when this returns.
@@ -220,7 +215,7 @@ impl Identity {
             return Ok(());
         }
         self.write(to).await?;
-        *self.lock() = to;
+        *self.shared.now.lock() = to;
         Ok(())
     }
 

@@ -2,8 +2,8 @@
 
 use std::collections::BTreeSet;
 use std::pin::{Pin, pin};
+use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::sync::{Arc, Mutex, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -33,6 +33,7 @@ use crate::runtime::{
     AnyRuntime, Clock, Entropy, EntropyStream, Identity as _, Port, RequestLimits, Requester,
     Timestamp, timeout,
 };
+use crate::sync::Mutex;
 
 /// A guard that closes the engine when the process exits for any reason.
 pub(super) struct Closing(pub(super) Arc<RaftEngine>);
@@ -81,8 +82,7 @@ impl Host for StoreHost {
     }
 
     fn random(&self) -> u64 {
-        let mut entropy = self.entropy.lock().unwrap_or_else(PoisonError::into_inner);
-        entropy.next_u64()
+        self.entropy.lock().next_u64()
     }
 }
 
@@ -269,10 +269,7 @@ async fn run_elections(running: Running) -> ExitReason {
 /// Returns the requester, which is shared by all runs: requests from an earlier run may
 /// still be in flight.
 fn requester(context: &Context, engine: &RaftEngine) -> Result<Requester<AnyRuntime>, ExitReason> {
-    let mut kept = engine
-        .requester
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner);
+    let mut kept = engine.requester.lock();
     if let Some(requester) = &*kept {
         return Ok(requester.clone());
     }

@@ -5,7 +5,6 @@ use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
 use std::sync::atomic::{AtomicUsize, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::members::find_leader;
@@ -20,6 +19,7 @@ use crate::store::engine::Engine;
 use crate::store::error::{Unavailable, Unknown};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId, Stamp};
 use crate::store::service::Service;
+use crate::sync::Mutex;
 
 /// The number of election timeouts without a leader after which this node queries other
 /// members for it. Most elections have finished by then.
@@ -71,11 +71,6 @@ pub(super) struct RaftEngine {
     in_flight: AtomicUsize,
 }
 
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    // Nothing that can panic runs under these locks.
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// A permit for one request in flight.
 struct Permit<'a>(&'a AtomicUsize);
 
@@ -93,7 +88,7 @@ struct Serial<'a> {
 
 impl Drop for Serial<'_> {
     fn drop(&mut self) {
-        lock(self.session).open.remove(&self.serial);
+        self.session.lock().open.remove(&self.serial);
     }
 }
 
@@ -113,21 +108,21 @@ impl RaftEngine {
     }
 
     pub(super) fn open(&self, running: Running) {
-        *lock(&self.running) = Some(running);
+        *self.running.lock() = Some(running);
         self.shared.set_open(true);
         self.service.open();
     }
 
     pub(super) fn close(&self) {
         self.service.end();
-        let running = lock(&self.running).take();
+        let running = self.running.lock().take();
         self.shared.set_open(false);
         // Not under the lock: this may run the destructors of openraft.
         drop(running);
     }
 
     pub(super) fn running(&self) -> Result<Running, Unavailable> {
-        lock(&self.running).clone().ok_or(Unavailable::NotRunning)
+        self.running.lock().clone().ok_or(Unavailable::NotRunning)
     }
 
     /// Returns the current run of the store. If the store is starting or restarting, waits
@@ -175,7 +170,7 @@ impl RaftEngine {
         let proposal = Proposal { stamp, command };
         let answer = self.propose_until(&proposal, deadline, limit).await;
         if answer == Ok(Err(Refusal::SessionForgotten)) {
-            let mut current = lock(&self.session);
+            let mut current = self.session.lock();
             if current.id == Some(session) {
                 current.id = None;
             }
@@ -185,7 +180,7 @@ impl RaftEngine {
 
     /// Returns this node's session, opening one if necessary.
     async fn session(&self, deadline: Timestamp, limit: Duration) -> Result<SessionId, Failed> {
-        if let Some(session) = lock(&self.session).id {
+        if let Some(session) = self.session.lock().id {
             return Ok(session);
         }
         let proposal = Proposal::from(Command::OpenSession);
@@ -193,7 +188,7 @@ impl RaftEngine {
         let opened = self.propose_until(&proposal, deadline, limit).await;
         match opened {
             Ok(Ok(machine::Response::Opened(opened))) => {
-                let mut session = lock(&self.session);
+                let mut session = self.session.lock();
                 // Another request may have opened one meanwhile.
                 if session.id.is_none() {
                     session.id = Some(opened);
@@ -211,7 +206,7 @@ impl RaftEngine {
     /// Allocates a serial number. Returns `None` if another request found the session
     /// evicted.
     fn next_serial(&self, id: SessionId) -> Option<(Serial<'_>, u64)> {
-        let mut session = lock(&self.session);
+        let mut session = self.session.lock();
         if session.id != Some(id) {
             return None;
         }

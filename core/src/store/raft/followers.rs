@@ -1,10 +1,11 @@
 //! What a leader knows about its followers beyond openraft's replication progress.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::consensus::Vote;
 use crate::runtime::Timestamp;
+use crate::sync::Mutex;
 
 #[derive(Debug, Default)]
 struct Follower {
@@ -28,14 +29,9 @@ struct Known {
 pub(super) struct Followers(Arc<Mutex<Known>>);
 
 impl Followers {
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Accesses a follower, unless this node has led with a later vote.
     fn with<T>(&self, vote: Vote, node: u32, act: impl FnOnce(&mut Follower) -> T) -> Option<T> {
-        let mut known = self.lock();
+        let mut known = self.0.lock();
         if known.vote < Some(vote) {
             (known.vote, known.followers) = (Some(vote), BTreeMap::new());
         }
@@ -67,7 +63,7 @@ impl Followers {
     /// Returns the highest index up to which the log can be purged without stranding a node that
     /// has made progress since `since`.
     pub(super) fn purge_limit(&self, since: Timestamp) -> u64 {
-        let known = self.lock();
+        let known = self.0.lock();
         let needs = known.followers.values().filter_map(|it| it.needs);
         let needs = needs.filter(|(_, progressed)| *progressed >= since);
         needs.map(|(index, _)| index).min().unwrap_or(u64::MAX)
@@ -75,7 +71,7 @@ impl Followers {
 
     /// Returns the nodes that have responded to a request sent since `since`.
     pub(super) fn heard_since(&self, since: Timestamp) -> BTreeSet<u32> {
-        let known = self.lock();
+        let known = self.0.lock();
         let heard = known.followers.iter();
         let heard = heard.filter(|(_, follower)| follower.heard >= Some(since));
         heard.map(|(node, _)| *node).collect()

@@ -1,9 +1,10 @@
-//! An asynchronous semaphore whose capacity can change, and two future combinators.
+//! An asynchronous semaphore whose capacity can change.
 
 use std::collections::BTreeMap;
-use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
+
+use crate::sync::Mutex;
 
 #[derive(Default)]
 struct State {
@@ -28,15 +29,10 @@ pub(super) struct Pass {
 struct Queued<'a>(&'a Gate, u64);
 
 impl Gate {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Changes the state, and wakes the first waiter.
     fn change(&self, change: impl FnOnce(&mut State)) {
         let first = {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             change(&mut state);
             state.waiting.values().next().cloned()
         };
@@ -50,12 +46,12 @@ impl Gate {
     }
 
     pub(super) fn is_in_use(&self) -> bool {
-        self.lock().used > 0
+        self.0.lock().used > 0
     }
 
     /// Returns a ticket that is younger than all earlier ones.
     pub(super) fn ticket(&self) -> u64 {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         state.tickets += 1;
         state.tickets
     }
@@ -65,7 +61,7 @@ impl Gate {
     pub(super) async fn enter_with(&self, ticket: u64, amount: usize) -> Pass {
         let _queued = Queued(self, ticket);
         std::future::poll_fn(|task| {
-            let mut state = self.lock();
+            let mut state = self.0.lock();
             let is_first = state.waiting.keys().next().is_none_or(|it| *it >= ticket);
             if is_first && (state.used == 0 || state.used + amount <= state.capacity) {
                 state.used += amount;
@@ -85,7 +81,7 @@ impl Gate {
 
     /// Takes `amount` of the capacity if it is available now.
     pub(super) fn try_enter(&self, amount: usize) -> Option<Pass> {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         if state.used > 0 && state.used + amount > state.capacity {
             return None;
         }
@@ -107,18 +103,9 @@ impl Drop for Queued<'_> {
     }
 }
 
-/// Returns the output of the future that completes first, preferring `one`.
-pub(super) async fn first<T>(one: impl Future<Output = T>, other: impl Future<Output = T>) -> T {
-    let (mut one, mut other) = (pin!(one), pin!(other));
-    std::future::poll_fn(|task| match one.as_mut().poll(task) {
-        Poll::Ready(output) => Poll::Ready(output),
-        Poll::Pending => other.as_mut().poll(task),
-    })
-    .await
-}
-
 #[cfg(test)]
 mod tests {
+    use std::pin::pin;
     use std::task::Context;
 
     use super::*;

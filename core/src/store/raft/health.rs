@@ -1,6 +1,6 @@
 //! The conditions under which a node does not take full part in its cluster.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::raft::AppendEntriesRequest;
 use serde::{Deserialize, Serialize};
@@ -14,6 +14,7 @@ use super::rpc::Note;
 use super::running::Running;
 use crate::failure::Severity;
 use crate::runtime::{NodeId, StorageError, file_format};
+use crate::sync::Mutex;
 
 /// The version of the `halted` file, which holds a [`Halt`].
 const VERSION: u32 = 1;
@@ -98,25 +99,20 @@ struct Damage {
 }
 
 impl Health {
-    fn lock(&self) -> MutexGuard<'_, Option<Damage>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn damaged(&self, loss: Loss, cluster: Option<ClusterId>) {
-        *self.lock() = Some(Damage { loss, cluster });
+        *self.0.lock() = Some(Damage { loss, cluster });
     }
 
     pub(super) fn repaired(&self) {
-        *self.lock() = None;
+        *self.0.lock() = None;
     }
 
     pub(super) fn loss(&self) -> Option<Loss> {
-        self.lock().as_ref().map(|damage| damage.loss.clone())
+        self.0.lock().as_ref().map(|damage| damage.loss.clone())
     }
 
     pub(super) fn damaged_cluster(&self) -> Option<ClusterId> {
-        self.lock().as_ref()?.cluster
+        self.0.lock().as_ref()?.cluster
     }
 }
 

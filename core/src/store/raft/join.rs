@@ -6,7 +6,7 @@
 //! request, to find out whether it was removed.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::admission::ASKS_AFTER;
 use super::bootstrap::names;
@@ -20,6 +20,7 @@ use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
+use crate::sync::Mutex;
 
 /// The number of election timeouts without a cluster after which a warning is reported.
 const NOTICE_AFTER: u32 = 15;
@@ -47,11 +48,6 @@ impl Joining {
             may_vote: options.voters.is_empty() || options.voters.contains(&node),
             heard: Arc::default(),
         })
-    }
-
-    fn heard(&self) -> MutexGuard<'_, BTreeMap<u32, Affiliation>> {
-        // Nothing that can panic runs under this lock.
-        self.heard.lock().unwrap_or_else(PoisonError::into_inner)
     }
 }
 
@@ -105,7 +101,7 @@ pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
     if !is_new(running) {
         return None;
     }
-    let (node, heard) = (NodeId(running.id()), joining.heard());
+    let (node, heard) = (NodeId(running.id()), joining.heard.lock());
     let (mut silent, mut empty) = (BTreeSet::new(), BTreeSet::new());
     for seed in &joining.seeds {
         let theirs = heard.get(seed).map(|theirs| theirs.cluster());
@@ -234,7 +230,7 @@ async fn ask(running: &Running, asked: Option<u32>) -> Option<Result<Admitted, R
     match answer.await {
         Ok(answer) => {
             if let Some(joining) = joining {
-                joining.heard().insert(asked, answer.theirs);
+                joining.heard.lock().insert(asked, answer.theirs);
             }
             let Response::Joined(admitted) = answer.response else {
                 return None;

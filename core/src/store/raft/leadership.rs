@@ -1,12 +1,13 @@
 //! Leadership state kept outside openraft: transfers in progress, and leaders that openraft
 //! has not yet observed.
 
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use super::consensus::Vote;
 use crate::runtime::Timestamp;
+use crate::sync::Mutex;
 
 #[derive(Default)]
 struct Known {
@@ -35,12 +36,6 @@ struct Shared {
 }
 
 impl Leadership {
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        // Nothing that can panic runs under this lock.
-        let known = &self.0.known;
-        known.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns how far openraft's clock is ahead of the node's.
     pub(super) fn clock_offset(&self) -> Duration {
         Duration::from_nanos(self.0.clock_offset.load(Ordering::Acquire))
@@ -55,13 +50,13 @@ impl Leadership {
 
     /// Returns the target of the transfer in progress, if any.
     pub(super) fn transferee(&self) -> Option<u32> {
-        self.lock().transferee
+        self.0.known.lock().transferee
     }
 
     /// Begins a transfer, which lasts until the guard is dropped. If one is already in
     /// progress, returns its target as the error.
     pub(super) fn begin_transfer(&self, to: u32) -> Result<TransferGuard, u32> {
-        let mut known = self.lock();
+        let mut known = self.0.known.lock();
         if let Some(other) = known.transferee {
             return Err(other);
         }
@@ -71,12 +66,12 @@ impl Leadership {
 
     /// Records that the leader with this vote is transferring leadership to this node.
     pub(super) fn replace(&self, leader: Vote, until: Timestamp) {
-        self.lock().replaces = Some((leader, until));
+        self.0.known.lock().replaces = Some((leader, until));
     }
 
     /// Returns the vote of the leader that this node is currently replacing.
     pub(super) fn replaces(&self, now: Timestamp) -> Option<Vote> {
-        let replaces = self.lock().replaces;
+        let replaces = self.0.known.lock().replaces;
         replaces
             .filter(|(_, until)| now < *until)
             .map(|(vote, _)| vote)
@@ -84,7 +79,7 @@ impl Leadership {
 
     /// Records a message from the leader with this vote.
     pub(super) fn observe(&self, vote: Vote, now: Timestamp) {
-        let mut known = self.lock();
+        let mut known = self.0.known.lock();
         if known.observed.is_none_or(|observed| vote >= observed) {
             (known.observed, known.heard) = (Some(vote), Some(now));
         }
@@ -92,25 +87,25 @@ impl Leadership {
 
     /// Returns the time of the last message from the latest leader.
     pub(super) fn last_heard(&self) -> Option<Timestamp> {
-        self.lock().heard
+        self.0.known.lock().heard
     }
 
     /// Returns the highest vote received from a leader. openraft reports a vote only after
     /// persisting it, which a stalled disk delays.
     pub(super) fn observed(&self) -> Option<Vote> {
-        self.lock().observed
+        self.0.known.lock().observed
     }
 
     /// Stores a leader hint from another node. It is valid while openraft's known leader is
     /// unchanged.
     pub(super) fn set_hint(&self, known: Option<u32>, leader: Option<u32>) {
-        self.lock().hint = leader.map(|leader| (known, leader));
+        self.0.known.lock().hint = leader.map(|leader| (known, leader));
     }
 
     /// Returns the leader hint, if openraft's known leader has not changed since it was
     /// stored.
     pub(super) fn hint(&self, known: Option<u32>) -> Option<u32> {
-        let hint = self.lock().hint;
+        let hint = self.0.known.lock().hint;
         let (_, leader) = hint.filter(|(then, _)| *then == known)?;
         Some(leader)
     }
@@ -121,6 +116,6 @@ pub(super) struct TransferGuard(Leadership);
 
 impl Drop for TransferGuard {
     fn drop(&mut self) {
-        self.0.lock().transferee = None;
+        self.0.0.known.lock().transferee = None;
     }
 }

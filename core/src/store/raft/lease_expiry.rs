@@ -4,7 +4,6 @@
 //! expire. A new leader therefore writes checkpoints of the leases that have not been renewed
 //! since it took over, at doubling intervals. Other leases need none.
 
-use std::pin::pin;
 use std::task::Poll;
 use std::time::Duration;
 
@@ -16,6 +15,7 @@ use crate::process::ExitReason;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Command, Control};
+use crate::sync::first;
 
 /// The maximum number of leases expired by one log entry.
 const EXPIRED_AT_ONCE_MAX: usize = 256;
@@ -105,22 +105,14 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
                 }
             }
         }
-        let wake = {
-            let mut changed = pin!(metrics.changed());
-            let mut timer = pin!(wait(
-                running,
-                active.as_ref().map(|it| it.next),
-                term.is_some()
-            ));
-            std::future::poll_fn(|task| {
-                if let Poll::Ready(changed) = changed.as_mut().poll(task) {
-                    return Poll::Ready(changed.map_or(Wake::Stopped, |()| Wake::Changed));
-                }
-                timer.as_mut().poll(task)
-            })
-            .await
+        let changed = async {
+            metrics
+                .changed()
+                .await
+                .map_or(Wake::Stopped, |()| Wake::Changed)
         };
-        match wake {
+        let timer = wait(running, active.as_ref().map(|it| it.next), term.is_some());
+        match first(changed, timer).await {
             Wake::Stopped => return ExitReason::Normal,
             Wake::Changed => {}
             Wake::Due => {

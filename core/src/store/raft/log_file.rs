@@ -3,11 +3,12 @@
 //! Writes go to the last segment. Earlier ones are removed once their entries are purged, so
 //! purging never rewrites more than a small log.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use super::files::Files;
 use super::record::{Content, Replayed, Tail};
 use crate::runtime::{FileName, Storage, StorageError};
+use crate::sync::Mutex;
 
 /// One file of the log.
 #[derive(Debug)]
@@ -58,14 +59,9 @@ pub(super) async fn read(files: &Files) -> Result<FoundLog, StorageError> {
 pub(super) struct Obsolete(Arc<Mutex<Vec<FileName>>>);
 
 impl Obsolete {
-    fn lock(&self) -> MutexGuard<'_, Vec<FileName>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Removes the files. After an error, the next run of the store finds the rest.
     pub(super) async fn remove(&self, files: &Files) -> Result<(), StorageError> {
-        let obsolete = std::mem::take(&mut *self.lock());
+        let obsolete = std::mem::take(&mut *self.0.lock());
         for file in obsolete {
             files.storage.remove(&file).await?;
         }
@@ -148,6 +144,6 @@ impl Segments {
         let sealed = self.list.iter().take(self.list.len().saturating_sub(1));
         let count = sealed.take_while(|segment| segment.end <= purged).count();
         let released = self.list.drain(..count).map(|segment| segment.file);
-        self.obsolete.lock().extend(released);
+        self.obsolete.0.lock().extend(released);
     }
 }

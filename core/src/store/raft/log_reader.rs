@@ -3,12 +3,13 @@
 use std::collections::BTreeSet;
 use std::fmt::Debug;
 use std::ops::{Bound, RangeBounds};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use super::consensus::{Entry, LogId, RaftStorageError, Types, Vote};
 use super::record::Content;
+use crate::sync::Mutex;
 
 /// The maximum size of one read, in bytes. At least one entry is always returned.
 const READ_BYTES_MAX: usize = 1 << 18;
@@ -24,32 +25,28 @@ impl LogReader {
 
     /// Returns the latest vote that this node saved.
     pub(super) fn vote(&self) -> Option<Vote> {
-        self.lock().vote
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Content> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock().vote
     }
 
     /// Returns the last entry that this node knows to be committed.
     pub(super) fn committed(&self) -> Option<LogId> {
-        self.lock().committed
+        self.0.lock().committed
     }
 
     /// Returns the last entry, even if it exists only in a snapshot.
     pub(super) fn last(&self) -> Option<LogId> {
-        self.lock().last()
+        self.0.lock().last()
     }
 
     /// Returns the estimated memory of the entries from `index` on, in bytes.
     pub(super) fn weight_since(&self, index: u64) -> u64 {
-        self.lock().weight_since(index)
+        self.0.lock().weight_since(index)
     }
 
     /// Returns the first index from which the entries up to `last` number at most `count` and
     /// weigh at most `weight`.
     pub(super) fn start_of_last(&self, last: u64, count: u64, weight: u64) -> u64 {
-        let content = self.lock();
+        let content = self.0.lock();
         let end = content.entries.get(&last).map_or(0, |it| it.weight.end);
         let entries = content.entries.range(..=last).rev();
         let kept = entries.take_while(|(index, stored)| {
@@ -60,7 +57,7 @@ impl LogReader {
 
     /// Returns the committed entry of this log that `other` would replace, if any.
     pub(super) fn committed_conflict(&self, other: LogId) -> Option<LogId> {
-        let content = self.lock();
+        let content = self.0.lock();
         content.committed.filter(|it| other.index <= it.index)?;
         let own = content.entries.get(&other.index).map(|it| it.entry.log_id);
         let own = own.or(content.purged.filter(|it| it.index == other.index));
@@ -69,26 +66,26 @@ impl LogReader {
 
     /// Returns `true` if this node may have lost entries that it acknowledged.
     pub(super) fn is_suspect(&self) -> bool {
-        self.lock().suspect.is_some()
+        self.0.lock().suspect.is_some()
     }
 
     /// Returns `true` if this node may have lost committed entries that a log ending with
     /// `last` lacks. A leader that was elected after the loss has all committed entries.
     pub(super) fn is_suspect_for(&self, last: Option<LogId>) -> bool {
-        let suspect = self.lock().suspect;
+        let suspect = self.0.lock().suspect;
         suspect.is_some_and(|vote| last.is_none_or(|last| last.leader_id <= vote.leader_id))
     }
 
     /// Records that this node has all entries that it ever acknowledged. The next append makes
     /// this durable.
     pub(super) fn clear_suspicion(&self) {
-        self.lock().suspect = None;
+        self.0.lock().suspect = None;
     }
 
     /// Returns the voters of every membership entry at or after `index`, including entries
     /// still being written.
     pub(super) fn voters_since(&self, index: u64) -> Vec<Vec<BTreeSet<u32>>> {
-        let content = self.lock();
+        let content = self.0.lock();
         let entries = content
             .entries
             .range(index..)
@@ -103,7 +100,7 @@ impl LogReader {
     /// Returns the entries of a range that fit into `bytes_max`, and at least one if any
     /// exist.
     pub(super) fn entries(&self, range: impl RangeBounds<u64>, bytes_max: usize) -> Vec<Entry> {
-        let content = self.lock();
+        let content = self.0.lock();
         let start = range.start_bound().cloned();
         let end = range.end_bound().cloned();
         if is_empty(start, end) {

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::io;
 use std::ops::RangeBounds;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::entry::RaftPayload as _;
 use openraft::storage::{LogFlushed, RaftLogStorage};
@@ -18,6 +18,7 @@ use super::mark::Marks;
 use super::record::{Content, Record};
 use super::snapshot_progress::SavedSnapshots;
 use crate::runtime::{AnyRuntime, Clock, StorageError};
+use crate::sync::Mutex;
 
 /// A log of at most this weight is rewritten once its files are larger than twice its content
 /// plus [`SLACK_BYTES`].
@@ -113,17 +114,13 @@ impl LogStore {
             .begin(content.writes, content.vote, index(snapshot))
             .await?;
         log.was_suspect = content.suspect.is_some();
-        *log.lock() = content;
+        *log.content.lock() = content;
         log.is_blank = false;
         Ok(log)
     }
 
     pub(super) fn obsolete(&self) -> Obsolete {
         self.segments.obsolete.clone()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Content> {
-        self.content.lock().unwrap_or_else(PoisonError::into_inner)
     }
 
     pub(super) fn reader(&self) -> LogReader {
@@ -133,7 +130,7 @@ impl LogStore {
     /// Emits the event for the opened log. `snapshot` is the last entry in a snapshot.
     pub(super) fn announce(&self, snapshot: Option<LogId>) {
         let (vote, entries) = {
-            let content = self.lock();
+            let content = self.content.lock();
             let entries = content.entries.values();
             let entries = entries.map(|stored| log_entry(&stored.entry)).collect();
             (content.vote, entries)
@@ -156,7 +153,7 @@ impl LogStore {
         self.broken.clone().map_or(Ok(()), Err)?;
         let mut bytes = std::mem::take(&mut self.unwritten);
         let (writes, end) = {
-            let mut content = self.lock();
+            let mut content = self.content.lock();
             content.end_write(&mut bytes);
             (content.writes, index(content.last()).unwrap_or(0))
         };
@@ -179,7 +176,7 @@ impl LogStore {
         // The new segment includes them.
         self.unwritten.clear();
         let (bytes, writes, vote, end) = {
-            let mut content = self.lock();
+            let mut content = self.content.lock();
             let bytes = content.begin_segment(complete);
             let end = index(content.last()).unwrap_or(0);
             (bytes, content.writes, content.vote, end)
@@ -213,7 +210,7 @@ impl LogStore {
     /// Adds a record that need not be durable before the next write.
     fn note(&mut self, record: Record) {
         record.encode(&mut self.unwritten);
-        self.lock().take(record);
+        self.content.lock().take(record);
     }
 
     async fn record(&mut self, record: Record) -> Result<(), StorageError> {
@@ -236,7 +233,7 @@ impl LogStore {
         if !self.is_blank && self.segments.last_len() >= self.context.segment_len {
             self.begin_segment(false).await?;
         }
-        if self.lock().suspect.is_none() && std::mem::take(&mut self.was_suspect) {
+        if self.content.lock().suspect.is_none() && std::mem::take(&mut self.was_suspect) {
             self.note(Record::Suspect(None));
         }
         let (mut stored, mut changes_members) = (Vec::new(), false);
@@ -259,7 +256,7 @@ impl LogStore {
     /// saved.
     pub(super) async fn remove(&mut self, log_id: LogId) -> Result<(), StorageError> {
         let (purged, weight) = {
-            let mut content = self.lock();
+            let mut content = self.content.lock();
             let weight = content.weight_since(0) - content.weight_since(log_id.index + 1);
             (content.purge(log_id), weight)
         };
@@ -277,7 +274,7 @@ impl LogStore {
             return Ok(());
         };
         let len = {
-            let content = self.lock();
+            let content = self.content.lock();
             let lens = content.entries.values().map(|stored| stored.len);
             (content.weight_since(0) <= SMALL_LOG).then(|| lens.sum::<usize>())
         };
@@ -311,7 +308,7 @@ impl RaftLogStorage<Types> for LogStore {
     type LogReader = LogReader;
 
     async fn get_log_state(&mut self) -> Result<LogState<Types>, RaftStorageError> {
-        let content = self.lock();
+        let content = self.content.lock();
         Ok(LogState {
             last_purged_log_id: content.purged,
             last_log_id: content.last(),
@@ -331,7 +328,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
-        Ok(self.lock().vote)
+        Ok(self.content.lock().vote)
     }
 
     async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), RaftStorageError> {
@@ -344,7 +341,7 @@ impl RaftLogStorage<Types> for LogStore {
     }
 
     async fn read_committed(&mut self) -> Result<Option<LogId>, RaftStorageError> {
-        Ok(self.lock().committed)
+        Ok(self.content.lock().committed)
     }
 
     async fn append<I>(

@@ -9,7 +9,7 @@
 //!
 //! The file is a sequence of [`Mark`]s, framed like log records. The last valid one counts.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
@@ -19,6 +19,7 @@ use super::consensus::Vote;
 use super::gate::Gate;
 use super::record;
 use crate::runtime::{AnyRuntime, Clock, FileName, Storage, StorageError, Timestamp};
+use crate::sync::Mutex;
 
 /// The size at which the file is rewritten, in bytes.
 const FILE_LEN_MAX: usize = 1 << 14;
@@ -118,13 +119,8 @@ impl Marks {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn edit(&self, edit: impl FnOnce(&mut Mark)) {
-        if let Some(wanted) = &mut self.lock().wanted {
+        if let Some(wanted) = &mut self.state.lock().wanted {
             edit(wanted);
         }
     }
@@ -136,7 +132,7 @@ impl Marks {
         vote: Option<Vote>,
         snapshot: Option<u64>,
     ) -> Result<(), StorageError> {
-        self.lock().wanted = Some(Mark {
+        self.state.lock().wanted = Some(Mark {
             writes,
             is_exact: true,
             vote,
@@ -147,11 +143,11 @@ impl Marks {
     }
 
     pub(super) fn set_degraded(&self, is_degraded: bool) {
-        self.lock().is_degraded = is_degraded;
+        self.state.lock().is_degraded = is_degraded;
     }
 
     pub(super) fn is_degraded(&self) -> bool {
-        self.lock().is_degraded
+        self.state.lock().is_degraded
     }
 
     /// Marks a vote. It is durable when this returns.
@@ -177,7 +173,7 @@ impl Marks {
         self.note(writes);
         let must_flush = self.choose_mode();
         {
-            let load = &mut self.lock().load;
+            let load = &mut self.state.lock().load;
             load.writes += 1;
             load.time += time;
         }
@@ -190,7 +186,7 @@ impl Marks {
     /// Decides whether the next mark is exact. Returns `true` if it or the previous one is.
     fn choose_mode(&self) -> bool {
         let now = self.runtime.now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let is_exact = !state.load.is_busy(now) || state.is_degraded;
         let wanted = state.wanted.as_mut();
         wanted.is_some_and(|mark| std::mem::replace(&mut mark.is_exact, is_exact) || is_exact)
@@ -201,7 +197,7 @@ impl Marks {
         let now = self.runtime.now();
         {
             // Only the log's writer leaves exact mode, because it must wait for that mark.
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let is_exact = !state.load.is_busy(now) || state.is_degraded;
             if let Some(mark) = &mut state.wanted {
                 mark.is_exact |= is_exact;
@@ -215,7 +211,7 @@ impl Marks {
         let _writer = self.writer.enter().await;
         let affiliation = self.identity.get();
         let (mark, file_len) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             let wanted = state.wanted.map(|mark| Mark {
                 affiliation,
                 ..mark
@@ -236,7 +232,7 @@ impl Marks {
             self.runtime.replace(&self.file, &bytes).await?;
             self.runtime.sync(&self.file).await?;
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.saved = Some(mark);
         state.file_len = Some(file_len.unwrap_or(0) + bytes.len());
         Ok(())

@@ -20,7 +20,6 @@ use super::cluster::Affiliation;
 use super::consensus::{LogId, Types, Vote};
 use super::current_runtime::current;
 use super::followers::Followers;
-use super::gate::first;
 use super::leadership::Leadership;
 use super::log_reader::LogReader;
 use super::mark::Marks;
@@ -33,6 +32,7 @@ use crate::failure::Severity;
 use crate::process::Node;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::{Clock, Identity as _, NodeId, RequestError};
+use crate::sync::first;
 
 type Fault<E = openraft::error::Infallible> = RPCError<u32, EmptyNode, RaftError<u32, E>>;
 type Appended = Result<AppendEntriesResponse<u32>, PeerError>;

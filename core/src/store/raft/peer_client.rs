@@ -9,7 +9,7 @@
 //! | | a [`Note`], unless the sender uses the first protocol |
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -23,6 +23,7 @@ use super::window::Bounds;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
+use crate::sync::Mutex;
 
 const MARKER: u8 = 0x7f;
 
@@ -105,23 +106,17 @@ impl PeerClient {
 
     /// Returns the large messages that this node holds for its peers.
     pub(super) fn bodies(&self) -> MutexGuard<'_, Bodies> {
-        // Nothing that can panic runs under this lock.
-        self.bodies.lock().unwrap_or_else(PoisonError::into_inner)
+        self.bodies.lock()
     }
 
     /// Records the note of a peer's message, or its absence.
     pub(super) fn noted(&self, peer: NodeId, note: Option<Note>) {
-        self.lock().is_current.insert(peer, note.is_some());
+        self.known.lock().is_current.insert(peer, note.is_some());
     }
 
     /// Returns whether a peer uses protocol 2, if a message from it has arrived.
     pub(super) fn is_current(&self, peer: NodeId) -> Option<bool> {
-        self.lock().is_current.get(&peer).copied()
-    }
-
-    fn lock(&self) -> MutexGuard<'_, Known> {
-        // Nothing that can panic runs under this lock.
-        self.known.lock().unwrap_or_else(PoisonError::into_inner)
+        self.known.lock().is_current.get(&peer).copied()
     }
 
     /// Adds the header and the note to a message.
@@ -157,7 +152,7 @@ impl PeerClient {
     /// Records the affiliation of a peer.
     fn remember(&self, peer: NodeId, theirs: Affiliation) {
         let waiting = {
-            let mut known = self.lock();
+            let mut known = self.known.lock();
             known.peers.insert(peer, theirs);
             known.waiting.take_if(|_| theirs.cluster().is_none())
         };
@@ -179,7 +174,7 @@ impl PeerClient {
         let ours = self.identity.get();
         let mut rest: BTreeSet<u32> = voters.iter().flatten().copied().collect();
         let mut mismatch = None;
-        for (node, theirs) in &self.lock().peers {
+        for (node, theirs) in &self.known.lock().peers {
             if ours.relation(*theirs) == Relation::Foreign
                 && let (Some(ours), Some(theirs)) = (ours.cluster(), theirs.cluster())
             {
@@ -193,7 +188,7 @@ impl PeerClient {
 
     /// Reports a mismatch, unless it repeats the last one for that peer.
     pub(super) fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
-        let known = self.lock().reported.insert(peer, mismatch.clone());
+        let known = self.known.lock().reported.insert(peer, mismatch.clone());
         if known.as_ref() != Some(&mismatch) {
             self.node.failure(mismatch).report(Severity::Error);
         }
@@ -201,13 +196,13 @@ impl PeerClient {
 
     /// Returns the latest known affiliation of a peer.
     pub(super) fn affiliation(&self, peer: NodeId) -> Option<Affiliation> {
-        self.lock().peers.get(&peer).copied()
+        self.known.lock().peers.get(&peer).copied()
     }
 
     /// Polls for the next node after `after` that has no data. Returns the node and its run
     /// ID.
     pub(super) fn poll_without_data(&self, after: NodeId, waker: &Waker) -> Poll<(NodeId, u64)> {
-        let mut known = self.lock();
+        let mut known = self.known.lock();
         let (until, since) = known
             .peers
             .iter()

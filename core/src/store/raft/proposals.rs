@@ -5,9 +5,8 @@
 //! the first is written immediately, and those that arrive meanwhile share the next entry.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
 use openraft::error::RaftError;
@@ -22,6 +21,7 @@ use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::store::error::TransactError;
 use crate::store::machine::{self, Refusal, SessionId};
+use crate::sync::Mutex;
 
 /// The maximum number of queued proposals.
 const WAITING_MAX: usize = 1_024;
@@ -98,17 +98,12 @@ impl Proposals {
         })))
     }
 
-    fn lock(&self) -> MutexGuard<'_, Queue> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Queues a step. Steps are written in the order in which they are queued.
     pub(super) fn enqueue(&self, step: Step) -> Result<Queued, RpcError> {
         let bytes = encoded_len(&step);
         let (answer, answered) = reply();
         let writer = {
-            let mut queue = self.lock();
+            let mut queue = self.0.lock();
             if !queue.open {
                 return Err(RpcError::NotLeader(None));
             }
@@ -134,7 +129,7 @@ impl Proposals {
     /// Waits for proposals, and takes those for the next entry.
     fn poll_batch(&self, shared: &Shared, waker: &Waker) -> Poll<Taken> {
         // In this order, because lease checkpoints are queued under the lock of the state.
-        let (state, mut queue) = (shared.lock(), self.lock());
+        let (state, mut queue) = (shared.lock(), self.0.lock());
         let (mut taken, mut repeated, mut bytes) = (Taken::default(), Vec::new(), 0);
         while let Some(next) = queue.waiting.pop_front() {
             // A proposal whose receiver was dropped has been withdrawn.
@@ -188,7 +183,7 @@ impl Proposals {
         outcomes: impl Iterator<Item = Answer>,
     ) {
         for ((receiver, id), outcome) in answers.into_iter().zip(outcomes) {
-            let retries = id.and_then(|id| self.lock().in_flight.remove(&id));
+            let retries = id.and_then(|id| self.0.lock().in_flight.remove(&id));
             // The receivers may have been dropped.
             for retry in retries.unwrap_or_default() {
                 drop(retry.send(outcome.clone()));
@@ -200,7 +195,7 @@ impl Proposals {
     /// Rejects all queued and future proposals.
     fn close(&self) {
         let (waiting, in_flight) = {
-            let mut queue = self.lock();
+            let mut queue = self.0.lock();
             queue.open = false;
             let waiting = std::mem::take(&mut queue.waiting);
             (waiting, std::mem::take(&mut queue.in_flight))
@@ -287,7 +282,7 @@ async fn write(running: Running, Taken { steps, answers }: Taken) -> bool {
 fn report_full(running: &Running, answers: &[Result<machine::Response, Refusal>]) {
     for answer in answers {
         if let Err(Refusal::Full { bytes, bytes_max }) = *answer
-            && !std::mem::replace(&mut running.proposals.lock().is_full_reported, true)
+            && !std::mem::replace(&mut running.proposals.0.lock().is_full_reported, true)
         {
             let full = TransactError::Full { bytes, bytes_max };
             running.node.failure(full).report(Severity::Warning);

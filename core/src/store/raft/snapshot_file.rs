@@ -7,7 +7,7 @@
 //! In format 1, the file holds a checksum, the metadata and [`Machine::snapshot`].
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
@@ -20,6 +20,7 @@ use crate::runtime::file_format::{self, FormatError};
 use crate::runtime::{FileName, Storage, StorageError};
 use crate::store::bytes::Value;
 use crate::store::machine::{Assembler, Machine, Pieces, SnapshotError};
+use crate::sync::Mutex;
 
 const VERSION: u32 = 2;
 
@@ -88,11 +89,6 @@ impl SnapshotFiles {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Returns a handle that tracks the last entry covered by a saved snapshot.
     pub(super) fn progress(&self) -> SavedSnapshots {
         self.progress.subscribe()
@@ -100,7 +96,7 @@ impl SnapshotFiles {
 
     /// Returns the metadata of the newest snapshot that this run has saved.
     pub(super) fn current(&self) -> Option<Meta> {
-        self.lock().current.clone()
+        self.state.lock().current.clone()
     }
 
     fn part(&self, id: u64, number: usize) -> Result<FileName, StorageError> {
@@ -173,12 +169,12 @@ impl SnapshotFiles {
     /// Returns an ID that no part file has, and protects its files from removal.
     async fn allocate_id(&self) -> Result<u64, StorageError> {
         let mut listed = 0;
-        if self.lock().last_id.is_none() {
+        if self.state.lock().last_id.is_none() {
             let parts = self.files.list("part-").await?;
             let ids = parts.iter().map(|part| self.files.number(part, "part-"));
             listed = ids.max().unwrap_or(0);
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let id = state.last_id.unwrap_or(listed) + 1;
         state.last_id = Some(id);
         state.unfinished.insert(id);
@@ -195,10 +191,10 @@ impl SnapshotFiles {
         // Zero-padded, so that the newest file sorts last.
         let index = last.map_or(0, |log_id| log_id.index);
         let file = self.files.name(&format!("snapshot-{index:020}"))?;
-        self.lock().finished.insert(manifest.id);
+        self.state.lock().finished.insert(manifest.id);
         let bytes = file_format::encode(VERSION, manifest);
         self.files.write(&file, &bytes).await?;
-        self.lock().current = Some(manifest.meta.clone());
+        self.state.lock().current = Some(manifest.meta.clone());
         if let Some(last) = last {
             self.progress.advance(last);
         }
@@ -211,7 +207,7 @@ impl SnapshotFiles {
                 self.files.storage.sync(&other).await?;
             }
         }
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let is_first = state.last_id.is_none();
         state.has_garbage |= is_first || state.finished.iter().any(|id| *id != 0);
         state.finished = BTreeSet::from([manifest.id]);
@@ -220,20 +216,20 @@ impl SnapshotFiles {
 
     /// Removes the part files of replaced and abandoned snapshots.
     pub(super) async fn remove_garbage(&self) -> Result<(), StorageError> {
-        if !std::mem::take(&mut self.lock().has_garbage) {
+        if !std::mem::take(&mut self.state.lock().has_garbage) {
             return Ok(());
         }
         let parts = self.files.list("part-").await?;
         let ids = parts.iter().map(|part| self.files.number(part, "part-"));
         {
             // A new snapshot must not reuse the ID of files that are about to be removed.
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.last_id = state.last_id.max(Some(ids.max().unwrap_or(0)));
         }
         for part in &parts {
             let id = self.files.number(part, "part-");
             let is_needed = {
-                let state = self.lock();
+                let state = self.state.lock();
                 state.unfinished.contains(&id) || state.finished.contains(&id)
             };
             if !is_needed {
@@ -300,7 +296,7 @@ impl SnapshotWriter {
 impl Drop for SnapshotWriter {
     fn drop(&mut self) {
         if let Some(id) = self.id {
-            let mut state = self.files.lock();
+            let mut state = self.files.state.lock();
             state.unfinished.remove(&id);
             state.has_garbage = true;
         }

@@ -1,10 +1,11 @@
 //! Tracks the last entry covered by a durable snapshot. The log may be purged only up to
 //! there.
 
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 
 use super::consensus::LogId;
 use crate::process::reply::{ReplySender, reply};
+use crate::sync::Mutex;
 
 #[derive(Default)]
 struct State {
@@ -19,11 +20,6 @@ impl State {
     }
 }
 
-fn lock(state: &Mutex<State>) -> MutexGuard<'_, State> {
-    // Nothing that can panic runs under this lock.
-    state.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
 /// The writer side, held by the code that saves snapshots. Once all clones are dropped, no
 /// more snapshots are saved.
 #[derive(Clone, Default)]
@@ -33,7 +29,7 @@ impl SnapshotProgress {
     /// Records that a snapshot up to `to` is durable.
     pub(super) fn advance(&self, to: LogId) {
         let reached = {
-            let mut state = lock(&self.0);
+            let mut state = self.0.lock();
             if !state.reaches(to.index) {
                 state.last = Some(to);
             }
@@ -62,7 +58,7 @@ pub(super) struct SavedSnapshots(Weak<Mutex<State>>);
 impl SavedSnapshots {
     /// Returns the last entry in a durable snapshot.
     pub(super) fn last(&self) -> Option<LogId> {
-        lock(&*self.0.upgrade()?).last
+        self.0.upgrade()?.lock().last
     }
 
     /// Waits for a snapshot up to `index`. Returns `false` if none will be saved.
@@ -75,7 +71,7 @@ impl SavedSnapshots {
             let Some(state) = self.0.upgrade() else {
                 return false;
             };
-            let mut state = lock(&state);
+            let mut state = state.lock();
             if state.reaches(index) {
                 return true;
             }

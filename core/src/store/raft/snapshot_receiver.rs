@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::io::Cursor;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use openraft::Snapshot;
 
@@ -15,6 +15,7 @@ use crate::failure::Severity;
 use crate::runtime::{Clock, Timestamp};
 use crate::store::bytes::Value;
 use crate::store::machine::{Assembler, Machine, SnapshotError};
+use crate::sync::Mutex;
 
 /// The interval at which progress is logged, in bytes.
 const LOGGED_EVERY: u64 = 1 << 26;
@@ -59,20 +60,15 @@ pub(super) struct Incoming {
 }
 
 impl Incoming {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn progress(&self) -> Option<Progress> {
-        self.lock().progress
+        self.state.lock().progress
     }
 
     /// Takes the snapshot that the data from openraft refers to. Returns `None` if the data is
     /// itself a snapshot, from a leader of the first protocol.
     pub(super) fn take(&self, data: &[u8]) -> Option<Complete> {
         let transfer = u64::from_le_bytes(data.try_into().ok()?);
-        self.lock().complete.remove(&transfer)
+        self.state.lock().complete.remove(&transfer)
     }
 
     /// Drops a transfer that has made no progress since `since`.
@@ -84,7 +80,7 @@ impl Incoming {
 
     fn reset(&self) {
         let (unfinished, progress) = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             (state.unfinished.take(), state.progress.take())
         };
         discard(unfinished, Weight(progress.map_or(0, |it| it.received)));
@@ -102,7 +98,7 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
         return Some(Received::Busy);
     };
     let expected = {
-        let state = incoming.lock();
+        let state = incoming.state.lock();
         let unfinished = state.unfinished.as_ref();
         unfinished
             .filter(|it| it.transfer == piece.transfer)
@@ -111,7 +107,7 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
     // Taking the transfer out abandons it if this future is dropped or fails.
     let mut unfinished = match expected {
         Some(expected) if piece.number < expected => return Some(Received::Stored),
-        Some(expected) if piece.number == expected => incoming.lock().unfinished.take()?,
+        Some(expected) if piece.number == expected => incoming.state.lock().unfinished.take()?,
         None if piece.number == 0 => {
             incoming.reset();
             Unfinished {
@@ -142,7 +138,7 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
         running.events.receiving(received, total);
     }
     let updated = running.node.runtime().now();
-    let mut state = incoming.lock();
+    let mut state = incoming.state.lock();
     state.unfinished = Some(unfinished);
     state.progress = Some(Progress {
         received,
@@ -167,6 +163,7 @@ async fn install(running: &Running, unfinished: Unfinished, piece: Piece) -> Opt
     let data = piece.transfer.to_le_bytes();
     running
         .incoming
+        .state
         .lock()
         .complete
         .insert(piece.transfer, complete);

@@ -1,7 +1,7 @@
 //! State shared by a store's processes on one node: the state machine and its waiters.
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 
 use super::consensus::{Batch, LogId, Membership, Meta, Reply};
@@ -15,6 +15,7 @@ use crate::store::lease_clock::LeaseClock;
 use crate::store::limits::Limits;
 use crate::store::machine::{LeaseChange, Machine};
 use crate::store::watchers::Watchers;
+use crate::sync::Mutex;
 
 /// The state of one node.
 pub(super) struct State {
@@ -137,9 +138,7 @@ impl Shared {
     }
 
     pub(super) fn lock(&self) -> MutexGuard<'_, State> {
-        // The state machine panics only on an internal bug, after which its state is lost
-        // anyway.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+        self.0.lock()
     }
 
     /// Applies the proposals of an entry, and wakes the tasks that wait for it.

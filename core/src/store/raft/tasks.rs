@@ -5,13 +5,13 @@
 //! Tasks are polled only when woken, in wake-up order.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::future::Future;
 use std::pin::Pin;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError, Weak};
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Wake, Waker};
 
 use super::current_runtime::Work;
+use crate::sync::Mutex;
 
 /// The number of polls after which the runner yields to other tasks on its thread.
 const TURN: usize = 64;
@@ -47,7 +47,7 @@ impl Wake for TaskWaker {
             return;
         };
         let runner = {
-            let mut queue = lock(&tasks);
+            let mut queue = tasks.lock();
             queue.ready.push_back(self);
             queue.runner.take()
         };
@@ -55,11 +55,6 @@ impl Wake for TaskWaker {
             runner.wake();
         }
     }
-}
-
-fn lock(queue: &Mutex<Queue>) -> MutexGuard<'_, Queue> {
-    // Nothing that can panic runs under this lock.
-    queue.lock().unwrap_or_else(PoisonError::into_inner)
 }
 
 impl Tasks {
@@ -76,7 +71,7 @@ impl Tasks {
     /// Starts a task. If the process has exited, the task is dropped.
     pub(super) fn start(&self, work: Work) {
         let (runner, refused) = {
-            let mut queue = lock(&self.0);
+            let mut queue = self.0.lock();
             if queue.open {
                 queue.started += 1;
                 let number = queue.started;
@@ -116,7 +111,7 @@ pub(super) struct Runner {
 impl Runner {
     /// Returns the next task to poll. If there is none, registers `waker`.
     fn next(&mut self, waker: &Waker) -> Option<u64> {
-        let mut queue = lock(&self.tasks.0);
+        let mut queue = self.tasks.0.lock();
         if let Some((number, work)) = queue.new.pop_front() {
             let task_waker = Arc::new(TaskWaker {
                 number,
@@ -169,7 +164,7 @@ impl Future for Runner {
 impl Drop for Runner {
     fn drop(&mut self) {
         let (new, ready) = {
-            let mut queue = lock(&self.tasks.0);
+            let mut queue = self.tasks.0.lock();
             queue.open = false;
             (
                 std::mem::take(&mut queue.new),
@@ -198,7 +193,7 @@ mod tests {
     fn twice(polls: &Arc<AtomicUsize>, waker: &Arc<Mutex<Option<Waker>>>) -> Work {
         let (polls, kept) = (polls.clone(), waker.clone());
         Box::pin(std::future::poll_fn(move |context| {
-            *kept.lock().unwrap() = Some(context.waker().clone());
+            *kept.lock() = Some(context.waker().clone());
             match polls.fetch_add(1, Ordering::Relaxed) {
                 0 => Poll::Pending,
                 _ => Poll::Ready(()),
@@ -215,7 +210,7 @@ mod tests {
         tasks.start(twice(&other.0, &other.1));
         poll(&mut runner);
         poll(&mut runner);
-        let waker = other.1.lock().unwrap().clone().unwrap();
+        let waker = other.1.lock().clone().unwrap();
         waker.wake_by_ref();
         waker.wake_by_ref();
         poll(&mut runner);

@@ -1,11 +1,8 @@
 //! A shared value that one task creates while others wait, and recreates after it is
 //! rejected.
 
-use std::future::Future;
-use std::sync::{Mutex, MutexGuard, PoisonError};
-use std::task::{Poll, Waker};
-
 use crate::store::etcd::wire::WireError;
+use crate::sync::{Mutex, Notify};
 
 struct State<T> {
     /// The value and the number of the attempt that created it.
@@ -15,22 +12,26 @@ struct State<T> {
     making: bool,
     /// The error of the last attempt.
     failed: Option<WireError>,
-    waiting: Vec<Waker>,
 }
 
 /// A value that one task creates while the others wait. A member takes about 100 ms to
 /// check a password, and hundreds of requests may need a new token at once.
-pub(super) struct Renewed<T>(Mutex<State<T>>);
+pub(super) struct Renewed<T> {
+    state: Mutex<State<T>>,
+    attempt_ended: Notify,
+}
 
 impl<T> Default for Renewed<T> {
     fn default() -> Self {
-        Self(Mutex::new(State {
-            value: None,
-            attempts: 0,
-            making: false,
-            failed: None,
-            waiting: Vec::new(),
-        }))
+        Self {
+            state: Mutex::new(State {
+                value: None,
+                attempts: 0,
+                making: false,
+                failed: None,
+            }),
+            attempt_ended: Notify::default(),
+        }
     }
 }
 
@@ -51,44 +52,43 @@ impl<T: Clone> Renewed<T> {
         F: Future<Output = Result<T, WireError>>,
     {
         let mut awaited = None;
-        let known = std::future::poll_fn(|context| {
-            let mut state = self.lock();
+        let known = self.attempt_ended.wait_for(|| {
+            let mut state = self.state.lock();
             if state.making {
                 awaited = Some(state.attempts);
-                let waker = context.waker();
-                if !state.waiting.iter().any(|known| known.will_wake(waker)) {
-                    state.waiting.push(waker.clone());
-                }
-                return Poll::Pending;
+                return None;
             }
             if let Some((value, number)) = &state.value
                 && refused != Some(*number)
             {
-                return Poll::Ready(Some(Ok((value.clone(), *number))));
+                return Some(Some(Ok((value.clone(), *number))));
             }
             if awaited == Some(state.attempts)
                 && let Some(error) = &state.failed
             {
-                return Poll::Ready(Some(Err(error.clone())));
+                return Some(Some(Err(error.clone())));
             }
             state.making = true;
             state.attempts += 1;
             state.failed = None;
-            Poll::Ready(None)
+            Some(None)
         });
         if let Some(known) = known.await {
             return known;
         }
-        let making = Making(self);
-        let before = self.lock().value.as_ref().map(|(value, _)| value.clone());
+        let _making = Making(self);
+        let before = self
+            .state
+            .lock()
+            .value
+            .as_ref()
+            .map(|(value, _)| value.clone());
         let made = make(before).await;
-        let answer = making.0.made(made);
-        drop(making);
-        answer
+        self.made(made)
     }
 
     fn made(&self, made: Result<T, WireError>) -> Result<(T, u64), WireError> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         match made {
             Ok(value) => {
                 let made = (value, state.attempts);
@@ -103,32 +103,23 @@ impl<T: Clone> Renewed<T> {
     }
 }
 
-impl<T> Renewed<T> {
-    fn lock(&self) -> MutexGuard<'_, State<T>> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 /// A guard held while a task creates the value.
 struct Making<'a, T>(&'a Renewed<T>);
 
 impl<T> Drop for Making<'_, T> {
     fn drop(&mut self) {
-        let waiting = {
-            let mut state = self.0.lock();
-            state.making = false;
-            std::mem::take(&mut state.waiting)
-        };
-        waiting.into_iter().for_each(Waker::wake);
+        self.0.state.lock().making = false;
+        self.0.attempt_ended.notify_all();
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::pin::{Pin, pin};
+    use std::pin::pin;
     use std::sync::atomic::{AtomicU64, Ordering};
     use std::time::Duration;
+
+    use futures_util::future::join_all;
 
     use super::*;
     use crate::runtime::{Clock as _, timeout};
@@ -158,24 +149,7 @@ mod tests {
                 if fail { Err(wrong()) } else { Ok(number) }
             })
         };
-        let mut asking: Vec<Pin<Box<_>>> = (0..10).map(|_| Box::pin(ask())).collect();
-        let mut got = Vec::new();
-        std::future::poll_fn(|task| {
-            asking.retain_mut(|one| match one.as_mut().poll(task) {
-                Poll::Ready(one) => {
-                    got.push(one);
-                    false
-                }
-                Poll::Pending => true,
-            });
-            if asking.is_empty() {
-                Poll::Ready(())
-            } else {
-                Poll::Pending
-            }
-        })
-        .await;
-        got
+        join_all((0..10).map(|_| ask())).await
     }
 
     #[test]

@@ -10,6 +10,7 @@ use crate::store::{
     KeepAlive, KeyRange, LeaseEnd, LeaseState, LocalOptions, LocalStore, ReadError, TransactError,
     Unavailable, WatchError,
 };
+use crate::sync::join;
 use crate::testing::{self, TestRuntime};
 
 const SEEDS: u64 = 20;
@@ -45,7 +46,7 @@ fn a_wait_for_a_change_ends_when_the_store_stops() {
             clock.sleep(Duration::from_millis(10)).await;
             node.stop(Duration::from_secs(1)).await
         };
-        let (told, _) = crate::store::contract::both(watch.next(), stopping).await;
+        let (told, _) = join(watch.next(), stopping).await;
         assert_eq!(told, Err(WatchError::from(Unavailable::NotRunning)));
     });
 }
