@@ -44,6 +44,7 @@
 //! | [`machine`] | the replicated state machine, without I/O |
 //! | `lease_clock.rs`, `watchers.rs`, `settle.rs` | I/O-free code shared by engines that use the state machine |
 //! | `service.rs` | tracking and awaiting an engine's readiness |
+//! | `permit.rs` | the bound on concurrent requests |
 //! | `local/` | the single-node, in-memory engine |
 //! | `raft/` | the replicated engine (feature `raft`) |
 //! | [`etcd`] | the engine backed by an etcd cluster |
@@ -65,6 +66,7 @@ mod lease_clock;
 mod limits;
 mod local;
 pub mod machine;
+mod permit;
 #[cfg(feature = "raft")]
 mod raft;
 mod range;

@@ -24,27 +24,6 @@ pub(super) struct Watchers {
     begun: u64,
 }
 
-/// The result of polling a watch.
-pub(super) enum Found {
-    /// The next changes.
-    Changes(Changes),
-    /// No changes yet; the watcher will be woken.
-    Nothing,
-    /// The watch has failed.
-    Lost(WatchError),
-}
-
-impl Found {
-    /// Converts this into a poll result.
-    pub(super) fn polled(self) -> Poll<Result<Changes, WatchError>> {
-        match self {
-            Self::Changes(changes) => Poll::Ready(Ok(changes)),
-            Self::Nothing => Poll::Pending,
-            Self::Lost(error) => Poll::Ready(Err(error)),
-        }
-    }
-}
-
 impl Watchers {
     /// Starts a watch, at the next revision if none is given.
     pub(super) fn begin(
@@ -77,16 +56,21 @@ impl Watchers {
     }
 
     /// Returns a watcher's next changes. If there are none, registers `waker`.
-    pub(super) fn take(&mut self, machine: &Machine, watcher: u64, waker: &Waker) -> Found {
+    pub(super) fn poll_next(
+        &mut self,
+        machine: &Machine,
+        watcher: u64,
+        waker: &Waker,
+    ) -> Poll<Result<Changes, WatchError>> {
         let Some(watcher) = self.watchers.get_mut(&watcher) else {
-            return Found::Nothing;
+            return Poll::Pending;
         };
         if let Some(lost) = lost(machine, watcher.next) {
-            return Found::Lost(lost);
+            return Poll::Ready(Err(lost));
         }
         if let Some(changes) = machine.next_changes(&watcher.range, watcher.next) {
             watcher.next = changes.revision.next();
-            return Found::Changes(changes);
+            return Poll::Ready(Ok(changes));
         }
         // The watcher is up to date, so compaction up to the current revision does not
         // affect it.
@@ -95,7 +79,7 @@ impl Watchers {
             Some(known) if known.will_wake(waker) => {}
             _ => watcher.waker = Some(waker.clone()),
         }
-        Found::Nothing
+        Poll::Pending
     }
 
     /// Advances the watchers over the revisions applied after `before`. Returns the wakers

@@ -11,6 +11,7 @@ use super::wire::{Call, Wire, WireError, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::entry::Revision;
 use crate::store::error::{Unavailable, Unknown};
+use crate::store::permit::{Permit, Permits};
 use crate::store::range::KeyRange;
 use crate::store::read::Read;
 
@@ -54,25 +55,6 @@ pub(super) fn given_up(limit: Duration, last: Option<String>) -> Unavailable {
     }
 }
 
-/// One of a bounded number of permits.
-#[derive(Debug)]
-pub(super) struct Permit(Arc<AtomicUsize>);
-
-impl Permit {
-    /// Acquires a permit, or returns `None` if `limit` are already held.
-    pub(super) fn take(places: &Arc<AtomicUsize>, limit: usize) -> Option<Self> {
-        let before = places.fetch_add(1, Ordering::AcqRel);
-        let place = Self(places.clone());
-        (before < limit).then_some(place)
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
-    }
-}
-
 /// The current endpoint. All requests use it until it fails.
 #[derive(Debug, Default)]
 pub(super) struct Endpoints(AtomicUsize);
@@ -110,8 +92,8 @@ pub(super) struct EtcdEngine {
     pub(super) wire: Arc<dyn Wire>,
     pub(super) options: EtcdOptions,
     pub(super) endpoints: Arc<Endpoints>,
-    pub(super) watches: Arc<AtomicUsize>,
-    in_flight: Arc<AtomicUsize>,
+    pub(super) watches: Permits,
+    in_flight: Permits,
 }
 
 impl EtcdEngine {
@@ -125,8 +107,8 @@ impl EtcdEngine {
             wire,
             options,
             endpoints: Arc::default(),
-            watches: Arc::default(),
-            in_flight: Arc::default(),
+            watches: Permits::default(),
+            in_flight: Permits::default(),
         }
     }
 
@@ -136,7 +118,9 @@ impl EtcdEngine {
 
     fn permit(&self) -> Result<Permit, Unavailable> {
         let limit = self.options.in_flight_max;
-        Permit::take(&self.in_flight, limit).ok_or(Unavailable::TooManyInFlight { limit })
+        self.in_flight
+            .try_acquire(limit)
+            .ok_or(Unavailable::TooManyInFlight { limit })
     }
 
     /// Sends a request to each endpoint in turn until one responds.

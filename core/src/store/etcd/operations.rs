@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use super::engine::{EtcdEngine, Failed, Permit, Times, failed, first_of, out_of_room};
-use super::watch::{EtcdWatch, WatchStart};
+use super::engine::{EtcdEngine, Failed, Times, failed, first_of, out_of_room};
+use super::watch::EtcdWatch;
 use super::wire::{WireError, WireEvent, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::engine::{Engine, Pending};
@@ -169,7 +169,7 @@ impl EtcdEngine {
     async fn begin(&self, from: WatchFrom, limit: Duration) -> Result<Watch, WatchError> {
         let deadline = self.deadline(limit);
         let watches_max = self.options.watches_max;
-        let permit = Permit::take(&self.watches, watches_max);
+        let permit = self.watches.try_acquire(watches_max);
         let permit = permit.ok_or(WatchError::TooMany { limit: watches_max })?;
         let late = |found| unanswered(found, limit);
         let next = match from.revision {
@@ -184,16 +184,13 @@ impl EtcdEngine {
             Box::pin(async move { Ok((endpoint, begun.await?)) })
         });
         let (endpoint, first) = begun.await.map_err(late)?;
-        let start = WatchStart {
-            clock: self.clock.clone(),
-            wire: self.wire.clone(),
-            endpoints: self.endpoints.clone(),
-            options: self.options.clone(),
-            range: from.range,
+        Ok(Watch::new(EtcdWatch::new(
+            self,
+            from.range,
             next,
             permit,
-        };
-        Ok(Watch::new(EtcdWatch::new(start, endpoint, first)))
+            (endpoint, first),
+        )))
     }
 
     async fn end(&self, lease: LeaseId, limit: Duration) -> Result<Revoked, LeaseError> {

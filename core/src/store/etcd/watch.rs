@@ -1,28 +1,26 @@
 //! Watches that reconnect.
 
 use std::collections::VecDeque;
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use super::clock::AnyClock;
-use super::engine::{Endpoints, Permit, failed, given_up};
+use super::engine::{Endpoints, EtcdEngine, failed, given_up};
 use super::store::EtcdOptions;
 use super::wire::{Wire, WireError, WireEvent, WireWatch};
-use crate::runtime::{Clock, Timestamp, timeout};
+use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
 use crate::store::entry::Revision;
 use crate::store::error::WatchError;
+use crate::store::permit::Permit;
 use crate::store::range::KeyRange;
 use crate::store::watch::{Changes, WatchSource};
 
 /// An endpoint and the result of connecting to it.
 type Connected = (usize, Result<Box<dyn WireWatch>, WireError>);
-type Connecting = Pin<Box<dyn Future<Output = Connected> + Send>>;
 
 enum Stage {
     /// Connecting, with a deadline.
-    Connecting(Connecting, Timestamp),
+    Connecting(BoxFuture<'static, Connected>, Timestamp),
     /// Receiving events from this endpoint.
     Connected(usize, Box<dyn WireWatch>),
 }
@@ -42,30 +40,25 @@ pub(super) struct EtcdWatch {
     _permit: Permit,
 }
 
-/// The parameters of a new watch.
-pub(super) struct WatchStart {
-    pub(super) clock: AnyClock,
-    pub(super) wire: Arc<dyn Wire>,
-    pub(super) endpoints: Arc<Endpoints>,
-    pub(super) options: EtcdOptions,
-    pub(super) range: KeyRange,
-    pub(super) next: Revision,
-    pub(super) permit: Permit,
-}
-
 impl EtcdWatch {
     /// Creates a watch from its first connection.
-    pub(super) fn new(start: WatchStart, endpoint: usize, first: Box<dyn WireWatch>) -> Self {
+    pub(super) fn new(
+        engine: &EtcdEngine,
+        range: KeyRange,
+        next: Revision,
+        permit: Permit,
+        (endpoint, first): (usize, Box<dyn WireWatch>),
+    ) -> Self {
         Self {
-            clock: start.clock,
-            wire: start.wire,
-            endpoints: start.endpoints,
-            options: start.options,
-            range: start.range,
-            next: start.next,
+            clock: engine.clock.clone(),
+            wire: engine.wire.clone(),
+            endpoints: engine.endpoints.clone(),
+            options: engine.options.clone(),
+            range,
+            next,
             received: VecDeque::new(),
             stage: Stage::Connected(endpoint, first),
-            _permit: start.permit,
+            _permit: permit,
         }
     }
 

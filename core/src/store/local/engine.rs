@@ -312,10 +312,9 @@ impl WatchSource for LocalWatch {
         if !state.open {
             return Poll::Ready(Err(Unavailable::NotRunning.into()));
         }
-        let found = state
+        state
             .watchers
-            .take(&state.machine, self.number, context.waker());
-        found.polled()
+            .poll_next(&state.machine, self.number, context.waker())
     }
 
     fn position(&self) -> Revision {

@@ -7,7 +7,7 @@ use super::admission;
 use super::backup::{self, Backup, BackupError};
 use super::cluster::ClusterId;
 use super::health::{self, Problem};
-use super::members::{ChangeMembersError, latest};
+use super::members::ChangeMembersError;
 use super::new_cluster::{FoundError, found};
 use super::options::RaftOptions;
 use super::store::RaftStore;
@@ -112,7 +112,7 @@ impl<R: Runtime> RaftStore<R> {
     pub(crate) fn obstacle(&self) -> Option<Obstacle> {
         let running = self.engine().running().ok()?;
         let problem = health::problem(&running);
-        let members = latest(&running);
+        let members = running.membership();
         let voters = members.membership().get_joint_config();
         if let Some(mismatch) = running.requester.outnumbered(voters) {
             return Some(Obstacle {

@@ -5,15 +5,13 @@
 //! learners.
 
 use std::collections::{BTreeMap, BTreeSet};
-use std::sync::Arc;
 use std::time::Duration;
 
 use openraft::{ChangeMembers, EmptyNode};
 
-use super::current_runtime::WithRuntime;
 use super::engine::{Failed, RaftEngine};
 use super::gate::Gate;
-use super::members::{ChangeMembersError, change, changing_to, latest, outcome};
+use super::members::{ChangeMembersError, change, changing_to, outcome};
 use super::options::RaftOptions;
 use super::rpc::{Admitted, Applicant, Request, Response, RpcError};
 use super::running::Running;
@@ -31,11 +29,10 @@ const GONE_AFTER: u32 = 4 * ASKS_AFTER;
 const STEP: u32 = 2;
 
 /// The learners that have requested promotion. Shared by the processes of one run.
-#[derive(Clone)]
 pub(super) struct Candidates {
     voters_max: usize,
     /// The time of each learner's last request.
-    asked: Arc<Mutex<BTreeMap<u32, Timestamp>>>,
+    asked: Mutex<BTreeMap<u32, Timestamp>>,
     /// Held during a promotion. A second one that was chosen meanwhile would remove the voters
     /// that the first has added.
     promotion: Gate,
@@ -45,7 +42,7 @@ impl Candidates {
     pub(super) fn new(options: &RaftOptions) -> Self {
         Self {
             voters_max: options.voters.len().max(RaftOptions::VOTERS_MAX),
-            asked: Arc::default(),
+            asked: Mutex::default(),
             promotion: Gate::default(),
         }
     }
@@ -70,17 +67,13 @@ fn choose_voters(voters: &BTreeSet<u32>, others: &BTreeSet<u32>, max: usize) -> 
 
 /// Returns the learners that recently requested promotion.
 fn candidates(running: &Running) -> BTreeSet<u32> {
-    let members = latest(running);
+    let members = running.membership();
     let limit = running.timeouts.election * GONE_AFTER;
-    let now = running.node.runtime().now();
+    let now = running.runtime().now();
     let mut asked = running.candidates.asked.lock();
     asked.retain(|_, at| now.since(*at) <= limit);
     let learners = members.membership().learner_ids();
     learners.filter(|node| asked.contains_key(node)).collect()
-}
-
-fn is_member(running: &Running, node: u32) -> bool {
-    latest(running).membership().get_node(&node).is_some()
 }
 
 /// Handles a join request: adds the node as a learner, or promotes it if a voter is needed.
@@ -94,11 +87,11 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
         has_data,
         may_vote,
     } = applicant;
-    let runtime = running.node.runtime();
-    if !is_member(running, node) {
+    let runtime = running.runtime();
+    if !running.is_member(node) {
         // Only a leader with a quorum knows the current membership.
         running.read_index().await?;
-        if has_data && !is_member(running, node) {
+        if has_data && !running.is_member(node) {
             return Ok(Admitted::Removed);
         }
         let added = running.raft.add_learner(node, EmptyNode::new(), false);
@@ -114,9 +107,9 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
     let now = runtime.now();
     running.candidates.asked.lock().insert(node, now);
     if let Some(_exclusive) = running.candidates.promotion.try_enter(1)
-        && changing_to(latest(running).membership()).is_none()
+        && changing_to(running.membership().membership()).is_none()
     {
-        let voters = latest(running).membership().voter_ids().collect();
+        let voters = running.membership().membership().voter_ids().collect();
         let wanted = choose_voters(&voters, &candidates(running), running.candidates.voters_max);
         if wanted != voters {
             let limit = running.timeouts.election * STEP;
@@ -135,23 +128,18 @@ pub(super) async fn admit(running: &Running, applicant: Applicant) -> Result<Adm
 
 /// Removes a node from the cluster. The inner error is the reason for a rejection.
 pub(super) async fn remove(running: &Running, node: u32) -> Result<Result<(), String>, RpcError> {
-    let host = running.host.clone();
-    WithRuntime::new(host, remove_member(running, node)).await
-}
-
-async fn remove_member(running: &Running, node: u32) -> Result<Result<(), String>, RpcError> {
     // Only a leader with a quorum knows the current membership.
     running.read_index().await?;
-    let members = latest(running);
+    let members = running.membership();
     let is_committed = running.shared.lock().membership.log_id() >= members.log_id();
     if !is_committed || changing_to(members.membership()).is_some() {
         return Err(RpcError::Busy);
     }
     running.candidates.asked.lock().remove(&node);
-    if !is_member(running, node) {
+    if !running.is_member(node) {
         return Ok(Ok(()));
     }
-    let runtime = running.node.runtime();
+    let runtime = running.runtime();
     let limit = running.timeouts.election * STEP;
     let mut voters: BTreeSet<u32> = members.membership().voter_ids().collect();
     let removed = if voters.remove(&node) {
@@ -208,13 +196,7 @@ pub(super) fn remove_node(
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
-        let read = |response| {
-            let Response::Removed(answer) = response else {
-                return Err(RpcError::Unknown);
-            };
-            answer
-        };
-        let request = || Request::Remove(node.0);
+        let (request, read) = (|| Request::Remove(node.0), Response::into_removed);
         match engine.at_leader(request, read, deadline, limit).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),

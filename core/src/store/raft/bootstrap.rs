@@ -8,13 +8,13 @@
 //! to a different cluster.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use futures_util::future::join_all;
 use openraft::error::RaftError;
 
 use super::cluster::{Affiliation, ClusterId};
-use super::current_runtime::WithRuntime;
-use super::rpc::{Note, Request, Response};
+use super::rpc::{Request, Response};
 use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
@@ -116,19 +116,18 @@ fn has_data(other: &Option<(NodeId, ClusterId)>) -> String {
     }
 }
 
-pub(super) fn names(nodes: &BTreeSet<u32>) -> String {
-    let names: Vec<String> = nodes.iter().map(|it| NodeId(*it).to_string()).collect();
+/// Formats a list of nodes for a message.
+pub(super) fn names<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
+    let names: Vec<String> = nodes
+        .into_iter()
+        .map(|it| NodeId(*it).to_string())
+        .collect();
     names.join(", ")
 }
 
 /// Polls the other voters until this node belongs to a cluster.
-pub(super) async fn run(running: Running) -> ExitReason {
-    let host = running.host.clone();
-    WithRuntime::new(host, async move { begin(&running).await }).await
-}
-
-async fn begin(running: &Running) -> ExitReason {
-    let runtime = running.node.runtime();
+pub(super) async fn run(running: Arc<Running>) -> ExitReason {
+    let runtime = running.runtime();
     let (begun, max_wait) = (runtime.now(), running.timeouts.election * ELECTIONS);
     let mut noticed = false;
     // Damaged data must not be replaced by an empty cluster.
@@ -136,11 +135,11 @@ async fn begin(running: &Running) -> ExitReason {
         return ExitReason::Normal;
     }
     while let Affiliation::New { must_join, .. } = running.identity.get() {
-        let answers = ask_all(running).await;
+        let answers = ask_all(&running).await;
         let waited = runtime.now().since(begun) >= max_wait;
-        let voters = (&*running.initial_voters, running.id());
+        let voters = (&running.initial_voters, running.id());
         let done = match decide(voters, &answers, must_join, waited) {
-            Decision::Bootstrap(without) => bootstrap(running, without).await,
+            Decision::Bootstrap(without) => bootstrap(&running, without).await,
             Decision::Join => match running.identity.join().await {
                 Ok(()) => None,
                 Err(error) => Some(running.node.failure(error).escalate()),
@@ -152,7 +151,7 @@ async fn begin(running: &Running) -> ExitReason {
         }
         if waited
             && !noticed
-            && let Some(notice) = notice(running, answers)
+            && let Some(notice) = notice(&running, answers)
         {
             noticed = true;
             running.node.failure(notice).report(Severity::Warning);
@@ -166,7 +165,7 @@ async fn begin(running: &Running) -> ExitReason {
 async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReason> {
     // No request is served until the log has its first entry.
     let _change = running.identity.begin_change()?;
-    let is_new = matches!(running.identity.get(), Affiliation::New { .. });
+    let is_new = !running.has_data();
     // The files or openraft may still hold remnants of lost data.
     if !running.files.list("snapshot-").await.ok()?.is_empty() {
         return None;
@@ -176,14 +175,14 @@ async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReas
         Ok(_) => return None,
         Err(_) => return Some(ExitReason::Normal),
     }
-    let mut entropy = running.node.runtime().stream("store: cluster");
+    let mut entropy = running.runtime().stream("store: cluster");
     let affiliation = Affiliation::Bootstrapping(ClusterId::random(&mut entropy));
     if let Err(error) = running.identity.set(affiliation).await {
         return Some(running.node.failure(error).escalate());
     }
     match running
         .raft
-        .initialize((*running.initial_voters).clone())
+        .initialize(running.initial_voters.clone())
         .await
     {
         Ok(()) => {}
@@ -207,7 +206,7 @@ fn notice(running: &Running, answers: BTreeMap<u32, Answer>) -> Option<Notice> {
     let Affiliation::New { must_join, .. } = running.identity.get() else {
         return None;
     };
-    let (node, voters) = (NodeId(running.id()), &*running.initial_voters);
+    let (node, voters) = (NodeId(running.id()), &running.initial_voters);
     if must_join {
         let other = answers
             .into_iter()
@@ -239,19 +238,9 @@ async fn ask_all(running: &Running) -> BTreeMap<u32, Answer> {
 }
 
 async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
-    let (asked, limit) = (Request::InitialVoters, running.timeouts.election / 4);
-    let answer = running
-        .requester
-        .ask(NodeId(voter), &asked, Note::default(), limit);
-    let answer = match answer.await {
-        Ok(answer) => answer,
-        Err(error) => {
-            // The caller retries.
-            running.node.failure(error).into_error();
-            return None;
-        }
-    };
-    let answer = match answer.theirs {
+    let (request, limit) = (Request::InitialVoters, running.timeouts.election / 4);
+    let envelope = running.requester.try_ask(voter, &request, limit).await?;
+    let answer = match envelope.theirs {
         Affiliation::Member(id) | Affiliation::Upgrading(id) => Answer::Established(id),
         Affiliation::New {
             must_join: true, ..
@@ -260,7 +249,7 @@ async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
             must_join: false, ..
         }
         | Affiliation::Bootstrapping(_) => {
-            let Response::InitialVoters(voters) = answer.response else {
+            let Response::InitialVoters(voters) = envelope.response else {
                 return None;
             };
             Answer::Empty(voters)

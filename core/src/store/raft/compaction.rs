@@ -1,7 +1,8 @@
 //! The process that takes snapshots, purges the log and removes obsolete files.
 
+use std::sync::Arc;
+
 use super::consensus::LogId;
-use super::current_runtime::WithRuntime;
 use super::log_file::Obsolete;
 use super::options::RaftOptions;
 use super::running::Running;
@@ -48,13 +49,9 @@ impl Policy {
 }
 
 /// Compacts the log whenever that is due, until openraft stops.
-pub(super) async fn run(running: Running, policy: Policy, obsolete: Obsolete) -> ExitReason {
-    let host = running.host.clone();
-    let compact = async move {
-        compact(&running, policy, &obsolete).await;
-        ExitReason::Normal
-    };
-    WithRuntime::new(host, compact).await
+pub(super) async fn run(running: Arc<Running>, policy: Policy, obsolete: Obsolete) -> ExitReason {
+    compact(&running, policy, &obsolete).await;
+    ExitReason::Normal
 }
 
 async fn compact(running: &Running, policy: Policy, obsolete: &Obsolete) -> Option<()> {
@@ -87,7 +84,7 @@ async fn compact(running: &Running, policy: Policy, obsolete: &Obsolete) -> Opti
             purge = kept.checked_sub(1);
         }
         if let Some(index) = purge {
-            let now = running.node.runtime().now();
+            let now = running.runtime().now();
             let since = now - running.timeouts.election * HOLD_ELECTIONS;
             if index <= running.peers.followers.purge_limit(since)
                 || log.weight_since(0) > policy.held_max(state)

@@ -1,9 +1,9 @@
 //! The process of a replicated store: opens its files, and starts and supervises openraft.
 
 use std::collections::BTreeSet;
-use std::pin::{Pin, pin};
-use std::sync::Arc;
+use std::pin::pin;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -24,14 +24,14 @@ use super::opening::{Opened, open};
 use super::peer_client::PeerClient;
 use super::pre_vote::Timeouts;
 use super::proposals::Proposals;
-use super::running::{Run, Running};
+use super::running::Running;
 use super::tasks::Tasks;
 use super::{bootstrap, join, lease_expiry, members, pre_vote, proposals, restore, server, upkeep};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, ProcessSpec, Signal};
 use crate::runtime::{
-    AnyRuntime, Clock, Entropy, EntropyStream, Identity as _, Port, RequestLimits, Requester,
-    Timestamp, timeout,
+    AnyRuntime, BoxFuture, Clock, Entropy, EntropyStream, Identity as _, Port, RequestLimits,
+    Requester, Timestamp, timeout,
 };
 use crate::sync::Mutex;
 
@@ -50,7 +50,7 @@ struct StoreHost {
     tasks: Tasks,
     leadership: Leadership,
     entropy: Mutex<EntropyStream>,
-    itself: std::sync::Weak<Self>,
+    itself: Weak<Self>,
 }
 
 impl Host for StoreHost {
@@ -132,15 +132,12 @@ pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
     supervise(&context, engine, &running, quorum).await
 }
 
-/// The body of one of a run's child processes.
-type Part = Pin<Box<dyn Future<Output = ExitReason> + Send>>;
-
 async fn start(
     context: &Context,
     engine: &Arc<RaftEngine>,
     host: &Arc<dyn Host>,
     leadership: Leadership,
-) -> Result<Running, ExitReason> {
+) -> Result<Arc<Running>, ExitReason> {
     context.track_failure(engine.options.check())?;
     // Bind the port first: another store with the same port may also use the same files.
     let requester = requester(context, engine)?;
@@ -157,7 +154,7 @@ async fn start(
             let new = Affiliation::New { run, must_join };
             context.track_failure(running.identity.set(new).await)?;
         } else {
-            let initial_voters = (*running.initial_voters).clone();
+            let initial_voters = running.initial_voters.clone();
             context.track_failure(running.raft.initialize(initial_voters).await)?;
         }
     }
@@ -172,7 +169,7 @@ async fn assemble(
     (host, leadership): (&Arc<dyn Host>, Leadership),
     requester: Requester<AnyRuntime>,
     opened: Opened,
-) -> Result<Running, ExitReason> {
+) -> Result<Arc<Running>, ExitReason> {
     let (node, options) = (context.node(), &engine.options);
     let (id, machine) = (node.runtime().node(), opened.machine);
     let (identity, events) = (machine.identity.clone(), machine.events.clone());
@@ -197,13 +194,13 @@ async fn assemble(
         Some(_) => BTreeSet::new(),
         None => options.voters.iter().map(|node| node.0).collect(),
     };
-    Ok(Running(Arc::new(Run {
+    Ok(Arc::new(Running {
         node: node.clone(),
         raft: context.track_failure(raft)?,
         host: host.clone(),
         requester: peers.requester.clone(),
         identity,
-        initial_voters: Arc::new(initial_voters),
+        initial_voters,
         joining,
         candidates: Candidates::new(options),
         shared: engine.shared.clone(),
@@ -217,53 +214,43 @@ async fn assemble(
         log: peers.log.clone(),
         timeouts: peers.timeouts,
         peers,
-    })))
+    }))
 }
 
 /// Starts the processes of a run.
 fn start_parts(
     context: &Context,
     engine: &Arc<RaftEngine>,
-    running: &Running,
+    running: &Arc<Running>,
     obsolete: Obsolete,
 ) -> Result<(), ExitReason> {
-    let start = |name: &'static str, part: Part| {
-        let started = context.spawn_child(ProcessSpec::new(name), move |_context| part);
+    let spawn = |name: &'static str, body: BoxFuture<'static, ExitReason>| {
+        let started = context.spawn_child(ProcessSpec::new(name), move |_context| body);
         context.track_failure(started)?;
         Ok::<(), ExitReason>(())
     };
+    let enter =
+        |name, body: BoxFuture<'static, ExitReason>| spawn(name, Box::pin(running.enter(body)));
     let (options, run) = (&engine.options, || running.clone());
-    start("proposals", Box::pin(proposals::run(run())))?;
-    start("server", Box::pin(server::run(run(), options.port)))?;
-    start(
-        "leases",
-        Box::pin(lease_expiry::run(run(), options.heartbeat)),
-    )?;
-    start("members", Box::pin(members::run(run())))?;
-    start("copies", Box::pin(restore::run(run())))?;
-    start("joining", Box::pin(join::run(run())))?;
-    start("upkeep", Box::pin(upkeep::run(run(), options.quota)))?;
+    // The names are part of the process paths in events.
+    spawn("proposals", Box::pin(proposals::run(run())))?;
+    spawn("server", Box::pin(server::run(run(), options.port)))?;
+    let expiry = lease_expiry::run(run(), options.heartbeat);
+    enter("leases", Box::pin(expiry))?;
+    enter("members", Box::pin(members::run(run())))?;
+    enter("copies", Box::pin(restore::run(run())))?;
+    enter("joining", Box::pin(join::run(run())))?;
+    enter("upkeep", Box::pin(upkeep::run(run(), options.quota)))?;
     let compaction = compaction::run(run(), Policy::of(options), obsolete);
-    start("compaction", Box::pin(compaction))?;
+    enter("compaction", Box::pin(compaction))?;
     if running.log.is_suspect() {
-        start(
-            "recovery",
-            Box::pin(upkeep::clear_suspicion(run(), engine.clone())),
-        )?;
+        let recovery = upkeep::clear_suspicion(run(), engine.clone());
+        spawn("recovery", Box::pin(recovery))?;
     }
     if running.initial_voters.contains(&running.id()) {
-        start("founding", Box::pin(bootstrap::run(run())))?;
+        enter("founding", Box::pin(bootstrap::run(run())))?;
     }
-    start("campaign", Box::pin(run_elections(run())))
-}
-
-/// Starts elections when they are due, once this node belongs to a cluster.
-async fn run_elections(running: Running) -> ExitReason {
-    while matches!(running.identity.get(), Affiliation::New { .. }) {
-        let pause = running.timeouts.election / 4;
-        running.node.runtime().sleep(pause).await;
-    }
-    pre_vote::run(running).await
+    enter("campaign", Box::pin(pre_vote::run(run())))
 }
 
 /// Returns the requester, which is shared by all runs: requests from an earlier run may
@@ -291,7 +278,7 @@ async fn supervise(
     let mut followed = None;
     loop {
         drop(metrics.borrow_and_update());
-        let leads = running.leader() == Some(running.id());
+        let leads = running.is_leader();
         let signal = {
             let mut signal = pin!(context.signal());
             let mut changed = pin!(metrics.changed());
@@ -327,7 +314,7 @@ async fn supervise(
             Some(Signal::ChildExited { reason, .. }) if reason.is_abnormal() => return reason,
             // A child has finished, or the metrics have changed.
             Some(Signal::ChildExited { .. }) | None => {
-                let leads = running.leader() == Some(running.id());
+                let leads = running.is_leader();
                 let (term, answered, state) = {
                     let metrics = running.raft.metrics();
                     let metrics = metrics.borrow();
@@ -363,7 +350,7 @@ fn check_followers(
     mut answered: Option<Duration>,
 ) {
     if term.is_some() {
-        let members = members::latest(running);
+        let members = running.membership();
         let responding = running.responding(running.timeouts.election);
         let is_degraded = members.voter_ids().any(|it| !responding.contains(&it));
         running.peers.marks.set_degraded(is_degraded);
@@ -372,6 +359,6 @@ fn check_followers(
             answered = Some(Duration::ZERO);
         }
     }
-    let silent = quorum.is_silent(running.node.runtime().now(), term, answered);
+    let silent = quorum.is_silent(running.runtime().now(), term, answered);
     running.peers.silent.store(silent, Ordering::Release);
 }

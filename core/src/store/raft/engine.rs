@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fmt;
 use std::panic::{RefUnwindSafe, UnwindSafe};
 use std::pin::pin;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::sync::Arc;
 use std::time::Duration;
 
 use super::members::find_leader;
@@ -18,6 +18,7 @@ use crate::runtime::{
 use crate::store::engine::Engine;
 use crate::store::error::{Unavailable, Unknown};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId, Stamp};
+use crate::store::permit::{Permit, Permits};
 use crate::store::service::Service;
 use crate::sync::Mutex;
 
@@ -64,20 +65,11 @@ pub(super) struct RaftEngine {
     pub(super) options: RaftOptions,
     pub(super) shared: Shared,
     pub(super) service: Service,
-    running: Mutex<Option<Running>>,
+    running: Mutex<Option<Arc<Running>>>,
     /// Opened once: requests in flight may outlive a run.
     pub(super) requester: Mutex<Option<Requester<AnyRuntime>>>,
     session: Mutex<Session>,
-    in_flight: AtomicUsize,
-}
-
-/// A permit for one request in flight.
-struct Permit<'a>(&'a AtomicUsize);
-
-impl Drop for Permit<'_> {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
-    }
+    in_flight: Permits,
 }
 
 /// The serial number of a pending proposal. Dropping it withdraws the proposal.
@@ -103,11 +95,11 @@ impl RaftEngine {
             running: Mutex::new(None),
             requester: Mutex::new(None),
             session: Mutex::default(),
-            in_flight: AtomicUsize::new(0),
+            in_flight: Permits::default(),
         }
     }
 
-    pub(super) fn open(&self, running: Running) {
+    pub(super) fn open(&self, running: Arc<Running>) {
         *self.running.lock() = Some(running);
         self.shared.set_open(true);
         self.service.open();
@@ -121,13 +113,13 @@ impl RaftEngine {
         drop(running);
     }
 
-    pub(super) fn running(&self) -> Result<Running, Unavailable> {
+    pub(super) fn running(&self) -> Result<Arc<Running>, Unavailable> {
         self.running.lock().clone().ok_or(Unavailable::NotRunning)
     }
 
     /// Returns the current run of the store. If the store is starting or restarting, waits
     /// for it until the deadline.
-    pub(super) async fn ready(&self, deadline: Timestamp) -> Result<Running, Unavailable> {
+    pub(super) async fn ready(&self, deadline: Timestamp) -> Result<Arc<Running>, Unavailable> {
         loop {
             if let Ok(running) = self.running() {
                 self.shared.lock().check_halted()?;
@@ -138,14 +130,11 @@ impl RaftEngine {
         }
     }
 
-    fn permit(&self) -> Result<Permit<'_>, Unavailable> {
+    fn permit(&self) -> Result<Permit, Unavailable> {
         let limit = self.options.in_flight_max;
-        let before = self.in_flight.fetch_add(1, Ordering::AcqRel);
-        let place = Permit(&self.in_flight);
-        if before >= limit {
-            return Err(Unavailable::TooManyInFlight { limit });
-        }
-        Ok(place)
+        self.in_flight
+            .try_acquire(limit)
+            .ok_or(Unavailable::TooManyInFlight { limit })
     }
 
     /// Proposes a command, which is applied at most once regardless of retries.
@@ -225,14 +214,9 @@ impl RaftEngine {
         limit: Duration,
     ) -> Result<Result<machine::Response, Refusal>, Failed> {
         let request = || Request::Propose(proposal.clone());
-        let read = |response| {
-            let Response::Proposed(answer) = response else {
-                return Err(RpcError::Unknown);
-            };
-            match answer {
-                Err(RpcError::Applied) => Ok(None),
-                answer => answer.map(Some),
-            }
+        let read = |response: Response| match response.into_proposed() {
+            Err(RpcError::Applied) => Ok(None),
+            result => result.map(Some),
         };
         match self.at_leader(request, read, deadline, limit).await? {
             Some(answer) => Ok(answer),
@@ -329,7 +313,7 @@ impl RaftEngine {
     }
 
     /// Waits before the next attempt, returning early if the leader changes.
-    async fn pause(&self, running: Running, limit: Duration) {
+    async fn pause(&self, running: Arc<Running>, limit: Duration) {
         let mut metrics = running.raft.server_metrics();
         let before = metrics.borrow_and_update().current_leader;
         // A handle of openraft must not outlive its run.
@@ -412,7 +396,7 @@ impl RaftEngine {
             let turn = rest.min(self.options.heartbeat);
             match timeout(&self.runtime, turn, served.as_mut()).await {
                 Ok(response) => return response.ok_or(RpcError::Unknown),
-                Err(_) if turn == rest || running.leader() != Some(running.id()) => {
+                Err(_) if turn == rest || !running.is_leader() => {
                     return Err(RpcError::Unknown);
                 }
                 Err(_) => {}
@@ -439,12 +423,7 @@ impl RaftEngine {
     ) -> Result<bool, Unavailable> {
         let _place = self.permit()?;
         let late = || Unavailable::TimedOut { limit };
-        let read = |response| {
-            let Response::ReadIndex(index) = response else {
-                return Err(RpcError::Unknown);
-            };
-            index
-        };
+        let read = Response::into_read_index;
         loop {
             let index = self
                 .at_leader(|| Request::ReadIndex, read, deadline, limit)

@@ -1,7 +1,5 @@
 //! The conditions under which a node does not take full part in its cluster.
 
-use std::sync::Arc;
-
 use openraft::raft::AppendEntriesRequest;
 use serde::{Deserialize, Serialize};
 
@@ -89,8 +87,8 @@ pub(super) enum Problem {
 }
 
 /// Damage that has not been repaired yet. Shared by the processes of one run.
-#[derive(Clone, Default)]
-pub(super) struct Health(Arc<Mutex<Option<Damage>>>);
+#[derive(Default)]
+pub(super) struct Health(Mutex<Option<Damage>>);
 
 struct Damage {
     loss: Loss,

@@ -11,11 +11,9 @@ use std::sync::Arc;
 use super::admission::ASKS_AFTER;
 use super::bootstrap::names;
 use super::cluster::{Affiliation, ClusterId};
-use super::current_runtime::WithRuntime;
 use super::health::{self, Problem};
-use super::members::latest;
 use super::options::RaftOptions;
-use super::rpc::{Admitted, Applicant, Note, Request, Response, RpcError};
+use super::rpc::{Admitted, Applicant, Request, Response, RpcError};
 use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
@@ -30,13 +28,12 @@ const NOTICE_AFTER: u32 = 15;
 const LONELY_AFTER: u32 = 10;
 
 /// The state of a joining node. Shared by the processes of one run.
-#[derive(Debug, Clone)]
 pub(super) struct Joining {
     /// The nodes to contact.
     seeds: BTreeSet<u32>,
     may_vote: bool,
     /// The affiliations that the seeds reported.
-    heard: Arc<Mutex<BTreeMap<u32, Affiliation>>>,
+    heard: Mutex<BTreeMap<u32, Affiliation>>,
 }
 
 impl Joining {
@@ -46,7 +43,7 @@ impl Joining {
         (!options.seeds.is_empty()).then(|| Self {
             seeds: seeds.filter(|seed| *seed != node.0).collect(),
             may_vote: options.voters.is_empty() || options.voters.contains(&node),
-            heard: Arc::default(),
+            heard: Mutex::default(),
         })
     }
 }
@@ -98,7 +95,7 @@ fn absent(silent: &BTreeSet<u32>, empty: &BTreeSet<u32>) -> String {
 /// Returns the reason why a joining node has no data yet, or `None` if it has data.
 pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
     let joining = running.joining.as_ref()?;
-    if !is_new(running) {
+    if running.has_data() {
         return None;
     }
     let (node, heard) = (NodeId(running.id()), joining.heard.lock());
@@ -125,45 +122,36 @@ pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
     })
 }
 
-fn is_new(running: &Running) -> bool {
-    matches!(running.identity.get(), Affiliation::New { .. })
-}
-
 /// Sends join requests whenever this node lacks data, a vote or a leader.
-pub(super) async fn run(running: Running) -> ExitReason {
-    let host = running.host.clone();
-    WithRuntime::new(host, async move { join(&running).await }).await
-}
-
-async fn join(running: &Running) -> ExitReason {
-    let (runtime, election) = (running.node.runtime(), running.timeouts.election);
+pub(super) async fn run(running: Arc<Running>) -> ExitReason {
+    let (runtime, election) = (running.runtime(), running.timeouts.election);
     let begun = runtime.now();
     let (mut hint, mut noticed, mut turns) = (None, false, 0..);
     let mut last_in_touch = begun;
     loop {
-        let had_data = !is_new(running);
-        if !had_data || running.leader() == Some(running.id()) {
+        let had_data = running.has_data();
+        if !had_data || running.is_leader() {
             last_in_touch = runtime.now();
         }
         last_in_touch = last_in_touch.max(running.leadership.last_heard().unwrap_or(begun));
         let is_lonely = runtime.now().since(last_in_touch) > election * LONELY_AFTER;
-        if is_lonely || wants_admission(running) {
+        if is_lonely || wants_admission(&running) {
             // A hint is followed once: the nodes of another cluster may name each other.
             let followed = hint.take();
-            let asked = followed.or_else(|| next(running, turns.next().unwrap_or(0)));
-            match ask(running, asked).await {
-                Some(Ok(admitted)) => set_removed(running, admitted == Admitted::Removed),
+            let asked = followed.or_else(|| next(&running, turns.next().unwrap_or(0)));
+            match ask(&running, asked).await {
+                Some(Ok(admitted)) => set_removed(&running, admitted == Admitted::Removed),
                 Some(Err(RpcError::NotLeader(leader))) if followed.is_none() => {
                     hint = leader.filter(|leader| *leader != running.id());
                 }
                 Some(Err(_)) | None => {}
             }
-        } else if running.leadership.last_heard().is_some() && is_member(running) {
-            set_removed(running, false);
+        } else if running.leadership.last_heard().is_some() && running.is_member(running.id()) {
+            set_removed(&running, false);
         }
         if !noticed
             && runtime.now().since(begun) >= election * NOTICE_AFTER
-            && let Some(Problem::Join(problem)) = health::problem(running).filter(|_| !had_data)
+            && let Some(Problem::Join(problem)) = health::problem(&running).filter(|_| !had_data)
         {
             noticed = true;
             running.node.failure(problem).report(Severity::Warning);
@@ -188,17 +176,10 @@ fn set_removed(running: &Running, removed: bool) {
     }
 }
 
-fn is_member(running: &Running) -> bool {
-    latest(running)
-        .membership()
-        .get_node(&running.id())
-        .is_some()
-}
-
 /// Returns `true` if this node is configured to join, and lacks data or a vote.
 fn wants_admission(running: &Running) -> bool {
     running.joining.as_ref().is_some_and(|joining| {
-        is_new(running) || (joining.may_vote && !running.is_voter(running.id()))
+        !running.has_data() || (joining.may_vote && !running.is_voter(running.id()))
     })
 }
 
@@ -209,7 +190,7 @@ fn next(running: &Running, turn: usize) -> Option<u32> {
     if leader.is_some() && turn.is_multiple_of(2) {
         return leader;
     }
-    let mut known: BTreeSet<u32> = latest(running).membership().voter_ids().collect();
+    let mut known: BTreeSet<u32> = running.membership().membership().voter_ids().collect();
     known.extend(running.joining.iter().flat_map(|joining| &joining.seeds));
     known.remove(&running.id());
     let turn = if leader.is_some() { turn / 2 } else { turn };
@@ -220,27 +201,16 @@ async fn ask(running: &Running, asked: Option<u32>) -> Option<Result<Admitted, R
     let (asked, joining) = (asked?, running.joining.as_ref());
     let request = Request::Join(Applicant {
         node: running.id(),
-        has_data: !is_new(running),
+        has_data: running.has_data(),
         may_vote: joining.is_some_and(|joining| joining.may_vote),
     });
     let limit = running.timeouts.election * 2;
-    let answer = running
-        .requester
-        .ask(NodeId(asked), &request, Note::default(), limit);
-    match answer.await {
-        Ok(answer) => {
-            if let Some(joining) = joining {
-                joining.heard.lock().insert(asked, answer.theirs);
-            }
-            let Response::Joined(admitted) = answer.response else {
-                return None;
-            };
-            Some(admitted)
-        }
-        Err(error) => {
-            // The next attempt contacts another node.
-            running.node.failure(error).into_error();
-            None
-        }
+    let envelope = running.requester.try_ask(asked, &request, limit).await?;
+    if let Some(joining) = joining {
+        joining.heard.lock().insert(asked, envelope.theirs);
     }
+    let Response::Joined(admitted) = envelope.response else {
+        return None;
+    };
+    Some(admitted)
 }

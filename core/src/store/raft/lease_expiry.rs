@@ -4,11 +4,11 @@
 //! expire. A new leader therefore writes checkpoints of the leases that have not been renewed
 //! since it took over, at doubling intervals. Other leases need none.
 
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use super::consensus::{Batch, Step};
-use super::current_runtime::WithRuntime;
 use super::proposals::Queued;
 use super::running::Running;
 use crate::process::ExitReason;
@@ -36,7 +36,7 @@ struct Checkpoints {
 impl Checkpoints {
     /// Proposes checkpoints if they are due.
     fn write(&mut self, running: &Running) {
-        let now = running.node.runtime().now();
+        let now = running.runtime().now();
         if self.next.is_none_or(|next| now < next) {
             return;
         }
@@ -74,24 +74,19 @@ enum Wake {
 }
 
 /// Tracks lease deadlines while this node is the leader, until openraft stops.
-pub(super) async fn run(running: Running, pause: Duration) -> ExitReason {
-    let host = running.host.clone();
-    WithRuntime::new(host, async move { expire_leases(&running, pause).await }).await
-}
-
-async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
+pub(super) async fn run(running: Arc<Running>, pause: Duration) -> ExitReason {
     let mut metrics = running.raft.server_metrics();
     let mut active: Option<Checkpoints> = None;
     loop {
         let vote = metrics.borrow_and_update().vote;
-        let leads = running.leader() == Some(running.id());
+        let leads = running.is_leader();
         let term = leads.then_some(vote.leader_id.term);
         if term != active.as_ref().map(|active| active.term) {
             running.shared.lock().clock = None;
             active = None;
             if let Some(term) = term {
-                if begin(running, term, pause).await {
-                    let began = running.node.runtime().now();
+                if begin(&running, term, pause).await {
+                    let began = running.runtime().now();
                     active = Some(Checkpoints {
                         term,
                         began,
@@ -101,7 +96,7 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
                 } else {
                     // The request itself changed the metrics. Without a delay, this would
                     // be a busy loop for as long as no node responds.
-                    running.node.runtime().sleep(pause).await;
+                    running.runtime().sleep(pause).await;
                 }
             }
         }
@@ -111,15 +106,15 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
                 .await
                 .map_or(Wake::Stopped, |()| Wake::Changed)
         };
-        let timer = wait(running, active.as_ref().map(|it| it.next), term.is_some());
+        let timer = wait(&running, active.as_ref().map(|it| it.next), term.is_some());
         match first(changed, timer).await {
             Wake::Stopped => return ExitReason::Normal,
             Wake::Changed => {}
             Wake::Due => {
                 if let Some(checkpoints) = &mut active {
-                    checkpoints.write(running);
+                    checkpoints.write(&running);
                 }
-                expire(running, pause).await;
+                expire(&running, pause).await;
             }
         }
     }
@@ -128,7 +123,7 @@ async fn expire_leases(running: &Running, pause: Duration) -> ExitReason {
 /// Starts counting the TTLs, once all entries committed before this node became
 /// the leader are applied locally.
 async fn begin(running: &Running, term: u64, pause: Duration) -> bool {
-    let runtime = running.node.runtime();
+    let runtime = running.runtime();
     let confirmed = async {
         match running.read_index().await {
             Ok(index) => running.shared.applied(index).await,
@@ -147,7 +142,7 @@ async fn begin(running: &Running, term: u64, pause: Duration) -> bool {
 /// Waits until leases are due or `begin` should be retried. `active` holds the time of the next
 /// checkpoints once `begin` has succeeded.
 async fn wait(running: &Running, active: Option<Option<Timestamp>>, leads: bool) -> Wake {
-    let runtime = running.node.runtime();
+    let runtime = running.runtime();
     let Some(checkpoint) = active else {
         if leads {
             // The retry delay has already elapsed.
@@ -179,7 +174,7 @@ async fn wait(running: &Running, active: Option<Option<Timestamp>>, leads: bool)
 /// Proposes the expiry of due leases. On failure, this node has lost leadership or retries
 /// later.
 async fn expire(running: &Running, pause: Duration) {
-    let runtime = running.node.runtime();
+    let runtime = running.runtime();
     let (leases, grants) = {
         let state = running.shared.lock();
         let clock = state.clock.as_ref();

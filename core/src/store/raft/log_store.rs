@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use openraft::entry::RaftPayload as _;
 use openraft::storage::{LogFlushed, RaftLogStorage};
-use openraft::{LogState, OptionalSend, RaftLogReader, StorageIOError};
+use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 
 use super::consensus::{Entry, LogId, RaftStorageError, Types, Vote};
 use super::current_runtime::{Weight, discard};
@@ -291,8 +291,8 @@ fn index(log_id: Option<LogId>) -> Option<u64> {
     log_id.map(|log_id| log_id.index)
 }
 
-fn write_fault(error: &(impl std::error::Error + 'static)) -> RaftStorageError {
-    StorageIOError::write_logs(openraft::AnyError::new(error)).into()
+fn write_fault(error: &StorageError) -> RaftStorageError {
+    StorageIOError::write_logs(AnyError::new(error)).into()
 }
 
 impl RaftLogReader<Types> for LogStore {
@@ -324,7 +324,7 @@ impl RaftLogStorage<Types> for LogStore {
         if saved.is_ok() {
             self.context.events.voted(vote);
         }
-        saved.map_err(|error| StorageIOError::write_vote(openraft::AnyError::new(&error)).into())
+        saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&error)).into())
     }
 
     async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
@@ -360,7 +360,10 @@ impl RaftLogStorage<Types> for LogStore {
             }
             Err(error) => {
                 callback.log_io_completed(Err(io::Error::other(error.clone())));
-                Err(write_fault(&error))
+                // The name is part of the message in recorded events.
+                let name = "steadfast::store::raft::log_store::AddError";
+                let error = AnyError::new(&error).with_type(Some(name));
+                Err(StorageIOError::write_logs(error).into())
             }
         }
     }

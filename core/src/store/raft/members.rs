@@ -5,7 +5,6 @@
 //! gone before the second phase, so the leader completes it.
 
 use std::collections::BTreeSet;
-use std::fmt;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -13,11 +12,11 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
 use openraft::{ChangeMembers, EmptyNode};
 
-use super::consensus::{Membership, Types};
-use super::current_runtime::WithRuntime;
+use super::bootstrap::names;
+use super::consensus::Types;
 use super::engine::RaftEngine;
 use super::pre_vote::{is_majority, who_answers};
-use super::rpc::{Request, Response, RpcError};
+use super::rpc::{Request, RpcError};
 use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{BoxFuture, Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
@@ -49,7 +48,7 @@ pub enum ChangeMembersError {
     #[error(
         "the change of voters to {} has begun, but did not complete within {limit:?}: the leader \
          completes it once majorities of the old and the new voters respond",
-        list(.voters)
+        names(.voters.iter().map(|node| &node.0))
     )]
     Unfinished {
         /// The new voters.
@@ -74,8 +73,7 @@ pub(super) fn add_learner(
     Box::pin(async move {
         let running = engine.ready(engine.runtime.now() + limit).await?;
         let change = running.raft.add_learner(node.0, EmptyNode::new(), false);
-        let change = WithRuntime::new(running.host.clone(), change);
-        let changed = timeout(&engine.runtime, limit, change).await;
+        let changed = timeout(&engine.runtime, limit, running.enter(change)).await;
         outcome(&running, changed, limit)
     })
 }
@@ -89,8 +87,7 @@ pub(super) fn remove_learner(
         let running = engine.ready(engine.runtime.now() + limit).await?;
         let removed = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
         let change = running.raft.change_membership(removed, false);
-        let change = WithRuntime::new(running.host.clone(), change);
-        let changed = timeout(&engine.runtime, limit, change).await;
+        let changed = timeout(&engine.runtime, limit, running.enter(change)).await;
         outcome(&running, changed, limit)
     })
 }
@@ -102,8 +99,7 @@ pub(super) fn change_voters(
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let running = engine.ready(engine.runtime.now() + limit).await?;
-        let host = running.host.clone();
-        WithRuntime::new(host, change(&running, voters, limit)).await
+        running.enter(change(&running, voters, limit)).await
     })
 }
 
@@ -112,7 +108,7 @@ pub(super) async fn change(
     voters: BTreeSet<u32>,
     limit: Duration,
 ) -> Result<(), ChangeMembersError> {
-    let runtime = running.node.runtime();
+    let runtime = running.runtime();
     let deadline = runtime.now() + limit;
     let leader = running.leader();
     if leader != Some(running.id()) {
@@ -122,7 +118,7 @@ pub(super) async fn change(
     if !voters.is_empty()
         && let Some(absent) = absent_majority(running, &voters, deadline).await
     {
-        let (voters, absent) = (list(&named(voters)), list(&named(absent)));
+        let (voters, absent) = (names(&voters), names(&absent));
         let reason = format!(
             "{absent} of the new voters {voters} do not respond, and without a quorum the store \
              could not write: start them first"
@@ -149,7 +145,7 @@ pub(super) async fn change(
     match progress(running, &voters) {
         Progress::Complete => Ok(()),
         Progress::Begun if outcome.is_err() => Err(ChangeMembersError::Unfinished {
-            voters: named(voters),
+            voters: voters.into_iter().map(NodeId).collect(),
             limit,
         }),
         Progress::Proposed if matches!(outcome, Err(ChangeMembersError::Unavailable(_))) => {
@@ -157,13 +153,6 @@ pub(super) async fn change(
         }
         Progress::Begun | Progress::Proposed | Progress::None => outcome,
     }
-}
-
-/// Returns the latest membership in this node's log, which may be uncommitted.
-pub(super) fn latest(running: &Running) -> Arc<Membership> {
-    let metrics = running.raft.server_metrics();
-    let metrics = metrics.borrow();
-    metrics.membership_config.clone()
 }
 
 /// Waits on the leader until it replicates to all learners in `nodes`. Returns `false` on
@@ -185,9 +174,7 @@ async fn learners_follow(running: &Running, nodes: &BTreeSet<u32>, limit: Durati
             }
         }
     };
-    timeout(running.node.runtime(), limit, followed)
-        .await
-        .is_ok()
+    timeout(running.runtime(), limit, followed).await.is_ok()
 }
 
 /// Returns the unresponsive new voters if the rest are not a majority. Returns `None` if no
@@ -197,7 +184,7 @@ async fn absent_majority(
     voters: &BTreeSet<u32>,
     deadline: Timestamp,
 ) -> Option<BTreeSet<u32>> {
-    let old = latest(running);
+    let old = running.membership();
     let old = old.membership().get_joint_config();
     let new = std::slice::from_ref(voters);
     let mut present = BTreeSet::from([running.id()]);
@@ -207,7 +194,7 @@ async fn absent_majority(
         let known = present.clone();
         let enough = |answered: &BTreeSet<u32>| is_majority(new, &(&known | answered));
         present.extend(who_answers(running, nodes, enough).await);
-        if is_majority(new, &present) || running.node.runtime().now() >= deadline {
+        if is_majority(new, &present) || running.runtime().now() >= deadline {
             return None;
         }
     }
@@ -228,7 +215,7 @@ enum Progress {
 }
 
 fn progress(running: &Running, voters: &BTreeSet<u32>) -> Progress {
-    let latest = latest(running);
+    let latest = running.membership();
     let is_committed = running.shared.lock().membership.log_id() >= latest.log_id();
     let sets = latest.membership().get_joint_config();
     match (sets.as_slice(), is_committed) {
@@ -250,7 +237,7 @@ pub(super) fn outcome(
         Ok(Ok(_)) => Ok(()),
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
             Err(Unavailable::NotLeader {
-                node: running.node.runtime().node(),
+                node: running.runtime().node(),
                 leader: forward.leader_id.map(NodeId),
             }
             .into())
@@ -270,12 +257,12 @@ pub(super) fn outcome(
 
 /// Describes the change that blocks a new one, and the remedy.
 fn under_way(running: &Running) -> String {
-    let latest = latest(running);
+    let latest = running.membership();
     match changing_to(latest.membership()) {
         Some(voters) => format!(
             "a change of voters to {} is in progress, which the leader completes once majorities \
              of the old and the new voters respond: try again then",
-            list(&named(voters))
+            names(&voters)
         ),
         None => "another change is not committed yet: retry once a quorum responds".to_owned(),
     }
@@ -289,28 +276,14 @@ pub(super) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Opt
     }
 }
 
-fn named(nodes: BTreeSet<u32>) -> BTreeSet<NodeId> {
-    nodes.into_iter().map(NodeId).collect()
-}
-
-fn list(nodes: &BTreeSet<NodeId>) -> impl fmt::Display + use<> {
-    let nodes: Vec<String> = nodes.iter().map(ToString::to_string).collect();
-    nodes.join(", ")
-}
-
 /// Completes voter changes while this node is the leader, until openraft stops.
-pub(super) async fn run(running: Running) -> ExitReason {
-    let host = running.host.clone();
-    WithRuntime::new(host, async move { complete(&running).await }).await
-}
-
-async fn complete(running: &Running) -> ExitReason {
-    let (runtime, election) = (running.node.runtime(), running.timeouts.election);
+pub(super) async fn run(running: Arc<Running>) -> ExitReason {
+    let (runtime, election) = (running.runtime(), running.timeouts.election);
     let mut metrics = running.raft.server_metrics();
     let mut seen = None;
     loop {
         let members = metrics.borrow_and_update().membership_config.clone();
-        let leads = running.leader() == Some(running.id());
+        let leads = running.is_leader();
         let Some(voters) = changing_to(members.membership()).filter(|_| leads) else {
             if metrics.changed().await.is_err() {
                 return ExitReason::Normal;
@@ -333,22 +306,17 @@ async fn complete(running: &Running) -> ExitReason {
 /// Queries a member for the current leader. A removed node receives no messages that
 /// identify it.
 pub(super) async fn find_leader(running: &Running, turn: usize, limit: Duration) -> Option<u32> {
-    let members = latest(running);
+    let members = running.membership();
     let others = members.voter_ids().filter(|voter| *voter != running.id());
     let others: Vec<u32> = others.collect();
     let member = others[turn.checked_rem(others.len())?];
     let limit = limit.min(running.timeouts.election);
-    let answer = running
+    let envelope = running
         .requester
-        .request(NodeId(member), &Request::ReadIndex, limit);
-    match answer.await {
-        Ok(Response::ReadIndex(Ok(_))) => Some(member),
-        Ok(Response::ReadIndex(Err(RpcError::NotLeader(leader)))) => leader,
-        Ok(_) => None,
-        Err(error) => {
-            // The next attempt contacts another member.
-            running.node.failure(error).into_error();
-            None
-        }
+        .try_ask(member, &Request::ReadIndex, limit);
+    match envelope.await?.response.into_read_index() {
+        Ok(_) => Some(member),
+        Err(RpcError::NotLeader(leader)) => leader,
+        Err(_) => None,
     }
 }

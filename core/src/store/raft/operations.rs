@@ -156,12 +156,7 @@ impl Engine for RaftEngine {
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
-        let read = |response| {
-            let Response::KeptAlive(kept) = response else {
-                return Err(RpcError::Unknown);
-            };
-            kept
-        };
+        let read = Response::into_kept_alive;
         Box::pin(self.about_lease(Request::KeepAlive, read, lease, limit))
     }
 
@@ -173,12 +168,7 @@ impl Engine for RaftEngine {
     }
 
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
-        let read = |response| {
-            let Response::Lease(info) = response else {
-                return Err(RpcError::Unknown);
-            };
-            info
-        };
+        let read = Response::into_lease;
         Box::pin(async move {
             let info = self.about_lease(Request::Lease, read, lease, limit).await;
             // The request has no effect, so its outcome is never in doubt.
@@ -239,10 +229,9 @@ impl WatchSource for RaftWatch {
             return Poll::Ready(Err(Unavailable::Failed { reason }.into()));
         }
         let state = &mut *state;
-        let found = state
+        state
             .watchers
-            .take(&state.machine, self.number, context.waker());
-        found.polled()
+            .poll_next(&state.machine, self.number, context.waker())
     }
 
     fn position(&self) -> Revision {

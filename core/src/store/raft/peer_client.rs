@@ -296,4 +296,19 @@ impl PeerClient {
         let answer = self.ask(peer, request, Note::default(), limit).await?;
         Ok(answer.response)
     }
+
+    /// Sends a request that the caller will repeat, to this peer or another. A failure is settled
+    /// here, and returns `None`.
+    pub(super) async fn try_ask(
+        &self,
+        peer: u32,
+        request: &Request,
+        limit: Duration,
+    ) -> Option<Answer> {
+        let sent = self
+            .ask(NodeId(peer), request, Note::default(), limit)
+            .await;
+        sent.map_err(|error| self.node.failure(error).into_error())
+            .ok()
+    }
 }

@@ -10,15 +10,14 @@
 //! node connected to both may win. The required number of rejections doubles each time.
 
 use std::collections::BTreeSet;
-use std::future::Future;
+use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
 use super::ballot::{Grants, is_safe};
 use super::consensus::LogId;
-use super::current_runtime::WithRuntime;
 use super::options::RaftOptions;
-use super::rpc::{Note, Request, Response};
+use super::rpc::{Request, Response};
 use super::running::Running;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId, Timestamp};
@@ -139,15 +138,13 @@ pub(super) fn is_majority_without(voters: &[BTreeSet<u32>], node: u32) -> bool {
     is_majority(voters, &others)
 }
 
-/// Starts elections when they are due, until openraft stops.
-pub(super) async fn run(running: Running) -> ExitReason {
-    let host = running.host.clone();
-    WithRuntime::new(host, async move { run_elections(&running).await }).await
-}
-
-async fn run_elections(running: &Running) -> ExitReason {
-    let runtime = running.node.runtime();
+/// Starts elections when they are due and this node belongs to a cluster, until openraft stops.
+pub(super) async fn run(running: Arc<Running>) -> ExitReason {
+    let runtime = running.runtime();
     let timeouts = running.timeouts;
+    while !running.has_data() {
+        runtime.sleep(timeouts.election / 4).await;
+    }
     let mut refusals = Refusals::new(timeouts.election);
     let mut election_timeout = timeouts.election_timeout(running.host.random());
     loop {
@@ -160,11 +157,11 @@ async fn run_elections(running: &Running) -> ExitReason {
             continue;
         }
         election_timeout = timeouts.election_timeout(running.host.random());
-        if running.leader() == Some(running.id()) {
+        if running.is_leader() {
             runtime.sleep(election_timeout).await;
             continue;
         }
-        let starts = match pre_vote(running).await {
+        let starts = match pre_vote(&running).await {
             // This node may meanwhile have voted for another candidate, whose term it would
             // disrupt.
             PreVote::Won => running.time_since_leader().await >= Some(timeouts.election),
@@ -182,12 +179,7 @@ async fn run_elections(running: &Running) -> ExitReason {
 
 /// Requests pre-votes from all voters.
 async fn pre_vote(running: &Running) -> PreVote {
-    let voters: Vec<BTreeSet<u32>> = {
-        let metrics = running.raft.server_metrics();
-        let metrics = metrics.borrow();
-        let membership = metrics.membership_config.membership();
-        membership.get_joint_config().clone()
-    };
+    let voters = running.membership().membership().get_joint_config().clone();
     let others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
     if !others.contains(&running.id()) || running.shared.lock().halted.is_some() {
         return PreVote::NoQuorum;
@@ -252,23 +244,12 @@ async fn poll_voters<T>(
 /// is suspect. Returns `None` without a response.
 async fn ask(running: &Running, voter: u32, last: Option<LogId>) -> Option<(u32, Option<bool>)> {
     let (request, limit) = (Request::PreVote(last), running.timeouts.answer);
-    let answer = running
-        .requester
-        .ask(NodeId(voter), &request, Note::default(), limit);
-    match answer.await {
-        Ok(answer) => {
-            let Response::PreVote(would) = answer.response else {
-                return None;
-            };
-            let is_suspect = answer.note.is_some_and(|note| note.is_suspect);
-            Some((voter, would.then_some(is_suspect)))
-        }
-        Err(error) => {
-            // Pre-votes are retried for as long as there is no leader.
-            running.node.failure(error).into_error();
-            None
-        }
-    }
+    let envelope = running.requester.try_ask(voter, &request, limit).await?;
+    let Response::PreVote(is_granted) = envelope.response else {
+        return None;
+    };
+    let is_suspect = envelope.note.is_some_and(|note| note.is_suspect);
+    Some((voter, is_granted.then_some(is_suspect)))
 }
 
 #[cfg(test)]

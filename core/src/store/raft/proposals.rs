@@ -5,7 +5,6 @@
 //! the first is written immediately, and those that arrive meanwhile share the next entry.
 
 use std::collections::{BTreeMap, VecDeque};
-use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll, Waker};
 
@@ -19,6 +18,7 @@ use super::state::Shared;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
+use crate::runtime::BoxFuture;
 use crate::store::error::TransactError;
 use crate::store::machine::{self, Refusal, SessionId};
 use crate::sync::Mutex;
@@ -216,10 +216,10 @@ impl Drop for Closing {
 }
 
 /// The write of one entry. Resolves to whether openraft is still running.
-type Entry = Pin<Box<dyn Future<Output = bool> + Send>>;
+type Entry = BoxFuture<'static, bool>;
 
 /// Writes proposals into the log until openraft stops.
-pub(super) async fn run(running: Running) -> ExitReason {
+pub(super) async fn run(running: Arc<Running>) -> ExitReason {
     let _closing = Closing(running.proposals.clone());
     let host = running.host.clone();
     let mut entries: Vec<Entry> = Vec::new();
@@ -228,7 +228,7 @@ pub(super) async fn run(running: Running) -> ExitReason {
 }
 
 fn poll_write(
-    running: &Running,
+    running: &Arc<Running>,
     entries: &mut Vec<Entry>,
     task: &mut Context<'_>,
 ) -> Poll<ExitReason> {
@@ -252,7 +252,7 @@ fn poll_write(
     }
 }
 
-async fn write(running: Running, Taken { steps, answers }: Taken) -> bool {
+async fn write(running: Arc<Running>, Taken { steps, answers }: Taken) -> bool {
     let leader = running.leader();
     let (error, still_runs) = if leader != Some(running.id()) {
         (RpcError::NotLeader(leader), true)

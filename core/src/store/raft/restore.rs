@@ -10,9 +10,10 @@
 //! If the others have no quorum without the node, it waits: it may have been the only one
 //! that knew of a committed entry.
 
+use std::sync::Arc;
+
 use super::cluster::Affiliation;
 use super::consensus::Batch;
-use super::current_runtime::WithRuntime;
 use super::rpc::{Received, Request, Response};
 use super::running::Running;
 use super::snapshot_receiver;
@@ -21,35 +22,25 @@ use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
 
 /// Sends snapshots to nodes without data, one at a time, while this node is the leader.
-pub(super) async fn run(running: Running) -> ExitReason {
-    let host = running.host.clone();
-    let restore = async move {
-        let mut last = NodeId(running.id());
-        loop {
-            let next = |task: &mut std::task::Context<'_>| {
-                running.requester.poll_without_data(last, task.waker())
-            };
-            let (node, run) = std::future::poll_fn(next).await;
-            last = node;
-            if restore(&running, node, run).await.is_none() {
-                // There is no quorum without that node, or it is unreachable again.
-                let pause = running.timeouts.election;
-                running.node.runtime().sleep(pause).await;
-            }
+pub(super) async fn run(running: Arc<Running>) -> ExitReason {
+    let mut last = NodeId(running.id());
+    loop {
+        let next = |task: &mut std::task::Context<'_>| {
+            running.requester.poll_without_data(last, task.waker())
+        };
+        let (node, run) = std::future::poll_fn(next).await;
+        last = node;
+        if restore(&running, node, run).await.is_none() {
+            // There is no quorum without that node, or it is unreachable again.
+            let pause = running.timeouts.election;
+            running.runtime().sleep(pause).await;
         }
-    };
-    WithRuntime::new(host, restore).await
+    }
 }
 
 /// Sends a snapshot to a node if it is a member and this node is the leader.
 async fn restore(running: &Running, node: NodeId, run: u64) -> Option<()> {
-    let is_member = {
-        let metrics = running.raft.server_metrics();
-        let metrics = metrics.borrow();
-        let members = metrics.membership_config.membership();
-        members.get_node(&node.0).is_some()
-    };
-    if !is_member || running.leader() != Some(running.id()) {
+    if !running.is_member(node.0) || !running.is_leader() {
         return None;
     }
     let entry = running.commit(Batch(Vec::new())).await?.ok()?.log_id;

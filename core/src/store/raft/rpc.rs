@@ -205,6 +205,29 @@ pub(super) enum Response {
     Piece(Received),
 }
 
+/// Defines methods that return the result in one variant of [`Response`]. Any other variant
+/// leaves the outcome of the request unknown.
+macro_rules! results {
+    ($($method:ident: $variant:ident($result:ty),)+) => {$(
+        pub(super) fn $method(self) -> Result<$result, RpcError> {
+            let Self::$variant(result) = self else {
+                return Err(RpcError::Unknown);
+            };
+            result
+        }
+    )+};
+}
+
+impl Response {
+    results! {
+        into_proposed: Proposed(Result<machine::Response, Refusal>),
+        into_read_index: ReadIndex(u64),
+        into_kept_alive: KeptAlive(Option<Duration>),
+        into_lease: Lease(Option<LeaseInfo>),
+        into_removed: Removed(Result<(), String>),
+    }
+}
+
 /// The failure of a request to the leader.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) enum RpcError {

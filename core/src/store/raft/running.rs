@@ -1,7 +1,6 @@
 //! One run of the store on its node, and its request handlers.
 
 use std::collections::BTreeSet;
-use std::ops::Deref;
 use std::pin::pin;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
@@ -14,7 +13,7 @@ use openraft::{EmptyNode, Instant as _, ServerState};
 use super::admission::Candidates;
 use super::async_runtime::RaftInstant;
 use super::cluster::{Affiliation, Identity, Relation};
-use super::consensus::{Batch, Consensus, LogId, Step, Types, Vote};
+use super::consensus::{Batch, Consensus, LogId, Membership, Step, Types, Vote};
 use super::current_runtime::{Host, WithRuntime};
 use super::files::Files;
 use super::health::{self, Health};
@@ -22,7 +21,6 @@ use super::join::Joining;
 use super::leadership::Leadership;
 use super::log_events::LogEvents;
 use super::log_reader::LogReader;
-use super::members::latest;
 use super::network::Peers;
 use super::peer_client::PeerClient;
 use super::pre_vote::{Timeouts, Voter, is_majority, is_majority_without};
@@ -34,7 +32,7 @@ use super::state::Shared;
 use super::{admission, restore, transfer};
 use crate::failure::Severity;
 use crate::process::Node;
-use crate::runtime::{Clock, Identity as _, NodeId, StorageError, timeout};
+use crate::runtime::{AnyRuntime, Clock, Identity as _, NodeId, StorageError, timeout};
 use crate::store::lease::{LeaseId, LeaseInfo};
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Control, Proposal};
@@ -50,27 +48,16 @@ type Written = Result<ClientWriteResponse<Types>, RaftError<u32, ClientWriteErro
 /// only the few that are in flight.
 const BACKLOG_MAX: u64 = 64;
 
-/// A handle to a [`Run`]. Cheap to clone.
-#[derive(Clone)]
-pub(super) struct Running(pub(super) Arc<Run>);
-
-impl Deref for Running {
-    type Target = Run;
-
-    fn deref(&self) -> &Run {
-        &self.0
-    }
-}
-
-/// The state of one run: the time from a start of the store process to its exit.
-pub(super) struct Run {
+/// This node's member of the store during one *run*: the time from a start of the store process
+/// to its exit.
+pub(super) struct Running {
     pub(super) node: Node,
     pub(super) raft: Consensus,
     pub(super) host: Arc<dyn Host>,
     pub(super) requester: PeerClient,
     pub(super) identity: Identity,
     /// The configured initial voters.
-    pub(super) initial_voters: Arc<BTreeSet<u32>>,
+    pub(super) initial_voters: BTreeSet<u32>,
     /// The join state, if this node is configured to join a cluster.
     pub(super) joining: Option<Joining>,
     /// On the leader: the learners that have requested promotion.
@@ -91,7 +78,34 @@ pub(super) struct Run {
 impl Running {
     /// Returns this node's ID in openraft.
     pub(super) fn id(&self) -> u32 {
-        self.node.runtime().node().0
+        self.runtime().node().0
+    }
+
+    pub(super) fn runtime(&self) -> &AnyRuntime {
+        self.node.runtime()
+    }
+
+    /// Wraps a future that calls openraft, so that it is polled on this node's runtime.
+    pub(super) fn enter<F>(&self, future: F) -> WithRuntime<F> {
+        WithRuntime::new(self.host.clone(), future)
+    }
+
+    /// Returns `true` if this node has data of a cluster, or is bootstrapping one.
+    pub(super) fn has_data(&self) -> bool {
+        !matches!(self.identity.get(), Affiliation::New { .. })
+    }
+
+    /// Returns the latest membership in this node's log, which may be uncommitted.
+    pub(super) fn membership(&self) -> Arc<Membership> {
+        self.raft
+            .server_metrics()
+            .borrow()
+            .membership_config
+            .clone()
+    }
+
+    pub(super) fn is_leader(&self) -> bool {
+        self.leader() == Some(self.id())
     }
 
     /// Returns the leader known to this node.
@@ -126,11 +140,11 @@ impl Running {
     /// that is sending.
     pub(super) fn has_quorum(&self) -> bool {
         let limit = self.timeouts.election * 2;
-        if self.leader() != Some(self.id()) {
-            let (heard, now) = (self.leadership.last_heard(), self.node.runtime().now());
+        if !self.is_leader() {
+            let (heard, now) = (self.leadership.last_heard(), self.runtime().now());
             return heard.is_some_and(|heard| now.since(heard) < limit);
         }
-        let members = latest(self);
+        let members = self.membership();
         is_majority(
             members.membership().get_joint_config(),
             &self.responding(limit),
@@ -139,7 +153,7 @@ impl Running {
 
     /// On the leader, returns this node and those that have responded within `limit`.
     pub(super) fn responding(&self, limit: Duration) -> BTreeSet<u32> {
-        let since = self.node.runtime().now() - limit;
+        let since = self.runtime().now() - limit;
         let mut nodes = self.peers.followers.heard_since(since);
         nodes.insert(self.id());
         nodes
@@ -153,10 +167,10 @@ impl Running {
         let vote = self.log.vote();
         let mut written = pin!(self.raft.client_write(batch));
         loop {
-            if let Ok(written) = timeout(self.node.runtime(), limit, written.as_mut()).await {
+            if let Ok(written) = timeout(self.runtime(), limit, written.as_mut()).await {
                 return Some(written);
             }
-            if self.log.vote() != vote || self.leader() != Some(self.id()) || !self.has_quorum() {
+            if self.log.vote() != vote || !self.is_leader() || !self.has_quorum() {
                 return None;
             }
         }
@@ -182,7 +196,7 @@ impl Running {
     ) -> Option<Response> {
         self.shared.lock().check_halted().ok()?;
         if matches!(request, Request::InitialVoters) {
-            return Some(Response::InitialVoters((*self.initial_voters).clone()));
+            return Some(Response::InitialVoters(self.initial_voters.clone()));
         }
         if let Some(run) = request.restored_run() {
             return Box::pin(restore::take_part(self, theirs, run, request)).await;
@@ -286,7 +300,7 @@ impl Running {
         let raft = &self.raft;
         Some(match request {
             Request::Append(rpc) => {
-                self.leadership.observe(rpc.vote, self.node.runtime().now());
+                self.leadership.observe(rpc.vote, self.runtime().now());
                 Response::Append(raft.append_entries(rpc).await.ok()?)
             }
             Request::Vote(rpc, replaced) => {
@@ -297,7 +311,7 @@ impl Running {
             }
             Request::TimeoutNow(leader) => transfer::timeout_now(self, leader).await?,
             Request::Snapshot(rpc) => {
-                self.leadership.observe(rpc.vote, self.node.runtime().now());
+                self.leadership.observe(rpc.vote, self.runtime().now());
                 Response::Snapshot(match raft.install_snapshot(rpc).await {
                     Ok(answer) => Ok(answer),
                     Err(RaftError::APIError(error)) => Err(error.try_into().ok()?),
@@ -305,8 +319,7 @@ impl Running {
                 })
             }
             Request::Piece(piece) => {
-                self.leadership
-                    .observe(piece.vote, self.node.runtime().now());
+                self.leadership.observe(piece.vote, self.runtime().now());
                 Response::Piece(Box::pin(snapshot_receiver::receive(self, *piece)).await?)
             }
             Request::Propose(proposal) => Response::Proposed(self.propose(proposal).await),
@@ -315,14 +328,14 @@ impl Running {
             Request::Lease(lease) => Response::Lease(self.lease(lease).await),
             Request::PreVote(last) => {
                 let voter = Voter {
-                    leads: self.leader() == Some(self.id()) && !self.is_silent(),
+                    leads: self.is_leader() && !self.is_silent(),
                     since_leader: self.time_since_leader().await?,
                     last: self.last(),
                 };
                 Response::PreVote(voter.would_vote(self.timeouts.lease, last))
             }
             Request::Remove(node) => {
-                Response::Removed(Box::pin(admission::remove(self, node)).await)
+                Response::Removed(self.enter(admission::remove(self, node)).await)
             }
             // Handled in `answer`, because the sender may not belong to a cluster yet.
             Request::InitialVoters | Request::Restore(..) | Request::Join(_) => return None,
@@ -344,8 +357,8 @@ impl Running {
 
     /// Returns the index that a linearizable read starting now must wait for.
     pub(super) async fn read_index(&self) -> Result<u64, RpcError> {
-        let confirmed = WithRuntime::new(self.host.clone(), self.raft.get_read_log_id());
-        let (mut confirmed, runtime) = (pin!(confirmed), self.node.runtime());
+        let confirmed = self.enter(self.raft.get_read_log_id());
+        let (mut confirmed, runtime) = (pin!(confirmed), self.runtime());
         let alone = || Some(self.committed_if_indispensable()?.index);
         let index = loop {
             match timeout(runtime, self.timeouts.answer, confirmed.as_mut()).await {
@@ -415,10 +428,11 @@ impl Running {
     }
 
     pub(super) fn is_voter(&self, node: u32) -> bool {
-        let metrics = self.raft.server_metrics();
-        let metrics = metrics.borrow();
-        let mut voters = metrics.membership_config.membership().voter_ids();
-        voters.any(|voter| voter == node)
+        self.membership().voter_ids().any(|voter| voter == node)
+    }
+
+    pub(super) fn is_member(&self, node: u32) -> bool {
+        self.membership().membership().get_node(&node).is_some()
     }
 
     /// Calls `look` with the lease deadlines after confirming this node's leadership.
@@ -443,7 +457,7 @@ impl Running {
     async fn renew(&self, lease: LeaseId) -> Result<Option<Duration>, RpcError> {
         let vote = self.log.vote();
         let renewed = self.with_lease_clock(|clock| {
-            let ttl = clock.renew(lease, self.node.runtime().now());
+            let ttl = clock.renew(lease, self.runtime().now());
             (ttl, clock.is_checkpointed(lease))
         });
         let (ttl, is_checkpointed) = renewed.await?;
@@ -464,7 +478,7 @@ impl Running {
 
     async fn lease(&self, lease: LeaseId) -> Result<Option<LeaseInfo>, RpcError> {
         let remaining = self
-            .with_lease_clock(|clock| clock.remaining(lease, self.node.runtime().now()))
+            .with_lease_clock(|clock| clock.remaining(lease, self.runtime().now()))
             .await?;
         let state = self.shared.lock();
         Ok(state.machine.lease_ttl(lease).map(|ttl| LeaseInfo {

@@ -1,15 +1,17 @@
 //! The process that serves requests from other nodes.
 
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
 
 use super::cluster::{Affiliation, Relation};
-use super::members::latest;
 use super::rpc::{self, Note, Response, RpcError, decode, decode_noted, encode, encoded_len};
 use super::running::Running;
+use crate::failure::Severity;
 use crate::process::ExitReason;
-use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Port, Request, Responder, timeout};
+use crate::runtime::{
+    AnyRuntime, Clock, Network, NodeId, Port, Request, Responder, SendError, timeout,
+};
 use crate::store::machine::Command;
+use crate::store::permit::{Permit, Permits};
 use crate::store::transaction::Operation;
 
 /// The maximum number of requests served concurrently. Further requests are declined.
@@ -26,37 +28,16 @@ pub(super) const PIECE_ELECTIONS_MAX: u32 = 150;
 /// An upper bound on the total size of a message's headers, in bytes.
 const ENVELOPE_LEN_MAX: usize = 128;
 
-/// A permit to serve one request.
-struct Permit(Arc<AtomicUsize>);
-
-impl Permit {
-    /// Acquires a permit, if one is available.
-    fn among(taken: &Arc<AtomicUsize>) -> Option<Self> {
-        // Only one task takes permits.
-        if taken.load(Ordering::Acquire) >= WORK_MAX {
-            return None;
-        }
-        taken.fetch_add(1, Ordering::AcqRel);
-        Some(Self(taken.clone()))
-    }
-}
-
-impl Drop for Permit {
-    fn drop(&mut self) {
-        self.0.fetch_sub(1, Ordering::AcqRel);
-    }
-}
-
 /// Serves requests, each in its own task, until the runtime closes the port.
-pub(super) async fn run(running: Running, port: Port) -> ExitReason {
-    let opened = Responder::open(running.node.runtime(), port, WORK_MAX);
+pub(super) async fn run(running: Arc<Running>, port: Port) -> ExitReason {
+    let opened = Responder::open(running.runtime(), port, WORK_MAX);
     let mut responder = match opened.map_err(|error| running.node.failure(error)) {
         Ok(responder) => responder,
         Err(failure) => return failure.escalate(),
     };
-    let taken = Arc::default();
+    let permits = Permits::default();
     while let Some(request) = responder.receive().await {
-        match Permit::among(&taken) {
+        match permits.try_acquire(WORK_MAX) {
             Some(permit) => {
                 let work = answer(running.clone(), request, permit);
                 running.host.spawn(Box::pin(work));
@@ -67,7 +48,7 @@ pub(super) async fn run(running: Running, port: Port) -> ExitReason {
     ExitReason::failed("the port of the store was closed")
 }
 
-async fn answer(running: Running, request: Request<AnyRuntime>, _permit: Permit) {
+async fn answer(running: Arc<Running>, request: Request<AnyRuntime>, _permit: Permit) {
     let peers = &running.requester;
     let Some((theirs, message)) = peers.open(request.from, &request.payload) else {
         return settle(&running, request.decline());
@@ -94,7 +75,7 @@ async fn respond(
     mut request: rpc::Request,
     note: Option<Note>,
 ) -> Option<(Vec<u8>, Note)> {
-    let (peers, runtime) = (&running.requester, running.node.runtime());
+    let (peers, runtime) = (&running.requester, running.runtime());
     let is_foreign = || running.identity.get().relation(theirs) == Relation::Foreign;
     if let rpc::Request::Chunk(body, offset, chunk) = request {
         if is_foreign() {
@@ -141,7 +122,7 @@ async fn respond(
     };
     // A member applies the proposal itself, which is faster than a transfer. A read is
     // proposed only by a node that cannot do that.
-    let has_copy = || !is_read && latest(running).membership().get_node(&from.0).is_some();
+    let has_copy = || !is_read && running.is_member(from.0);
     let is_applied = matches!(response, Response::Proposed(Ok(_)));
     let bytes = if is_large && is_applied && (note.is_none() || has_copy()) {
         encode(&Response::Proposed(Err(RpcError::Applied)))
@@ -167,9 +148,8 @@ fn is_read(request: &rpc::Request) -> bool {
 }
 
 /// Reports a response that could not be sent. The peer retries its request.
-fn settle(running: &Running, sent: Result<(), crate::runtime::SendError>) {
+fn settle(running: &Running, sent: Result<(), SendError>) {
     if let Err(error) = sent {
-        let failure = running.node.failure(error);
-        failure.report(crate::failure::Severity::Warning);
+        running.node.failure(error).report(Severity::Warning);
     }
 }

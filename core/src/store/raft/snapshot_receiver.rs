@@ -137,7 +137,7 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
     if before == 0 || before / LOGGED_EVERY < received / LOGGED_EVERY {
         running.events.receiving(received, total);
     }
-    let updated = running.node.runtime().now();
+    let updated = running.runtime().now();
     let mut state = incoming.state.lock();
     state.unfinished = Some(unfinished);
     state.progress = Some(Progress {

@@ -33,20 +33,21 @@ pub(super) struct StateMachine {
 
 impl StateMachine {
     /// Applies proposals. If they visit many keys, a separate process applies them to a copy.
-    async fn apply_batch(&self, at: LogId, batch: Batch) -> Result<Reply, Interrupted> {
+    /// Returns `None` if the store stops meanwhile.
+    async fn apply_batch(&self, at: LogId, batch: Batch) -> Option<Reply> {
         let copy = {
             let machine = &self.shared.lock().machine;
             let is_slow = machine.is_slow(batch.0.iter().filter_map(Step::command));
             is_slow.then(|| machine.clone())
         };
         let Some(mut machine) = copy else {
-            return Ok(self.shared.apply(at, batch, self.runtime.now()));
+            return Some(self.shared.apply(at, batch, self.runtime.now()));
         };
         let applied = offload(move || (batch.apply(at, &mut machine), machine)).await;
-        let ((reply, leases), machine) = applied.ok_or(Interrupted)?;
+        let ((reply, leases), machine) = applied?;
         self.shared
             .apply_copy(at, machine, &leases, self.runtime.now());
-        Ok(reply)
+        Some(reply)
     }
 }
 
@@ -85,8 +86,8 @@ impl RaftStateMachine<Types> for StateMachine {
             replies.push(match entry.payload {
                 EntryPayload::Blank => self.shared.apply_other(entry.log_id, None),
                 EntryPayload::Normal(batch) => {
-                    let applied = self.apply_batch(entry.log_id, batch).await;
-                    applied.map_err(|error| fault(&error))?
+                    let reply = self.apply_batch(entry.log_id, batch).await;
+                    reply.ok_or_else(interrupted)?
                 }
                 EntryPayload::Membership(members) => {
                     let members = Membership::new(Some(entry.log_id), members);
@@ -121,7 +122,7 @@ impl RaftStateMachine<Types> for StateMachine {
             ),
             None => {
                 let decoded = offload(move || Machine::from_snapshot(&data)).await;
-                let decoded = decoded.ok_or_else(|| fault(&Interrupted))?;
+                let decoded = decoded.ok_or_else(interrupted)?;
                 let machine = decoded.map_err(|error| fault(&error))?;
                 (
                     self.files.save(meta.clone(), machine.clone()).await,
@@ -153,10 +154,14 @@ fn without_data(meta: Meta) -> Snapshot<Types> {
     Snapshot { meta, snapshot }
 }
 
-/// The store stopped while a separate process was working on its state.
-#[derive(Debug, thiserror::Error)]
-#[error("the store stopped while a snapshot was being decoded or an entry applied")]
-struct Interrupted;
+/// Returns the error for a store that stopped while a separate process was working on its state.
+fn interrupted() -> RaftStorageError {
+    // The name is part of the message in recorded events.
+    let name = "steadfast::store::raft::state_machine::Interrupted";
+    let text = "the store stopped while a snapshot was being decoded or an entry applied";
+    let error = AnyError::error(text).with_type(Some(name));
+    StorageIOError::write_snapshot(None, error).into()
+}
 
 /// Builds a snapshot.
 pub(super) struct Builder {
@@ -166,7 +171,7 @@ pub(super) struct Builder {
 
 impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, RaftStorageError> {
-        let (meta, machine) = self.checkpoint.take().ok_or_else(|| fault(&Interrupted))?;
+        let (meta, machine) = self.checkpoint.take().ok_or_else(interrupted)?;
         let saved = self.files.save(meta.clone(), machine).await;
         saved.map_err(|error| fault(&error))?;
         Ok(without_data(meta))

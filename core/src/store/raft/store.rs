@@ -8,12 +8,11 @@ use std::time::Duration;
 
 use super::cluster::{Affiliation, ClusterId};
 use super::consensus::Metrics;
-use super::driver;
 use super::engine::{DynRaftEngine, RaftEngine};
-use super::health;
 use super::members::{self, ChangeMembersError};
 use super::options::RaftOptions;
 use super::transfer::{self, TransferError};
+use super::{driver, health};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError};
 use crate::runtime::{AnyRuntime, BoxFuture, NodeId, Runtime};

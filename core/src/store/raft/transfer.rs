@@ -10,7 +10,6 @@ use std::time::Duration;
 use openraft::raft::VoteRequest;
 
 use super::consensus::Vote;
-use super::current_runtime::WithRuntime;
 use super::engine::RaftEngine;
 use super::rpc::{Request, Response};
 use super::running::Running;
@@ -74,9 +73,7 @@ pub(super) fn transfer_lead(
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
         let running = engine.ready(deadline).await?;
-        let host = running.host.clone();
-        let transferred = async move { transfer(&running, to, deadline, limit).await };
-        WithRuntime::new(host, transferred).await
+        running.enter(transfer(&running, to, deadline, limit)).await
     })
 }
 
@@ -109,13 +106,10 @@ pub(super) async fn transfer(
         Some(Step::CatchingUp) | None => return Err(late),
     }
     let vote = running.raft.server_metrics().borrow().vote;
-    let rest = deadline.since(running.node.runtime().now());
+    let rest = deadline.since(running.runtime().now());
     let request = Request::TimeoutNow(vote);
-    let answer = running.requester.request(to, &request, rest);
     // The target may start an election even if no response arrives.
-    if let Err(error) = answer.await {
-        running.node.failure(error).into_error();
-    }
+    drop(running.requester.try_ask(to.0, &request, rest).await);
     let settled = |step: &Step| matches!(step, Step::Done | Step::Lost(Some(_)));
     match wait_until(running, to.0, deadline, settled).await {
         Some(Step::Done) => Ok(()),
@@ -157,7 +151,7 @@ async fn wait_until(
     deadline: Timestamp,
     enough: impl Fn(&Step) -> bool,
 ) -> Option<Step> {
-    let runtime = running.node.runtime();
+    let runtime = running.runtime();
     let mut metrics = running.raft.metrics();
     loop {
         metrics.borrow_and_update();
@@ -177,7 +171,7 @@ async fn wait_until(
 pub(super) async fn timeout_now(running: &Running, leader: Vote) -> Option<Response> {
     let followed = running.raft.server_metrics().borrow().vote;
     if followed == leader && leader.committed && running.is_voter(running.id()) {
-        let until = running.node.runtime().now() + running.timeouts.election;
+        let until = running.runtime().now() + running.timeouts.election;
         running.leadership.replace(leader, until);
         running.raft.trigger().elect().await.ok()?;
     }

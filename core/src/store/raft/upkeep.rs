@@ -4,9 +4,7 @@ use std::convert::Infallible;
 use std::sync::Arc;
 
 use super::consensus::Step;
-use super::current_runtime::WithRuntime;
 use super::engine::RaftEngine;
-use super::members::latest;
 use super::proposals::Queued;
 use super::running::Running;
 use crate::failure::Severity;
@@ -21,17 +19,13 @@ const ABANDONED_AFTER: u32 = 50;
 const CATCH_UP_ELECTIONS: u32 = 25;
 
 /// Runs the periodic work until the disk fails. `quota` is the configured one.
-pub(super) async fn run(running: Running, quota: Option<usize>) -> ExitReason {
-    let host = running.host.clone();
-    let work = async move {
-        let Err(error) = keep_up(&running, quota).await;
-        running.node.failure(error).escalate()
-    };
-    WithRuntime::new(host, work).await
+pub(super) async fn run(running: Arc<Running>, quota: Option<usize>) -> ExitReason {
+    let Err(error) = keep_up(&running, quota).await;
+    running.node.failure(error).escalate()
 }
 
 async fn keep_up(running: &Running, quota: Option<usize>) -> Result<Infallible, StorageError> {
-    let (runtime, election) = (running.node.runtime(), running.timeouts.election);
+    let (runtime, election) = (running.runtime(), running.timeouts.election);
     let (mut is_halt_saved, mut proposed) = (false, None);
     loop {
         runtime.sleep(election / 2).await;
@@ -56,7 +50,7 @@ async fn keep_up(running: &Running, quota: Option<usize>) -> Result<Infallible, 
 
 /// On the leader, returns the command that brings the replicated settings up to date.
 fn next_setting(running: &Running, quota: Option<usize>) -> Option<Control> {
-    if running.leader() != Some(running.id()) {
+    if !running.is_leader() {
         return None;
     }
     let (is_upgraded, bytes_max) = {
@@ -71,7 +65,7 @@ fn next_setting(running: &Running, quota: Option<usize>) -> Option<Control> {
     let is_current = |node: u32| {
         node == running.id() || running.requester.is_current(NodeId(node)) == Some(true)
     };
-    let members = latest(running);
+    let members = running.membership();
     let all = members.nodes().all(|(node, _)| is_current(*node));
     all.then_some(Control::Upgrade)
 }
@@ -79,8 +73,8 @@ fn next_setting(running: &Running, quota: Option<usize>) -> Option<Control> {
 /// Ends the suspicion of a node by applying an entry that was proposed after its start. Every
 /// entry that it may have acknowledged and lost precedes that one, or can no longer be
 /// committed.
-pub(super) async fn clear_suspicion(running: Running, engine: Arc<RaftEngine>) -> ExitReason {
-    let (runtime, election) = (running.node.runtime(), running.timeouts.election);
+pub(super) async fn clear_suspicion(running: Arc<Running>, engine: Arc<RaftEngine>) -> ExitReason {
+    let (runtime, election) = (running.runtime(), running.timeouts.election);
     let limit = election * CATCH_UP_ELECTIONS;
     // The second entry makes the log record the outcome.
     for _ in 0..2 {

@@ -1,11 +1,10 @@
 //! Connections to etcd endpoints and the RPCs made on them.
 
 use std::fmt;
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 
-use etcd_client::{Client, Error, LeaseGrantOptions, LeaseTimeToLiveOptions};
+use etcd_client::{Client, Error, KvClient, LeaseGrantOptions, LeaseTimeToLiveOptions};
 
 use super::cluster::EtcdCluster;
 use super::refusal::{Failure, failed, knows_no_users, not_connected, stray};
@@ -145,6 +144,12 @@ async fn keep_alive(client: Client, lease: LeaseId) -> Result<Option<i64>, Error
     Ok(answer.map(|answer| answer.ttl()))
 }
 
+fn kv_client(client: &Client) -> KvClient {
+    client
+        .kv_client()
+        .max_decoding_message_size(ANSWER_BYTES_MAX)
+}
+
 impl Wire for ClientWire {
     fn endpoints(&self) -> usize {
         self.cluster.endpoints.len()
@@ -156,12 +161,7 @@ impl Wire for ClientWire {
             &self.connections[endpoint],
             move |client| {
                 let (key, options) = (key.clone(), options.clone());
-                async move {
-                    let mut kv = client
-                        .kv_client()
-                        .max_decoding_message_size(ANSWER_BYTES_MAX);
-                    kv.get(key, Some(options)).await
-                }
+                async move { kv_client(&client).get(key, Some(options)).await }
             },
             |found| Ok(answer::reading(&found, answer::revision(found.header())?)),
         )
@@ -172,12 +172,7 @@ impl Wire for ClientWire {
             &self.connections[endpoint],
             move |client| {
                 let transaction = request::txn(&transaction);
-                async move {
-                    let mut kv = client
-                        .kv_client()
-                        .max_decoding_message_size(ANSWER_BYTES_MAX);
-                    kv.txn(transaction).await
-                }
+                async move { kv_client(&client).txn(transaction).await }
             },
             |done| answer::transacted(&done),
         )
