@@ -18,18 +18,14 @@ use steadfast::store::{
 };
 use tempfile::TempDir;
 
-use crate::fixture::NODES;
+use crate::fixture::{NODES, block_on, lock};
 
 type Failure = Box<dyn std::error::Error>;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-fn block_on<T>(test: impl Future<Output = Result<T, Failure>>) -> T {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(test).expect("the test goes through")
+fn run(test: impl Future<Output = Result<(), Failure>>) {
+    block_on(test).expect("the test failed");
 }
 
 /// A node that runs on a directory.
@@ -53,7 +49,7 @@ impl Started {
             .local_network(network)
             .observer(move |event| {
                 if let Event::Failure(FailureEvent::Incident { what, .. }) = event {
-                    heard.lock().expect("nobody panics").push(what.to_string());
+                    lock(&heard).push(what.to_string());
                 }
             });
         let node = Node::new(runtime.build()?);
@@ -72,7 +68,7 @@ impl Started {
 
     /// Returns whether an incident containing all these words was reported.
     fn reported(&self, words: &[&str]) -> bool {
-        let incidents = self.incidents.lock().expect("nobody panics");
+        let incidents = lock(&self.incidents);
         let fits = |what: &String| words.iter().all(|word| what.contains(word));
         incidents.iter().any(fits)
     }
@@ -85,7 +81,7 @@ impl Started {
             }
             self.node.runtime().sleep(Duration::from_millis(10)).await;
         }
-        let incidents = self.incidents.lock().expect("nobody panics");
+        let incidents = lock(&self.incidents);
         let status = self.raft.status();
         Err(format!("it does not come: {status:?}, {incidents:?}").into())
     }
@@ -113,7 +109,7 @@ async fn stop(nodes: [Started; 3]) {
 
 #[test]
 fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
-    async fn lock(started: &Started) -> Result<(), Failure> {
+    async fn acquire(started: &Started) -> Result<(), Failure> {
         let (node, store) = (&started.node, started.raft.store());
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::start(node, "coordination", store, options).await?;
@@ -122,10 +118,10 @@ fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
         held.release().await?;
         Ok(session.close().await?)
     }
-    block_on(async {
+    run(async {
         let root = TempDir::new()?;
         let nodes = start(root.path(), ["1", "2", "3"])?;
-        let (a, b, c) = tokio::join!(lock(&nodes[0]), lock(&nodes[1]), lock(&nodes[2]));
+        let (a, b, c) = tokio::join!(acquire(&nodes[0]), acquire(&nodes[1]), acquire(&nodes[2]));
         a.and(b).and(c)?;
         stop(nodes).await;
         Ok(())
@@ -134,7 +130,7 @@ fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
 
 #[test]
 fn a_store_that_was_stopped_answers_at_once() {
-    block_on(async {
+    run(async {
         let root = TempDir::new()?;
         let network = LocalNetwork::default();
         let started = Started::new((NodeId(1), root.path()), &[NodeId(1)], &network)?;
@@ -150,7 +146,7 @@ fn a_store_that_was_stopped_answers_at_once() {
 
 #[test]
 fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
-    block_on(async {
+    run(async {
         let root = TempDir::new()?;
         let mut clusters = Vec::new();
         for (name, writes) in [("first", 1), ("second", 50)] {
@@ -222,7 +218,7 @@ fn released(directory: impl AsRef<Path>) -> Result<TempDir, Failure> {
 
 #[test]
 fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
-    block_on(async {
+    run(async {
         let directory = released(RELEASED)?;
         let (mut identities, mut tokens) = (Vec::new(), vec![30_011]);
         for start in 1..=2 {
@@ -260,7 +256,7 @@ fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
 #[test]
 fn directory_and_backup_of_format_1_are_read_completely() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/fa4f1cb");
-    block_on(async {
+    run(async {
         let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
         let (member, restored) = (released(root.join("n1"))?, TempDir::new()?);
         let runtime = TokioRuntime::builder(NodeId(1))
@@ -289,7 +285,7 @@ fn directory_and_backup_of_format_1_are_read_completely() {
 
 #[test]
 fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_late() {
-    block_on(async {
+    run(async {
         let root = TempDir::new()?;
         let names = ["1", "2", "3"];
         let nodes = start(root.path(), names)?;
@@ -330,7 +326,7 @@ fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_
 
 #[test]
 fn a_store_whose_majority_lost_its_disks_waits_and_goes_on_from_copies_of_what_is_left() {
-    block_on(async {
+    run(async {
         let root = TempDir::new()?;
         let names = ["1", "2", "3"];
         let nodes = start(root.path(), names)?;

@@ -4,17 +4,13 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use steadfast::store::contract::cases;
-use steadfast_sim::test;
 
-use crate::fixture::{Cluster, SimCluster, WATCHDOG, boot};
+use crate::fixture::{Cluster, SimCluster, simulation};
 
 #[test]
 fn the_replicated_store_keeps_the_promises_in_simulation() {
     let count = cases::<SimCluster>().len() as u64;
-    test("raft_contract")
-        .seeds(0..count)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_contract", 0..count)
         .plan(|plan| plan.limits.safety = Duration::from_secs(180))
         .run(|world| async move {
             let cases = cases::<SimCluster>();

@@ -1,8 +1,6 @@
 //! Acknowledged writes survive crashes with torn writes, partitions and message loss.
 
 use std::collections::BTreeMap;
-use std::pin::Pin;
-use std::task::Poll;
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
@@ -11,9 +9,9 @@ use steadfast::store::{
     Compare, KeyRange, Operation, Read, Revision, Store, TransactError, Transaction,
 };
 use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{Key, TestError, World, test};
+use steadfast_sim::{Key, TestError, World};
 
-use crate::fixture::{Cluster, NODES, SimParts, WATCHDOG, boot};
+use crate::fixture::{Cluster, NODES, SimParts, ensure, simulation};
 
 /// Client timeout, since the node may have crashed.
 const ANSWER_MAX: Duration = Duration::from_secs(2);
@@ -101,27 +99,6 @@ async fn client(world: World, node: NodeId) -> Book {
     book
 }
 
-/// Runs all clients to completion.
-async fn together(mut clients: [impl Future<Output = Book> + Unpin; 3]) -> Vec<Book> {
-    let mut books = [None, None, None];
-    std::future::poll_fn(|task| {
-        for (client, book) in clients.iter_mut().zip(&mut books) {
-            if book.is_none()
-                && let Poll::Ready(ended) = Pin::new(client).poll(task)
-            {
-                *book = Some(ended);
-            }
-        }
-        if books.iter().all(Option::is_some) {
-            Poll::Ready(())
-        } else {
-            Poll::Pending
-        }
-    })
-    .await;
-    books.into_iter().flatten().collect()
-}
-
 /// Checks that every acknowledged write was applied exactly once on every node.
 async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
     let harness = Cluster::of(world).await;
@@ -139,9 +116,10 @@ async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
         for (key, revision) in &book.put {
             let found = entries.iter().find(|entry| entry.key.to_string() == *key);
             let found = found.map(|entry| entry.mod_revision.0);
-            if found != Some(*revision) {
-                return Err(format!("{key} was put at r{revision}, found {found:?}").into());
-            }
+            ensure!(
+                found == Some(*revision),
+                "{key} was put at r{revision}, found {found:?}"
+            );
         }
     }
     let counter = entries.iter().find(|entry| &*entry.key == b"counter");
@@ -159,8 +137,8 @@ async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
 
 /// Runs clients under faults and checks their results.
 pub(crate) async fn play(world: &World) -> Result<(), TestError> {
-    let clients = NODES.map(|node| Box::pin(client(world.clone(), node)));
-    let books = together(clients).await;
+    let [a, b, c] = NODES.map(|node| Box::pin(client(world.clone(), node)));
+    let books: [Book; 3] = tokio::join!(biased; a, b, c).into();
     world.sleep(Duration::from_secs(3)).await;
     audit(world, &books).await
 }
@@ -169,12 +147,8 @@ pub(crate) async fn play(world: &World) -> Result<(), TestError> {
 /// test itself verifies that all nodes have the same state.
 #[test]
 fn i01_i02_i04_i05_i12_i19_whoever_crashes_the_log_keeps_its_rules_and_what_was_answered() {
-    test("raft_crashes")
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_crashes", 0..6)
         .faults(random_faults)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move { play(&world).await });
 }
 
@@ -193,12 +167,8 @@ fn nothing_that_was_answered_is_lost_at_whatever_step_of_a_write_the_leader_cras
             start: Start::On { event, count },
             duration: Some(Duration::from_millis(700)),
         };
-        test("raft_leader_crashes")
-            .seeds(0..1)
-            .watchdog(WATCHDOG)
-            .boot(boot)
+        simulation("raft_leader_crashes", 0..1)
             .faults(move |_| vec![crash.clone()])
-            .plan(|plan| plan.limits.safety = Duration::from_secs(60))
             .run(|world| async move {
                 play(&world).await?;
                 let starts = NODES.map(|node| world.incarnation(node).map_or(0, |it| it.0));

@@ -7,9 +7,11 @@ use steadfast::runtime::{FileName, Identity as _, NodeId, Storage as _};
 use steadfast::store::{RaftStatus, ReadError, Unavailable};
 use steadfast_sim::check::standard;
 use steadfast_sim::fault::{Delay, Episode, Fault, Target};
-use steadfast_sim::{SimRuntime, TestError, World, test};
+use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::fixture::{NODES, Part, SimParts, WATCHDOG, leader, options, parts, put, until_status};
+use crate::fixture::{
+    NODES, Part, SimParts, leader, make_leader, options, parts, put, simulation, until_status,
+};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -31,9 +33,7 @@ where
         parts.add(Part::start(node, options).await?);
         Ok::<(), TestError>(())
     };
-    test(name)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
+    simulation(name, 0..3)
         .boot(boot)
         .faults(|_| {
             // With these disks, one client keeps the logs busy.
@@ -42,7 +42,6 @@ where
             let on = |node| Episode::during(slow, Target::disk(node), Duration::ZERO..LIMIT * 12);
             NODES.map(on).into()
         })
-        .plan(|plan| plan.limits.safety = LIMIT * 12)
         .checkers(|| {
             let mut checkers = standard();
             checkers.retain(|checker| !checker.name().starts_with("raft_"));
@@ -55,11 +54,7 @@ where
 async fn led_by_first(world: &World) -> Result<[Replica; 3], TestError> {
     leader(world).await?;
     put(world, NODES[0], "first").await?;
-    leader(world)
-        .await?
-        .raft
-        .transfer_lead(NODES[0], LIMIT)
-        .await?;
+    make_leader(world, NODES[0]).await?;
     put(world, NODES[0], "first").await?;
     for replica in parts(world)? {
         replica.raft.store().get("first").await?;

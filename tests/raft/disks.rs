@@ -6,20 +6,15 @@ use steadfast::runtime::NodeId;
 use steadfast::store::{ClusterId, Revision};
 use steadfast_sim::check::standard;
 use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{Key, TestError, World, test};
+use steadfast_sim::{Key, TestError, World};
 
 use crate::crashes::play;
-use crate::fixture::{NODES, SimParts, WATCHDOG, boot, leader, put};
+use crate::fixture::{NODES, SimParts, cut, ensure, leader, part, put, simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
 fn crash(wipe_disk: bool, node: NodeId, begin: Duration, end: Duration) -> Episode {
     Episode::during(Fault::Crash { wipe_disk }, Target::Node(node), begin..end)
-}
-
-fn cut(node: NodeId, begin: Duration, end: Duration) -> Episode {
-    let fault = Fault::Cut { in_flight: true };
-    Episode::during(fault, Target::Node(node), begin..end)
 }
 
 /// Waits until all nodes belong to one cluster and returns its ID.
@@ -62,10 +57,7 @@ async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError>
     }
     world.sleep_until(SECOND * 7).await;
     for node in [NODES[1], NODES[2]] {
-        let part = world
-            .shared_state::<SimParts>()
-            .of(node)
-            .ok_or("it is up")?;
+        let part = part(&world, node)?;
         let store = part.raft.store().within(SECOND * 2);
         if let Ok(revision) = store.put("forgotten", "1").await {
             return Err(format!("{node} confirmed {revision} after {last}").into());
@@ -74,15 +66,8 @@ async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError>
     world.sleep_until(SECOND * 15).await;
     for node in NODES {
         let next = put_at_last(&world, node, "goes on").await?;
-        if next <= last {
-            return Err(format!("{next} at {node} after {last}").into());
-        }
-        let store = world
-            .shared_state::<SimParts>()
-            .of(node)
-            .ok_or("it is up")?
-            .raft
-            .store();
+        ensure!(next > last, "{next} at {node} after {last}");
+        let store = part(&world, node)?.raft.store();
         for number in 0..20 {
             if store.get(format!("k{number}")).await?.is_none() {
                 return Err(format!("k{number} is lost at {node}").into());
@@ -97,27 +82,20 @@ async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError>
 
 #[test]
 fn a_node_that_lost_its_disk_decides_nothing_while_whoever_has_the_data_is_down() {
-    test("raft_disk_lost_others_behind")
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_disk_lost_others_behind", 0..6)
         .faults(|_| {
             vec![
-                cut(NODES[2], SECOND * 2, SECOND * 5),
+                cut(Target::Node(NODES[2]), SECOND * 2..SECOND * 5),
                 crash(false, NODES[0], SECOND * 4, SECOND * 14),
                 crash(true, NODES[1], SECOND * 4, SECOND * 9 / 2),
             ]
         })
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(lose_one_while_another_is_behind);
 }
 
 #[test]
 fn nothing_that_was_answered_is_lost_with_one_disk_after_the_other() {
-    test("raft_disks_lost_in_turn")
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_disks_lost_in_turn", 0..6)
         .faults(|seed| {
             let key = Key::new(seed, "disks");
             let lost = (0..3_u64).map(|round| {
@@ -128,7 +106,6 @@ fn nothing_that_was_answered_is_lost_with_one_disk_after_the_other() {
             });
             lost.collect()
         })
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(|world| async move { play(&world).await });
 }
 
@@ -148,10 +125,7 @@ async fn begin_again(world: World) -> Result<(), TestError> {
 
 #[test]
 fn a_store_whose_disks_are_all_lost_is_another_one_afterwards() {
-    test("raft_all_disks_lost")
-        .seeds(0..4)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_all_disks_lost", 0..4)
         .faults(|_| {
             let fault = Fault::Crash { wipe_disk: true };
             vec![Episode::during(fault, Target::All, SECOND * 3..SECOND * 4)]
@@ -168,10 +142,7 @@ fn a_store_whose_disks_are_all_lost_is_another_one_afterwards() {
 
 #[test]
 fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
-    test("raft_founded_without_one")
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_founded_without_one", 0..6)
         .faults(|seed| {
             vec![crash(
                 false,
@@ -180,7 +151,6 @@ fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
                 SECOND * 6,
             )]
         })
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(|world| async move {
             let late = NODES[(world.plan().seed % 3) as usize];
             let early = NODES.into_iter().find(|node| *node != late);
@@ -221,20 +191,14 @@ fn at_the_beginning(seed: u64) -> Vec<Episode> {
 
 #[test]
 fn a_store_that_is_founded_under_faults_works_as_one_once_they_are_over() {
-    test("raft_founded_under_faults")
-        .seeds(0..30)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_founded_under_faults", 0..30)
         .faults(at_the_beginning)
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(|world| async move {
             world.sleep_until(SECOND * 5).await;
             let mut last = Revision::NONE;
             for node in NODES {
                 let next = put_at_last(&world, node, "a").await?;
-                if next <= last {
-                    return Err(format!("{next} at {node} after {last}").into());
-                }
+                ensure!(next > last, "{next} at {node} after {last}");
                 last = next;
             }
             cluster(&world).await.map(drop)

@@ -1,6 +1,7 @@
 //! Three nodes, each with a supervised Raft replica, on tokio or in simulation.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,7 +11,8 @@ use steadfast::runtime::{NodeId, Runtime};
 use steadfast::store::contract::Harness;
 use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
 /// Timeout for one seed on a loaded machine.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
@@ -70,21 +72,17 @@ impl<R: Runtime> Default for Parts<R> {
 }
 
 impl<R: Runtime> Parts<R> {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Part<R>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(crate) fn add(&self, part: Part<R>) {
-        self.lock().insert(part.node.runtime().node(), part);
+        lock(&self.0).insert(part.node.runtime().node(), part);
     }
 
     pub(crate) fn of(&self, node: NodeId) -> Option<Part<R>> {
-        self.lock().get(&node).cloned()
+        lock(&self.0).get(&node).cloned()
     }
 
     /// Returns the status of each running node.
     pub(crate) fn statuses(&self) -> Vec<(NodeId, RaftStatus)> {
-        let parts: Vec<_> = self.lock().values().cloned().collect();
+        let parts: Vec<_> = lock(&self.0).values().cloned().collect();
         let known = parts.iter().filter_map(|part| {
             let node = part.node.runtime().node();
             Some((node, part.raft.status()?))
@@ -114,6 +112,75 @@ pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     let part = Part::start(node, options()).await?;
     parts.add(part);
     Ok(())
+}
+
+/// Returns a test of nodes that run [`boot`], with a safety limit of one minute.
+#[track_caller]
+pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
+    test(name)
+        .seeds(seeds)
+        .watchdog(WATCHDOG)
+        .boot(boot)
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+}
+
+/// Returns an episode that isolates the target, and loses the messages in flight.
+pub(crate) fn cut(target: Target, time: Range<Duration>) -> Episode {
+    Episode::during(Fault::Cut { in_flight: true }, target, time)
+}
+
+/// Returns an episode that starts when the test emits `note`.
+pub(crate) fn on_note(note: &'static str, fault: Fault, target: Target, time: Duration) -> Episode {
+    let event = Trigger::Note(note.into());
+    Episode {
+        fault,
+        target,
+        start: Start::On { event, count: 1 },
+        duration: Some(time),
+    }
+}
+
+/// Returns an error with a formatted message unless a condition holds.
+macro_rules! ensure {
+    ($condition:expr, $($message:tt)+) => {
+        let holds: bool = $condition;
+        if !holds {
+            return Err(format!($($message)+).into());
+        }
+    };
+}
+pub(crate) use ensure;
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs a test on a single-threaded executor.
+pub(crate) fn block_on<F: Future>(test: F) -> F::Output {
+    let executor = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    executor
+        .expect("failed to build an executor")
+        .block_on(test)
+}
+
+/// Returns the replica of a node.
+pub(crate) fn part(world: &World, node: NodeId) -> Result<Part<SimRuntime>, TestError> {
+    let part = world.shared_state::<SimParts>().of(node);
+    part.ok_or_else(|| format!("{node} has not booted").into())
+}
+
+/// Returns the status of a node's replica.
+pub(crate) fn status(world: &World, node: NodeId) -> Result<RaftStatus, TestError> {
+    let status = part(world, node)?.raft.status();
+    status.ok_or_else(|| format!("the store of {node} is not running").into())
+}
+
+/// Transfers leadership to a node.
+pub(crate) async fn make_leader(world: &World, node: NodeId) -> Result<(), TestError> {
+    let raft = leader(world).await?.raft;
+    Ok(raft.transfer_lead(node, Duration::from_secs(5)).await?)
 }
 
 /// The store as seen by its clients.
@@ -214,17 +281,12 @@ pub(crate) async fn leader(world: &World) -> Result<Part<SimRuntime>, TestError>
 
 /// Puts a key at one node.
 pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
-    let part = world
-        .shared_state::<SimParts>()
-        .of(node)
-        .ok_or("it is down")?;
-    Ok(part.raft.store().put(key, "1").await?)
+    Ok(part(world, node)?.raft.store().put(key, "1").await?)
 }
 
 /// Returns the replicas of the three nodes.
 pub(crate) fn parts(world: &World) -> Result<[Part<SimRuntime>; 3], TestError> {
-    let parts = world.shared_state::<SimParts>();
-    let [first, second, third] = NODES.map(|node| parts.of(node).ok_or("a node is down"));
+    let [first, second, third] = NODES.map(|node| part(world, node));
     Ok([first?, second?, third?])
 }
 
@@ -236,12 +298,7 @@ pub(crate) async fn until_status(
     holds: impl Fn(&RaftStatus) -> bool,
 ) -> Result<(), TestError> {
     let parts = world.shared_state::<SimParts>();
-    let is_met = || {
-        parts
-            .of(node)
-            .and_then(|it| it.raft.status())
-            .is_some_and(|it| holds(&it))
-    };
+    let is_met = || status(world, node).is_ok_and(|status| holds(&status));
     if world.until(Duration::from_secs(5), is_met).await {
         return Ok(());
     }

@@ -2,10 +2,10 @@
 
 use std::time::Duration;
 
-use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::{TestError, World, test};
+use steadfast_sim::fault::Target;
+use steadfast_sim::{TestError, World};
 
-use crate::fixture::{WATCHDOG, boot, leader, put};
+use crate::fixture::{cut, ensure, leader, put, simulation};
 
 const CUT: Duration = Duration::from_secs(3);
 const HEALED: Duration = Duration::from_secs(63);
@@ -24,28 +24,21 @@ async fn ask_in_vain(world: World) -> Result<(), TestError> {
     }
     let status = first.raft.status().ok_or("it runs")?;
     let waiting = status.last_index.unwrap_or(0) - status.applied_index.unwrap_or(0);
-    if !(10..100).contains(&waiting) {
-        return Err(format!("{waiting} entries wait to be decided").into());
-    }
+    ensure!(
+        (10..100).contains(&waiting),
+        "{waiting} entries wait to be decided"
+    );
     world.sleep_until(HEALED + Duration::from_secs(10)).await;
     let (node, leases) = (leader(&world).await?.node(), store.leases().await?);
     put(&world, node, "b").await?;
-    if !leases.is_empty() {
-        return Err(format!("{leases:?} outlived their time").into());
-    }
+    ensure!(leases.is_empty(), "{leases:?} outlived their time");
     Ok(())
 }
 
 #[test]
 fn i15_the_log_of_a_leader_whom_nobody_hears_does_not_grow_without_end() {
-    test("raft_isolated_leader")
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
-        .boot(boot)
-        .faults(|_| {
-            let cut = Fault::Cut { in_flight: true };
-            vec![Episode::during(cut, Target::All, CUT..HEALED)]
-        })
+    simulation("raft_isolated_leader", 0..3)
+        .faults(|_| vec![cut(Target::All, CUT..HEALED)])
         .plan(|plan| plan.limits.safety = Duration::from_secs(90))
         .run(ask_in_vain);
 }

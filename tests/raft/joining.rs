@@ -2,7 +2,7 @@
 //! and restore from a backup.
 
 use std::collections::BTreeSet;
-use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use steadfast::Label;
@@ -12,10 +12,13 @@ use steadfast::store::{
     Backup, ChangeMembersError, ClusterId, FoundError, KeyRange, Limits, RaftOptions, RaftStatus,
     RaftStore,
 };
-use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World, test};
 
-use crate::fixture::{Part, SimParts, WATCHDOG, leader, put, until_status};
+use crate::fixture::{
+    Part, SimParts, WATCHDOG, ensure, leader, lock, on_note, part, put, simulation, status,
+    until_status,
+};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -62,22 +65,12 @@ async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError>
         if let Some(founded) = founded {
             let again = RaftStore::bootstrap(runtime, &options).await;
             let refused = FoundError::Exists { cluster: founded };
-            expect(again == Err(refused), || {
-                format!("founded twice: {again:?}")
-            })?;
+            ensure!(again == Err(refused), "founded twice: {again:?}");
             lock(&outside.clusters).push(founded);
         }
     }
     parts.add(Part::start(node, options).await?);
     Ok(())
-}
-
-fn lock<T>(value: &Mutex<T>) -> MutexGuard<'_, T> {
-    value.lock().unwrap_or_else(PoisonError::into_inner)
-}
-
-fn expect(holds: bool, what: impl FnOnce() -> String) -> Result<(), TestError> {
-    if holds { Ok(()) } else { Err(what().into()) }
 }
 
 fn nodes(nodes: impl IntoIterator<Item = u32>) -> BTreeSet<NodeId> {
@@ -100,19 +93,11 @@ fn votes(voters: &BTreeSet<NodeId>) -> impl Fn(&RaftStatus) -> bool {
 
 /// Returns an episode that wipes and restarts a node when the test emits `note`.
 fn replaced(target: Target, note: &'static str) -> Episode {
-    Episode {
-        fault: Fault::Crash { wipe_disk: true },
-        target,
-        start: Start::On {
-            event: Trigger::Note(note.into()),
-            count: 1,
-        },
-        duration: Some(Duration::from_millis(500)),
-    }
+    let wipe = Fault::Crash { wipe_disk: true };
+    on_note(note, wipe, target, Duration::from_millis(500))
 }
 
 async fn come_and_go(world: World) -> Result<(), TestError> {
-    let parts = world.shared_state::<SimParts>();
     let all = nodes(1..=5);
     until(&world, 5, "five voters", votes(&all)).await?;
     put(&world, NodeId(5), "a").await?;
@@ -120,12 +105,8 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     // Replace a voter: same node ID, new disk.
     world.note("replace");
     let down = || !world.is_up(NodeId(2));
-    expect(world.until(LIMIT, down).await, || {
-        "n2 never fell".to_owned()
-    })?;
-    expect(world.until(LIMIT, || !down()).await, || {
-        "n2 never came back".to_owned()
-    })?;
+    ensure!(world.until(LIMIT, down).await, "n2 never fell");
+    ensure!(world.until(LIMIT, || !down()).await, "n2 never came back");
     let founded = lock(&world.shared_state::<Outside>().clusters).clone();
     until(&world, 2, "a copy", |status| {
         status.cluster == founded.first().copied() && status.voters == all
@@ -137,10 +118,8 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     let other = all
         .iter()
         .find(|node| **node != removed && **node != NodeId(2));
-    let other = parts
-        .of(*other.ok_or("there are five")?)
-        .ok_or("it is up")?;
-    let leaving = parts.of(removed).ok_or("it leads")?;
+    let other = part(&world, *other.ok_or("there are five")?)?;
+    let leaving = part(&world, removed)?;
     let mut changes = leaving.raft.store().watch(KeyRange::prefix("x")).await?;
     other.raft.remove_node(removed, LIMIT).await?;
     other.raft.remove_node(removed, LIMIT).await?;
@@ -150,14 +129,15 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     put(&world, removed, "b").await?;
     // It checks only after it has had no contact with a leader for a while.
     let ended = timeout(leaving.node.runtime(), LIMIT * 4, changes.next()).await;
-    expect(matches!(ended, Ok(Err(_))), || {
-        format!("{removed} was removed, and its watch: {ended:?}")
-    })?;
+    ensure!(
+        matches!(ended, Ok(Err(_))),
+        "{removed} was removed, and its watch: {ended:?}"
+    );
     // It does not rejoin automatically.
     world.sleep(Duration::from_secs(4)).await;
     until(&world, other.node().0, "four voters still", votes(&rest)).await?;
-    let learners = other.raft.status().ok_or("it runs")?.learners;
-    expect(learners.is_empty(), || format!("{learners:?} learn"))?;
+    let learners = status(&world, other.node())?.learners;
+    ensure!(learners.is_empty(), "{learners:?} learn");
 
     // With an empty disk, it does.
     if removed == FIRST {
@@ -169,10 +149,8 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
 
 #[test]
 fn nodes_join_by_themselves_are_replaced_and_removed_also_the_leader() {
-    test("raft_joining")
+    simulation("raft_joining", 0..5)
         .nodes(5)
-        .seeds(0..5)
-        .watchdog(WATCHDOG)
         .boot(boot)
         .faults(|_| {
             vec![
@@ -180,7 +158,6 @@ fn nodes_join_by_themselves_are_replaced_and_removed_also_the_leader() {
                 replaced(Target::Node(FIRST), "again"),
             ]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(come_and_go);
 }
 
@@ -188,70 +165,53 @@ async fn lose_everything(world: World) -> Result<(), TestError> {
     let outside = world.shared_state::<Outside>();
     until(&world, 3, "three voters", votes(&nodes(1..=3))).await?;
     put(&world, NodeId(1), "kept").await?;
-    let part = world
-        .shared_state::<SimParts>()
-        .of(NodeId(3))
-        .ok_or("it is up")?;
+    let part = part(&world, NodeId(3))?;
     let backup = part.raft.backup(LIMIT).await?;
     let last = put(&world, NodeId(2), "lost").await?;
-    expect(backup.revision() < last, || format!("{backup:?}, {last}"))?;
+    ensure!(backup.revision() < last, "{backup:?}, {last}");
     *lock(&outside.backup) = Some(backup.to_bytes());
     *lock(&outside.files) = Some("restored".into());
     world.note("lose all");
     let founded = || lock(&outside.clusters).len() == 2;
-    expect(world.until(LIMIT, founded).await, || {
-        "nothing was restored".to_owned()
-    })?;
+    ensure!(world.until(LIMIT, founded).await, "nothing was restored");
 
     let clusters = lock(&outside.clusters).clone();
-    expect(
+    ensure!(
         backup.cluster() == Some(clusters[0]) && clusters[0] != clusters[1],
-        || format!("{clusters:?} from {backup:?}"),
-    )?;
+        "{clusters:?} from {backup:?}"
+    );
     let restored = nodes(1..=3);
     until(&world, 2, "three voters of the new cluster", |status| {
         status.cluster == Some(clusters[1]) && votes(&restored)(status)
     })
     .await?;
-    let part = world
-        .shared_state::<SimParts>()
-        .of(NodeId(2))
-        .ok_or("it is up")?;
+    let part = part(&world, NodeId(2))?;
     let store = part.raft.store();
     let (kept, lost) = (store.get("kept").await?, store.get("lost").await?);
-    expect(kept.is_some() && lost.is_none(), || {
-        format!("{kept:?}, {lost:?}")
-    })?;
+    ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");
     let next = put(&world, NodeId(2), "next").await?;
-    expect(next > last, || {
-        format!("{next} was given again after {last}")
-    })
+    ensure!(next > last, "{next} was given again after {last}");
+    Ok(())
 }
 
 #[test]
 fn a_backup_makes_a_new_cluster_whose_tokens_go_on_above_the_old_ones() {
-    test("raft_restored")
+    simulation("raft_restored", 0..5)
         .nodes(3)
-        .seeds(0..5)
-        .watchdog(WATCHDOG)
         .boot(boot)
         .faults(|_| vec![replaced(Target::All, "lose all")])
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(lose_everything);
 }
 
 #[test]
 fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
-    test("raft_stale_peer")
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
+    simulation("raft_stale_peer", 0..3)
         .boot(|node| boot_among(node, 3))
         .faults(|_| {
             [1, 2]
                 .map(|it| replaced(Target::Node(NodeId(it)), "lose two"))
                 .into()
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move {
             until(&world, 1, "three voters", votes(&nodes(1..=3))).await?;
             let first = leader(&world).await?.raft;
@@ -272,10 +232,10 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
 async fn remove_the_last(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     let refused = first.raft.remove_node(FIRST, LIMIT).await;
-    expect(
+    ensure!(
         matches!(refused, Err(ChangeMembersError::Refused { .. })),
-        || format!("the only voter was removed: {refused:?}"),
-    )?;
+        "the only voter was removed: {refused:?}"
+    );
     put(&world, FIRST, "a").await?;
     Ok(())
 }

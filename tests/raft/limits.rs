@@ -5,10 +5,13 @@ use std::time::Duration;
 use steadfast::process::Node;
 use steadfast::runtime::Identity as _;
 use steadfast::store::{LeaseError, TransactError};
-use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::fault::Target;
 use steadfast_sim::{SimRuntime, TestError, test};
 
-use crate::fixture::{NODES, Part, SimParts, WATCHDOG, boot, leader, options, parts, until_status};
+use crate::fixture::{
+    NODES, Part, SimParts, WATCHDOG, boot, cut, leader, make_leader, options, parts, simulation,
+    until_status,
+};
 
 const LIMIT: Duration = Duration::from_secs(5);
 
@@ -27,11 +30,7 @@ fn quota_of_the_leader_applies_to_all_nodes() {
         .boot(boot)
         .run(|world| async move {
             for (next, quota) in [(NODES[0], 100), (NODES[2], 300)] {
-                leader(&world)
-                    .await?
-                    .raft
-                    .transfer_lead(next, LIMIT)
-                    .await?;
+                make_leader(&world, next).await?;
                 for node in NODES {
                     until_status(&world, node, "the quota", |it| it.bytes_max == quota).await?;
                 }
@@ -46,34 +45,29 @@ fn quota_of_the_leader_applies_to_all_nodes() {
 
 #[test]
 fn removed_node_says_so_after_a_restart_and_can_still_read_large_values() {
-    test("raft_removed")
-        .seeds(0..2)
-        .watchdog(WATCHDOG)
-        .boot(boot)
-        .plan(|plan| plan.limits.safety = LIMIT * 12)
-        .run(|world| async move {
-            leader(&world)
-                .await?
-                .raft
-                .remove_node(NODES[2], LIMIT)
-                .await?;
-            let [first, _, removed] = parts(&world)?;
-            removed.supervisor.terminate_child("store").await?;
-            removed.supervisor.restart_child("store").await?;
-            let value: Vec<u8> = (0..=250).cycle().take(200_000).collect();
-            first.raft.store().put("a", value.clone()).await?;
-            let found = removed.raft.store().get("a").await?;
-            if found.map(|entry| entry.value) != Some(value.into()) {
-                return Err("the removed node reads another value".into());
-            }
-            until_status(&world, NODES[2], "a problem", |status| {
-                status
-                    .problem
-                    .as_ref()
-                    .is_some_and(|it| it.contains("n3 was removed"))
-            })
-            .await
-        });
+    simulation("raft_removed", 0..2).run(|world| async move {
+        leader(&world)
+            .await?
+            .raft
+            .remove_node(NODES[2], LIMIT)
+            .await?;
+        let [first, _, removed] = parts(&world)?;
+        removed.supervisor.terminate_child("store").await?;
+        removed.supervisor.restart_child("store").await?;
+        let value: Vec<u8> = (0..=250).cycle().take(200_000).collect();
+        first.raft.store().put("a", value.clone()).await?;
+        let found = removed.raft.store().get("a").await?;
+        if found.map(|entry| entry.value) != Some(value.into()) {
+            return Err("the removed node reads another value".into());
+        }
+        until_status(&world, NODES[2], "a problem", |status| {
+            status
+                .problem
+                .as_ref()
+                .is_some_and(|it| it.contains("n3 was removed"))
+        })
+        .await
+    });
 }
 
 #[test]
@@ -82,20 +76,9 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
         .seeds(0..2)
         .watchdog(WATCHDOG)
         .boot(boot)
-        .faults(|_| {
-            let cut = Fault::Cut { in_flight: true };
-            vec![Episode::during(
-                cut,
-                Target::Node(NODES[2]),
-                LIMIT / 2..LIMIT,
-            )]
-        })
+        .faults(|_| vec![cut(Target::Node(NODES[2]), LIMIT / 2..LIMIT)])
         .run(|world| async move {
-            leader(&world)
-                .await?
-                .raft
-                .transfer_lead(NODES[0], LIMIT)
-                .await?;
+            make_leader(&world, NODES[0]).await?;
             let store = parts(&world)?[2].raft.store().within(LIMIT / 5);
             let lease = store.grant(LIMIT * 9).await?.lease;
             world.sleep_until(LIMIT * 3 / 5).await;

@@ -5,11 +5,13 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 use steadfast::runtime::{Identity as _, NodeId};
-use steadfast::store::{ChangeMembersError, RaftStatus};
-use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{SimRuntime, TestError, World, test};
+use steadfast::store::ChangeMembersError;
+use steadfast_sim::fault::{Episode, Fault, Target};
+use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::fixture::{NODES, Part, SimParts, WATCHDOG, leader, options, put};
+use crate::fixture::{
+    NODES, Part, SimParts, cut, ensure, leader, on_note, options, part, put, simulation, status,
+};
 
 const LIMIT: Duration = Duration::from_secs(3);
 
@@ -26,12 +28,6 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
     Ok(())
 }
 
-fn status(world: &World, node: NodeId) -> Result<RaftStatus, TestError> {
-    let part = world.shared_state::<SimParts>().of(node);
-    let status = part.and_then(|part| part.raft.status());
-    status.ok_or_else(|| format!("{node} does not run").into())
-}
-
 async fn come_and_go(world: World) -> Result<(), TestError> {
     let parts = world.shared_state::<SimParts>();
     let first = leader(&world).await?;
@@ -44,14 +40,10 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     }
     first.raft.add_learner(NEW, LIMIT).await?;
     let learners = status(&world, first.node())?.learners;
-    if !learners.contains(&NEW) {
-        return Err(format!("the learners are {learners:?}").into());
-    }
+    ensure!(learners.contains(&NEW), "the learners are {learners:?}");
     first.raft.remove_learner(NEW, LIMIT).await?;
     let learners = status(&world, first.node())?.learners;
-    if !learners.is_empty() {
-        return Err(format!("the learners are still {learners:?}").into());
-    }
+    ensure!(learners.is_empty(), "the learners are still {learners:?}");
     first.raft.add_learner(NEW, LIMIT).await?;
     first.raft.change_voters(all, LIMIT).await?;
     let decides = first.raft.remove_learner(NEW, LIMIT).await;
@@ -64,10 +56,12 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     let rest = NODES.into_iter().chain([NEW]);
     let rest: Vec<NodeId> = rest.filter(|node| *node != first.node()).collect();
     first.raft.change_voters(rest.clone(), LIMIT).await?;
-    let led = || parts.leader().is_some_and(|leader| rest.contains(&leader));
-    if !world.until(LIMIT, led).await {
-        return Err(format!("nobody of {rest:?} leads: {:?}", parts.statuses()).into());
-    }
+    let led = || leads(&world, &rest);
+    ensure!(
+        world.until(LIMIT, led).await,
+        "nobody of {rest:?} leads: {:?}",
+        parts.statuses()
+    );
     put(&world, rest[0], "c").await?;
     let term = status(&world, rest[0])?.term;
     world.sleep(Duration::from_secs(3)).await;
@@ -81,12 +75,9 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i10_a_node_joins_and_decides_and_the_leader_leaves_and_disturbs_nobody() {
-    test("raft_members")
+    simulation("raft_members", 0..3)
         .nodes(4)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
         .boot(boot)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(come_and_go);
 }
 
@@ -99,18 +90,20 @@ async fn change_alone(world: World) -> Result<(), TestError> {
     let all = NODES.into_iter().chain([NEW]);
     let short = Duration::from_millis(300);
     let alone = first.raft.change_voters(all.clone(), short).await;
-    if !matches!(alone, Err(ChangeMembersError::Unknown(_))) {
-        return Err(format!("without a majority: {alone:?}").into());
-    }
+    ensure!(
+        matches!(alone, Err(ChangeMembersError::Unknown(_))),
+        "without a majority: {alone:?}"
+    );
     let next = first.raft.change_voters(NODES, short).await;
     if !matches!(next, Err(ChangeMembersError::Refused { .. })) {
         return Err(format!("while a change is undecided: {next:?}").into());
     }
     let told = next.err().map(|error| error.to_string());
     let why = "to n1, n2, n3, n4 is in progress";
-    expect(told.iter().any(|told| told.contains(why)), || {
-        format!("whoever asks next is told {told:?}")
-    })?;
+    ensure!(
+        told.iter().any(|told| told.contains(why)),
+        "whoever asks next is told {told:?}"
+    );
     world.sleep_until(Duration::from_secs(9)).await;
     // The next leader determines the outcome; then another change can proceed.
     let second = leader(&world).await?;
@@ -121,22 +114,14 @@ async fn change_alone(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i10_a_change_that_is_undecided_holds_up_the_next() {
-    test("raft_members_alone")
+    simulation("raft_members_alone", 0..3)
         .nodes(4)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
         .boot(boot)
         .faults(|_| {
-            let cut = Fault::Cut { in_flight: true };
             let time = Duration::from_millis(3_900)..Duration::from_millis(6_900);
-            vec![Episode::during(cut, Target::All, time)]
+            vec![cut(Target::All, time)]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(change_alone);
-}
-
-fn expect(holds: bool, what: impl FnOnce() -> String) -> Result<(), TestError> {
-    if holds { Ok(()) } else { Err(what().into()) }
 }
 
 /// Returns the current leader's voters, unless a change is in progress.
@@ -150,12 +135,7 @@ fn settled(world: &World) -> Option<Vec<NodeId>> {
 /// Starts a voter change at the leader and cancels it between its two steps.
 async fn give_up_midway(world: &World, first: &Part<SimRuntime>, voters: &[NodeId]) {
     let mut change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
-    let midway = || {
-        first
-            .raft
-            .status()
-            .is_some_and(|status| status.changing_to.is_some())
-    };
+    let midway = || status(world, first.node()).is_ok_and(|it| it.changing_to.is_some());
     let mut midway = pin!(world.until(LIMIT, midway));
     std::future::poll_fn(|task| {
         assert!(change.as_mut().poll(task).is_pending(), "it was too fast");
@@ -193,29 +173,30 @@ async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
         Then::Completed => {
             let short = Duration::from_millis(1);
             let same = first.raft.change_voters(all.clone(), short).await;
-            expect(
+            ensure!(
                 matches!(same, Err(ChangeMembersError::Unfinished { .. })),
-                || format!("the same change, for a moment: {same:?}"),
-            )?;
+                "the same change, for a moment: {same:?}"
+            );
         }
         Then::Inherited => world.note("crash"),
         Then::TakenBack => {
             first.raft.change_voters(NODES, LIMIT).await?;
             world.sleep(Duration::from_secs(1)).await;
             let voters = settled(&world);
-            return expect(voters.as_deref() == Some(&NODES), || {
-                format!("it was taken back, and now {voters:?} decide")
-            });
+            ensure!(
+                voters.as_deref() == Some(&NODES),
+                "it was taken back, and now {voters:?} decide"
+            );
+            return Ok(());
         }
     }
     let done = || settled(&world).as_ref() == Some(&all);
     let limit = Duration::from_secs(2);
-    expect(world.until(limit, done).await, || {
-        format!(
-            "nobody completed it: {:?}",
-            world.shared_state::<SimParts>().statuses()
-        )
-    })?;
+    ensure!(
+        world.until(limit, done).await,
+        "nobody completed it: {:?}",
+        world.shared_state::<SimParts>().statuses()
+    );
     put(&world, NEW, "b").await?;
     leader(&world).await?.raft.change_voters(all, LIMIT).await?;
     Ok(())
@@ -223,45 +204,29 @@ async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
 
 #[test]
 fn a_change_that_nobody_waits_for_is_completed() {
-    test("raft_members_unfinished")
+    simulation("raft_members_unfinished", 0..5)
         .nodes(4)
-        .seeds(0..5)
-        .watchdog(WATCHDOG)
         .boot(boot)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| leave_unfinished(world, Then::Completed));
 }
 
 #[test]
 fn a_change_that_is_unfinished_can_be_taken_back() {
-    test("raft_members_taken_back")
+    simulation("raft_members_taken_back", 0..5)
         .nodes(4)
-        .seeds(0..5)
-        .watchdog(WATCHDOG)
         .boot(boot)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| leave_unfinished(world, Then::TakenBack));
 }
 
 #[test]
 fn a_change_whose_leader_is_gone_is_completed_by_the_next() {
-    test("raft_members_orphaned")
+    simulation("raft_members_orphaned", 0..5)
         .nodes(4)
-        .seeds(0..5)
-        .watchdog(WATCHDOG)
         .boot(boot)
         .faults(|_| {
-            vec![Episode {
-                fault: Fault::Crash { wipe_disk: false },
-                target: Target::Leader,
-                start: Start::On {
-                    event: Trigger::Note("crash".into()),
-                    count: 1,
-                },
-                duration: Some(Duration::from_secs(10)),
-            }]
+            let (crash, time) = (Fault::Crash { wipe_disk: false }, Duration::from_secs(10));
+            vec![on_note("crash", crash, Target::Leader, time)]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| leave_unfinished(world, Then::Inherited));
 }
 
@@ -274,14 +239,14 @@ async fn use_from_outside(world: World) -> Result<(), TestError> {
     rest.retain(|node| *node != first.node());
     first.raft.change_voters(rest.clone(), LIMIT).await?;
     let led = || settled(&world).as_ref() == Some(&rest) && leads(&world, &rest);
-    expect(world.until(LIMIT, led).await, || {
-        "nobody else leads".to_owned()
-    })?;
+    ensure!(world.until(LIMIT, led).await, "nobody else leads");
     world.sleep(Duration::from_secs(1)).await;
     let said = status(&world, first.node())?.leader;
-    expect(said.is_none_or(|leader| rest.contains(&leader)), || {
-        format!("{} was removed, and says that {said:?} leads", first.node())
-    })?;
+    ensure!(
+        said.is_none_or(|leader| rest.contains(&leader)),
+        "{} was removed, and says that {said:?} leads",
+        first.node()
+    );
     ask_from(&world, first.node()).await?;
 
     // A follower is not notified of its removal.
@@ -305,19 +270,16 @@ fn leads(world: &World, nodes: &[NodeId]) -> bool {
 
 /// Writes, reads and keeps a lease alive through one node.
 async fn ask_from(world: &World, node: NodeId) -> Result<(), TestError> {
-    let part = world
-        .shared_state::<SimParts>()
-        .of(node)
-        .ok_or("it is down")?;
+    let part = part(world, node)?;
     let store = part.raft.store().within(LIMIT);
     let put = store.put("outside", node.to_string()).await?;
     let found = store.get("outside").await?;
-    expect(
+    ensure!(
         found
             .as_ref()
             .is_some_and(|found| found.mod_revision == put),
-        || format!("{node} put {put}, and then read {found:?}"),
-    )?;
+        "{node} put {put}, and then read {found:?}"
+    );
     let granted = store.grant(Duration::from_secs(2)).await?;
     store.keep_alive(granted.lease).await?;
     Ok(())
@@ -325,12 +287,9 @@ async fn ask_from(world: &World, node: NodeId) -> Result<(), TestError> {
 
 #[test]
 fn a_removed_node_leads_no_more_and_its_clients_go_on() {
-    test("raft_members_removed")
+    simulation("raft_members_removed", 0..5)
         .nodes(4)
-        .seeds(0..5)
-        .watchdog(WATCHDOG)
         .boot(boot)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(use_from_outside);
 }
 
@@ -343,14 +302,11 @@ async fn choose_the_absent(world: World) -> Result<(), TestError> {
     world.sleep_until(Duration::from_secs(5)).await;
     let absent = [first.node(), NodeId(4), NodeId(5)];
     let refused = first.raft.change_voters(absent, LIMIT).await;
-    let told = refused
-        .as_ref()
-        .err()
-        .map(ToString::to_string)
-        .unwrap_or_default();
-    expect(told.contains("n4, n5 do not respond"), || {
-        format!("a change to nodes that are down: {refused:?}")
-    })?;
+    let told = refused.as_ref().err().map(ToString::to_string);
+    ensure!(
+        told.is_some_and(|it| it.contains("n4, n5 do not respond")),
+        "a change to nodes that are down: {refused:?}"
+    );
     put(&world, first.node(), "b").await?;
     // One of four may be down.
     let most = NODES.into_iter().chain([NodeId(4)]);
@@ -366,12 +322,9 @@ fn voters_most_of_whom_are_down_are_refused() {
         let time = Duration::from_secs(4)..Duration::from_secs(34);
         Episode::during(fault, Target::Node(NodeId(node)), time)
     };
-    test("raft_members_absent")
+    simulation("raft_members_absent", 0..3)
         .nodes(5)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
         .boot(boot)
         .faults(move |_| vec![crash(4), crash(5)])
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(choose_the_absent);
 }

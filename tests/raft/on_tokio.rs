@@ -1,6 +1,5 @@
 //! The store contract in real time: three nodes over loopback, with real files.
 
-use std::future::Future;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::pin::Pin;
 use std::sync::Arc;
@@ -13,7 +12,7 @@ use steadfast::runtime::tokio::{TcpNetwork, TokioRuntime};
 use steadfast::store::contract::{Case, Harness as _, cases};
 use tempfile::TempDir;
 
-use crate::fixture::{Cluster, NODES, Part, Parts, options};
+use crate::fixture::{Cluster, NODES, Part, Parts, block_on, options};
 
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
@@ -68,9 +67,7 @@ impl Nodes {
         }
         self.files.close().expect("the files can be removed");
     }
-}
 
-impl Nodes {
     /// Stops a node and takes it off the network.
     async fn stop_node(&self, node: NodeId) {
         let part = self.cluster.parts.of(node).expect("it was started");
@@ -132,11 +129,7 @@ fn the_replicated_store_keeps_the_promises_over_loopback() {
 
 #[test]
 fn i12_what_was_answered_is_there_after_all_nodes_were_stopped() {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(async {
+    block_on(async {
         let nodes = Nodes::start().await;
         let store = nodes.cluster.store().await;
         let put = store.put("a", "1").await.expect("it is served");
@@ -150,11 +143,7 @@ fn i12_what_was_answered_is_there_after_all_nodes_were_stopped() {
 
 #[test]
 fn another_node_leads_once_the_leader_has_gone() {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(async {
+    block_on(async {
         let nodes = Nodes::start().await;
         let first = nodes.cluster.store().await.put("a", "1").await;
         let first = first.expect("it is served");

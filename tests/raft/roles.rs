@@ -8,10 +8,10 @@ use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::contract::Harness as _;
 use steadfast::store::{Operation, TransactError, Transaction, Unavailable};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{TestError, World, test};
+use steadfast_sim::{TestError, World};
 
 use crate::crashes::random_faults;
-use crate::fixture::{Cluster, NODES, SimParts, WATCHDOG, boot, leader, put};
+use crate::fixture::{Cluster, NODES, SimParts, ensure, leader, part, put, simulation, status};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -30,14 +30,6 @@ fn in_turn(fault: &Fault) -> Vec<Episode> {
     episodes.collect()
 }
 
-fn term(world: &World, node: NodeId) -> Result<u64, TestError> {
-    let part = world
-        .shared_state::<SimParts>()
-        .of(node)
-        .ok_or("it is up")?;
-    Ok(part.raft.status().ok_or("it runs")?.term)
-}
-
 fn another(than: NodeId) -> NodeId {
     let other = NODES.into_iter().find(|node| *node != than);
     other.expect("there are three")
@@ -48,14 +40,11 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         let (begin, end) = turn(index);
         world.sleep_until(begin - SECOND).await;
         let led = leader(&world).await?.node();
-        let before = term(&world, led)?;
+        let before = status(&world, led)?.term;
         world.sleep_until(end - SECOND).await;
         // The others stay available, electing a new leader if necessary.
         put(&world, another(node), "meanwhile").await?;
-        let alone = world
-            .shared_state::<SimParts>()
-            .of(node)
-            .ok_or("it is up")?;
+        let alone = part(&world, node)?;
         let alone = alone.raft.store().within(SECOND / 2);
         if let Ok(found) = alone.get("meanwhile").await {
             return Err(format!("{node} answered alone: {found:?}").into());
@@ -66,7 +55,7 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         if led == node && now == node {
             return Err(format!("{node} was not replaced").into());
         }
-        if led != node && (now, term(&world, now)?) != (led, before) {
+        if led != node && (now, status(&world, now)?.term) != (led, before) {
             return Err(format!("{node} came back, and {led} led no more").into());
         }
     }
@@ -75,12 +64,8 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i06_i07_a_leader_alone_is_replaced_and_a_follower_that_returns_deposes_nobody() {
-    test("raft_isolated_in_turn")
-        .seeds(0..4)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_isolated_in_turn", 0..4)
         .faults(|_| in_turn(&Fault::Cut { in_flight: true }))
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(isolate_each);
 }
 
@@ -96,9 +81,10 @@ async fn pause_each(world: World) -> Result<(), TestError> {
             let asked = world.time();
             put(&world, led, "goes on").await?;
             let took = world.time() - asked;
-            if took > SECOND / 10 {
-                return Err(format!("a write took {took:?} while {node} stood still").into());
-            }
+            ensure!(
+                took <= SECOND / 10,
+                "a write took {took:?} while {node} stood still"
+            );
         }
     }
     Ok(())
@@ -106,12 +92,8 @@ async fn pause_each(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i14_a_follower_that_hangs_holds_nobody_up() {
-    test("raft_paused_in_turn")
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_paused_in_turn", 0..3)
         .faults(|_| in_turn(&Fault::Pause))
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(pause_each);
 }
 
@@ -119,17 +101,12 @@ async fn ask_everybody(world: World) -> Result<(), TestError> {
     let mut last = put(&world, leader(&world).await?.node(), "first").await?;
     for node in NODES.into_iter().cycle().take(9) {
         let next = put(&world, node, "next").await?;
-        if next <= last {
-            return Err(format!("{next} after {last}").into());
-        }
+        ensure!(next > last, "{next} after {last}");
         last = next;
     }
     // A node that cannot reach a leader reports that.
     world.sleep_until(turn(0).0 + SECOND).await;
-    let alone = world
-        .shared_state::<SimParts>()
-        .of(NODES[0])
-        .ok_or("it is up")?;
+    let alone = part(&world, NODES[0])?;
     let refused = alone.raft.store().within(SECOND / 2).put("a", "1").await;
     match refused {
         Err(
@@ -144,12 +121,8 @@ async fn ask_everybody(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i16_a_follower_hands_on_what_it_is_asked_or_says_that_it_does_not_lead() {
-    test("raft_forwarded")
-        .seeds(0..4)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_forwarded", 0..4)
         .faults(|_| in_turn(&Fault::Cut { in_flight: true }))
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(ask_everybody);
 }
 
@@ -194,12 +167,7 @@ async fn ask_and_depose(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i17_whoever_waits_when_the_leader_goes_gets_one_answer() {
-    test("raft_deposed")
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(boot)
-        .plan(|plan| plan.limits.safety = SECOND * 60)
-        .run(ask_and_depose);
+    simulation("raft_deposed", 0..6).run(ask_and_depose);
 }
 
 /// Checks recovery after the last fault heals.
@@ -215,18 +183,20 @@ async fn recover(world: World) -> Result<(), TestError> {
         if let Ok(written) = put(&world, NODES[0], "fresh").await {
             break written;
         }
-        if world.time() - since > SECOND * 5 {
-            return Err("no write came through within 5 s of health".into());
-        }
+        ensure!(
+            world.time() - since <= SECOND * 5,
+            "no write came through within 5 s of health"
+        );
         world.sleep(SECOND / 100).await;
     };
     let parts = world.shared_state::<SimParts>();
     for node in NODES {
-        let store = parts.of(node).ok_or("it is up")?.raft.store();
+        let store = part(&world, node)?.raft.store();
         let found = store.get("fresh").await?.map(|entry| entry.mod_revision);
-        if found != Some(written) {
-            return Err(format!("{node} reads {found:?}, and {written} was written").into());
-        }
+        ensure!(
+            found == Some(written),
+            "{node} reads {found:?}, and {written} was written"
+        );
     }
     let agreed = || {
         let known = parts.statuses();
@@ -243,18 +213,13 @@ async fn recover(world: World) -> Result<(), TestError> {
 
 #[test]
 fn i20_once_all_faults_are_over_one_leads_and_all_have_the_same_log() {
-    test("raft_recovery")
-        .seeds(0..10)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_recovery", 0..10)
         .faults(random_faults)
-        .plan(|plan| plan.limits.safety = SECOND * 60)
         .run(recover);
 }
 
 /// Reads more in one transaction than fits in a message.
 async fn read_much(world: World) -> Result<(), TestError> {
-    let parts = world.shared_state::<SimParts>();
     let store = leader(&world).await?.raft.store();
     let (many, value) = (20, vec![0_u8; store.limits().value_len_max]);
     let key = |number: usize| format!("l{number:02}");
@@ -262,23 +227,16 @@ async fn read_much(world: World) -> Result<(), TestError> {
         store.put(key(number), value.clone()).await?;
     }
     for node in NODES {
-        let store = parts.of(node).ok_or("it is up")?.raft.store();
+        let store = part(&world, node)?.raft.store();
         let all = (0..many).map(|number| Operation::read(key(number)));
         let answer = store.transact(Transaction::of(all)).await?;
         let found: usize = answer.readings().map(|it| it.entries.len()).sum();
-        if found != many {
-            return Err(format!("{node} was told of {found} entries").into());
-        }
+        ensure!(found == many, "{node} was told of {found} entries");
     }
     Ok(())
 }
 
 #[test]
 fn an_answer_that_is_longer_than_a_message_arrives_at_every_node() {
-    test("raft_long_answers")
-        .seeds(0..2)
-        .watchdog(WATCHDOG)
-        .boot(boot)
-        .plan(|plan| plan.limits.safety = SECOND * 60)
-        .run(read_much);
+    simulation("raft_long_answers", 0..2).run(read_much);
 }

@@ -3,34 +3,29 @@
 use std::time::Duration;
 
 use steadfast::store::{Consistency, KeyRange, Read};
-use steadfast_sim::fault::{Episode, Fault, Target};
-use steadfast_sim::test;
+use steadfast_sim::fault::Target;
 
-use crate::fixture::{Cluster, NODES, WATCHDOG, boot};
+use crate::fixture::{Cluster, NODES, cut, part, simulation};
 
 #[test]
 fn i11_a_node_that_was_away_for_longer_than_the_log_catches_up_by_a_snapshot() {
-    test("raft_snapshot")
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
-        .boot(boot)
+    simulation("raft_snapshot", 0..3)
         .faults(|_| {
-            let cut = Fault::Cut { in_flight: true };
             let time = Duration::from_secs(1)..Duration::from_secs(9);
-            vec![Episode::during(cut, Target::Node(NODES[2]), time)]
+            vec![cut(Target::Node(NODES[2]), time)]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move {
-            let harness = Cluster::of(&world).await;
+            // Wait for the first node to boot.
+            Cluster::of(&world).await;
             world.sleep_until(Duration::from_millis(1_500)).await;
-            let store = harness.parts.of(NODES[0]).ok_or("n1 is down")?.raft.store();
+            let store = part(&world, NODES[0])?.raft.store();
             let mut last = None;
             for number in 0..200_u64 {
                 if let Ok(revision) = store.put("a", number.to_string()).await {
                     last = Some(revision);
                 }
             }
-            let away = harness.parts.of(NODES[2]).ok_or("n3 is down")?.raft;
+            let away = part(&world, NODES[2])?.raft;
             if away.status().and_then(|status| status.snapshot_index) > Some(60) {
                 return Err("n3 was not away".into());
             }

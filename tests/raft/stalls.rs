@@ -1,17 +1,17 @@
 //! Sessions, clients and leadership during a disk stall.
 
 use std::collections::BTreeMap;
-use std::sync::{Mutex, PoisonError};
+use std::sync::Mutex;
 use std::time::Duration;
 
 use steadfast::coordination::{Coordinator, CoordinatorOptions, Session, SessionOptions};
 use steadfast::process::{Node, ProcessSpec};
 use steadfast::runtime::{Clock as _, Identity as _, NodeId};
 use steadfast::store::RaftOptions;
-use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
-use steadfast_sim::{SimRuntime, TestError, World, test};
+use steadfast_sim::fault::{Fault, Target};
+use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::fixture::{Part, SimParts, WATCHDOG, leader, put};
+use crate::fixture::{Part, SimParts, ensure, leader, lock, on_note, part, put, simulation};
 
 /// The note that triggers a stall of the leader's disk.
 const STALL: &str = "stall";
@@ -29,10 +29,7 @@ async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
     let runtime = node.runtime();
     runtime.shared_state::<SimParts>().add(part);
     let coordinators = runtime.shared_state::<Coordinators>();
-    coordinators
-        .lock()
-        .unwrap_or_else(PoisonError::into_inner)
-        .insert(runtime.node(), coordinator);
+    lock(&coordinators).insert(runtime.node(), coordinator);
     Ok(())
 }
 
@@ -42,21 +39,12 @@ fn stalled<F>(name: &'static str, nodes: u32, stall: Duration, story: fn(World) 
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
-    test(name)
+    simulation(name, 0..3)
         .nodes(nodes)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
         .boot(move |node| boot(node, nodes))
         .faults(move |_| {
-            vec![Episode {
-                fault: Fault::Hold,
-                target: Target::disk(Target::LEADER),
-                start: Start::On {
-                    event: Trigger::Note(STALL.into()),
-                    count: 1,
-                },
-                duration: Some(stall),
-            }]
+            let disk = Target::disk(Target::LEADER);
+            vec![on_note(STALL, Fault::Hold, disk, stall)]
         })
         .plan(|plan| plan.limits.safety = Duration::from_secs(40))
         .run(story);
@@ -65,10 +53,7 @@ where
 /// Starts a continuous writer on every node. An idle leader would not detect the stall.
 fn writers(world: &World) -> Result<(), TestError> {
     for node in world.plan().topology.ids() {
-        let part = world
-            .shared_state::<SimParts>()
-            .of(node)
-            .ok_or("it is down")?;
+        let part = part(world, node)?;
         let store = part.raft.store().within(Duration::from_millis(500));
         part.node
             .start(ProcessSpec::new("writer"), move |context| async move {
@@ -89,11 +74,7 @@ async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(
     let mut sessions: Vec<(NodeId, Session<SimRuntime>)> = Vec::new();
     for node in nodes.iter().cycle().take(9) {
         let coordinators = world.shared_state::<Coordinators>();
-        let coordinator = coordinators
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-            .get(node)
-            .cloned();
+        let coordinator = lock(&coordinators).get(node).cloned();
         let coordinator = coordinator.ok_or("it is there")?;
         let session = coordinator.session(SessionOptions::ttl(ttl)).await?;
         sessions.push((*node, session));
@@ -159,30 +140,28 @@ async fn go_on(world: World) -> Result<(), TestError> {
         led.iter()
             .all(|leader| *leader == led[0] && leader.is_some_and(|it| it != first))
     };
-    if !world.until(ELECTIONS, another).await {
-        return Err(format!(
-            "{first} is stalled, and the leaders are {:?}",
-            leaders(&world)
-        )
-        .into());
-    }
+    ensure!(
+        world.until(ELECTIONS, another).await,
+        "{first} is stalled, and the leaders are {:?}",
+        leaders(&world)
+    );
     for turn in 0..20 {
         for node in world.plan().topology.ids() {
-            let part = world
-                .shared_state::<SimParts>()
-                .of(node)
-                .ok_or("it is down")?;
+            let part = part(&world, node)?;
             let (store, key) = (part.raft.store().within(ELECTIONS), format!("{node}"));
             store.put(key.as_str(), turn.to_string()).await?;
             let found = store.get(key.as_str()).await?;
             let found = found.map(|entry| entry.value.to_string());
-            if found != Some(turn.to_string()) {
-                return Err(format!("{node} put {turn} and then read {found:?}").into());
-            }
+            ensure!(
+                found == Some(turn.to_string()),
+                "{node} put {turn} and then read {found:?}"
+            );
         }
-        if !another() {
-            return Err(format!("{first} is stalled, and leads: {:?}", leaders(&world)).into());
-        }
+        ensure!(
+            another(),
+            "{first} is stalled, and leads: {:?}",
+            leaders(&world)
+        );
     }
     world.sleep(Duration::from_secs(10)).await;
     put(&world, first, "after").await?;

@@ -9,7 +9,7 @@ use crate::server::{Server, is_missing, node, run};
 
 #[test]
 fn one_waits_for_the_other() {
-    if is_missing("one_waits_for_the_other") {
+    if is_missing() {
         return;
     }
     let server = Server::start();

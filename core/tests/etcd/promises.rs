@@ -61,7 +61,7 @@ const AT_ONCE: usize = 6;
 
 #[test]
 fn a_real_etcd_keeps_the_promises() {
-    if is_missing("a_real_etcd_keeps_the_promises") {
+    if is_missing() {
         return;
     }
     let broken = Mutex::new(Vec::new());

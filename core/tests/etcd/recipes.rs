@@ -8,7 +8,7 @@ use steadfast::coordination::{
 use steadfast::process::Node;
 use steadfast::runtime::tokio::TokioRuntime;
 
-use super::server::{Server, is_missing, node, over, run, serves};
+use super::server::{Server, node, over, serves, with_etcd};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -30,10 +30,7 @@ async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRun
 
 #[test]
 fn a_lock_over_a_real_etcd_has_one_holder_and_rising_tokens() {
-    if is_missing("a_lock_over_a_real_etcd_has_one_holder_and_rising_tokens") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let server = Server::start();
         let nodes = [node(), node()];
         let one = session(&server, &nodes[0]).await;
@@ -54,10 +51,7 @@ fn a_lock_over_a_real_etcd_has_one_holder_and_rising_tokens() {
 
 #[test]
 fn a_lock_over_a_real_etcd_outlives_a_restart_of_the_server() {
-    if is_missing("a_lock_over_a_real_etcd_outlives_a_restart_of_the_server") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let mut server = Server::start();
         let nodes = [node(), node()];
         let one = session(&server, &nodes[0]).await;
@@ -81,10 +75,7 @@ fn a_lock_over_a_real_etcd_outlives_a_restart_of_the_server() {
 
 #[test]
 fn a_leader_and_a_counter_over_a_real_etcd() {
-    if is_missing("a_leader_and_a_counter_over_a_real_etcd") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node) = (Server::start(), node());
         let coordinator = coordinator(&server, &node).await;
         let options = SessionOptions::ttl(Duration::from_secs(2));

@@ -11,7 +11,7 @@ use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Store, TransactError, Unknown};
 
-use super::server::{Server, is_missing, node, over, run, serves};
+use super::server::{Server, node, over, serves, with_etcd};
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -64,10 +64,7 @@ async fn make_room(server: &Server, store: &Store) {
 
 #[test]
 fn a_full_store_says_what_makes_room_and_that_nobody_knows_what_was_done() {
-    if is_missing("a_full_store_says_what_makes_room_and_that_nobody_knows_what_was_done") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node) = (small(), node());
         let store = over(&node, [&server]);
         serves(&node, &store).await;
@@ -96,10 +93,7 @@ async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRun
 
 #[test]
 fn a_lock_that_a_full_store_refused_is_free_once_there_is_room() {
-    if is_missing("a_lock_that_a_full_store_refused_is_free_once_there_is_room") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, nodes) = (small(), [node(), node()]);
         let store = over(&nodes[0], [&server]);
         serves(&nodes[0], &store).await;
@@ -125,10 +119,7 @@ fn a_lock_that_a_full_store_refused_is_free_once_there_is_room() {
 
 #[test]
 fn a_member_that_only_follows_is_passed_over() {
-    if is_missing("a_member_that_only_follows_is_passed_over") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node) = (Server::start(), node());
         serves(&node, &over(&node, [&server])).await;
         let learner = Server::learner_of(&server).await;
@@ -154,10 +145,7 @@ fn a_member_that_only_follows_is_passed_over() {
 
 #[test]
 fn the_longest_times_there_are_end_no_connection() {
-    if is_missing("the_longest_times_there_are_end_no_connection") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node) = (Server::start(), node());
         serves(&node, &over(&node, [&server])).await;
         let cluster = EtcdCluster::new([server.address()])

@@ -10,7 +10,7 @@ use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchError};
 
-use super::server::{Server, is_missing, node, over, run, serves};
+use super::server::{Server, node, over, serves, with_etcd};
 
 /// Number of concurrent writers, enough for every kill to hit in-flight requests.
 const WRITERS: usize = 8;
@@ -133,26 +133,17 @@ async fn story(mut servers: Vec<Server>, times: usize) {
 
 #[test]
 fn a_watch_misses_nothing_while_etcd_is_killed_and_started_again() {
-    if is_missing("a_watch_misses_nothing_while_etcd_is_killed_and_started_again") {
-        return;
-    }
-    run(story(vec![Server::start()], 3));
+    with_etcd(async { story(vec![Server::start()], 3).await });
 }
 
 #[test]
 fn a_store_goes_on_at_another_member_of_a_real_cluster() {
-    if is_missing("a_store_goes_on_at_another_member_of_a_real_cluster") {
-        return;
-    }
-    run(story(Server::cluster(3), 4));
+    with_etcd(async { story(Server::cluster(3), 4).await });
 }
 
 #[test]
 fn a_store_without_a_server_says_why() {
-    if is_missing("a_store_without_a_server_says_why") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (mut server, node) = (Server::start(), node());
         let store = over(&node, [&server]);
         serves(&node, &store).await;
@@ -170,10 +161,7 @@ fn a_store_without_a_server_says_why() {
 
 #[test]
 fn a_lease_is_renewed_while_whoever_uses_the_store_blocks_its_threads() {
-    if is_missing("a_lease_is_renewed_while_whoever_uses_the_store_blocks_its_threads") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node, ttl) = (Server::start(), node(), Duration::from_secs(60));
         let store = over(&node, [&server]);
         // The store is first used on an executor that then stops being driven.

@@ -14,7 +14,7 @@ use steadfast::store::{
     CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, Unavailable,
 };
 
-use super::server::{Server, is_missing, makes_no_certificates, node, over, run, serves};
+use super::server::{Server, makes_no_certificates, node, over, serves, with_etcd};
 
 const PASSWORD: &str = "of a test";
 
@@ -53,10 +53,7 @@ fn is_forbidden(error: &TransactError) -> bool {
 
 #[test]
 fn a_user_is_let_in_by_the_password_also_after_a_restart() {
-    if is_missing("a_user_is_let_in_by_the_password_also_after_a_restart") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (mut server, node) = (Server::start(), node());
         let nobody = over(&node, [&server]);
         serves(&node, &nobody).await;
@@ -96,11 +93,10 @@ fn openssl(directory: &Path, arguments: &str) {
 
 #[test]
 fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
-    let test = "a_change_of_users_that_makes_all_tokens_old_ends_nothing";
-    if is_missing(test) || makes_no_certificates(test) {
+    if makes_no_certificates() {
         return;
     }
-    run(async {
+    with_etcd(async {
         let directory = tempfile::tempdir().unwrap();
         openssl(directory.path(), "genrsa -out key 2048");
         openssl(directory.path(), "rsa -in key -pubout -out public");
@@ -135,10 +131,7 @@ fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
 
 #[test]
 fn a_password_is_asked_for_by_servers_that_have_users_only() {
-    if is_missing("a_password_is_asked_for_by_servers_that_have_users_only") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node) = (Server::start(), node());
         let store = as_user(&server, PASSWORD);
         serves(&node, &store).await;
@@ -157,10 +150,7 @@ fn a_password_is_asked_for_by_servers_that_have_users_only() {
 
 #[test]
 fn a_user_of_a_prefix_needs_no_permission_for_anything_else() {
-    if is_missing("a_user_of_a_prefix_needs_no_permission_for_anything_else") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (server, node) = (Server::start(), node());
         serves(&node, &over(&node, [&server])).await;
         let mut client = server.client().await;
@@ -242,11 +232,10 @@ fn certificates() -> tempfile::TempDir {
 
 #[test]
 fn an_encrypted_connection_is_made_to_members_of_the_authority_only() {
-    let test = "an_encrypted_connection_is_made_to_members_of_the_authority_only";
-    if is_missing(test) || makes_no_certificates(test) {
+    if makes_no_certificates() {
         return;
     }
-    run(async {
+    with_etcd(async {
         let (ours, theirs) = (certificates(), certificates());
         let read = |directory: &tempfile::TempDir, name: &str| {
             std::fs::read(directory.path().join(name)).unwrap()
@@ -274,10 +263,7 @@ fn an_encrypted_connection_is_made_to_members_of_the_authority_only() {
 
 #[test]
 fn f22_a_campaign_goes_on_when_the_server_forgets_what_it_gave_for_the_password() {
-    if is_missing("f22_a_campaign_goes_on_when_the_server_forgets_what_it_gave_for_the_password") {
-        return;
-    }
-    run(async {
+    with_etcd(async {
         let (mut server, nodes) = (Server::start(), [node(), node()]);
         let nobody = over(&nodes[0], [&server]);
         serves(&nodes[0], &nobody).await;

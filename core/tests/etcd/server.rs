@@ -15,16 +15,16 @@ use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 
 /// Returns `true` and prints a skip notice if etcd is not installed. Panics instead if etcd
 /// is required.
-pub(crate) fn is_missing(test: &str) -> bool {
-    misses(test, "etcd", "--version", "etcd-server")
+pub(crate) fn is_missing() -> bool {
+    misses("etcd", "--version", "etcd-server")
 }
 
 /// Like [`is_missing`], for `openssl`.
-pub(crate) fn makes_no_certificates(test: &str) -> bool {
-    misses(test, "openssl", "version", "openssl")
+pub(crate) fn makes_no_certificates() -> bool {
+    misses("openssl", "version", "openssl")
 }
 
-fn misses(test: &str, program: &str, argument: &str, package: &str) -> bool {
+fn misses(program: &str, argument: &str, package: &str) -> bool {
     let found = Command::new(program)
         .arg(argument)
         .stdout(Stdio::null())
@@ -36,6 +36,9 @@ fn misses(test: &str, program: &str, argument: &str, package: &str) -> bool {
     let what = format!("there is no {program}; install it with `sudo apt-get install {package}`");
     let required = std::env::var_os("STEADFAST_REQUIRE_ETCD").is_some();
     assert!(!required, "{what}");
+    // The test harness names each thread after its test.
+    let thread = std::thread::current();
+    let test = thread.name().unwrap_or_default();
     // Not `eprintln!`, whose output is shown only for failed tests.
     let skipped = format!("\nskipped: {test}: {what}\n");
     std::io::stderr().write_all(skipped.as_bytes()).unwrap();
@@ -50,6 +53,13 @@ pub(crate) fn run<F: Future>(test: F) -> F::Output {
         .build()
         .unwrap();
     executor.block_on(test)
+}
+
+/// Like [`run`], but skips the test if etcd is not installed.
+pub(crate) fn with_etcd(test: impl Future<Output = ()>) {
+    if !is_missing() {
+        run(test);
+    }
 }
 
 /// Creates a client node.

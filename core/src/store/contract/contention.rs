@@ -6,7 +6,7 @@ use std::time::Duration;
 use futures_util::future::try_join_all;
 
 use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, broken, same, text};
+use super::verdict::{Verdict, broken, has_keys, has_value, same, succeeds, text};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
 use crate::store::handle::Store;
@@ -49,20 +49,12 @@ async fn g21_conflict<H: Harness>(harness: Arc<H>) -> Verdict {
     };
     same("the first", write("2").await?.succeeded, true)?;
     same("the second", write("3").await?.succeeded, false)?;
-    same(
-        "the value",
-        text(store.get("a").await?.as_ref()),
-        Some("2".into()),
-    )?;
+    has_value(&store, "a", "2").await?;
     // Writing the same value again creates a new revision.
     let read = store.put("a", "2").await?;
     let again =
         Transaction::when([Compare::mod_revision("a", read)]).then([Operation::put("a", "4")]);
-    same(
-        "on the latest",
-        store.transact(again).await?.succeeded,
-        true,
-    )
+    succeeds("on the latest", &store, again, true).await
 }
 
 async fn g21_aborted<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -76,7 +68,7 @@ async fn g21_aborted<H: Harness>(harness: Arc<H>) -> Verdict {
         (answer.succeeded, answer.revision),
         (false, before),
     )?;
-    same("all keys", all_keys(&store).await?, vec!["a".to_owned()])
+    has_keys(&store, &["a"]).await
 }
 
 const CLIENTS: usize = 5;
@@ -113,12 +105,8 @@ async fn g21_increments<H: Harness>(harness: Arc<H>) -> Verdict {
         });
     }
     try_join_all(contenders).await?;
-    let total = text(harness.store().await.get("counter").await?.as_ref());
-    same(
-        "the counter",
-        total,
-        Some((CLIENTS * INCREMENTS).to_string()),
-    )
+    let total = (CLIENTS * INCREMENTS).to_string();
+    has_value(&harness.store().await, "counter", &total).await
 }
 
 async fn order<H: Harness>(harness: Arc<H>) -> Verdict {

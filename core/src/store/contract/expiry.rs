@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::harness::Harness;
-use super::verdict::{PATIENCE, Verdict, all_keys, broken, ensure, put_leased, same};
+use super::verdict::{PATIENCE, Verdict, broken, delivers, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
 use crate::runtime::{Clock, Timestamp, timeout};
@@ -97,7 +97,7 @@ async fn e20_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
             granted.ttl,
         )?;
     }
-    same("the keys", all_keys(&store).await?, vec!["a".to_owned()])?;
+    has_keys(&store, &["a"]).await?;
     let (_, missed) = gone(&*harness, &store, "a").await?;
     let earliest = renewed + granted.ttl;
     ensure(
@@ -127,10 +127,8 @@ async fn e21_gone<H: Harness>(harness: Arc<H>) -> Verdict {
         harness.pass(harness.ttl() / 2).await;
         store.revoke(handle.lease()).await
     };
-    let (end, revoked) = match timeout(&clock, PATIENCE, join(renewed.run(), revoked)).await {
-        Ok(outputs) => outputs,
-        Err(elapsed) => return Err(broken(elapsed)),
-    };
+    let ended = timeout(&clock, PATIENCE, join(renewed.run(), revoked)).await;
+    let (end, revoked) = ended.map_err(broken)?;
     revoked?;
     same("the end of the renewals", end, LeaseEnd::Gone)?;
     same("the end", handle.state(), LeaseState::Ended(LeaseEnd::Gone))?;
@@ -151,7 +149,7 @@ async fn e22_slow_holder<H: Harness>(harness: Arc<H>) -> Verdict {
     ensure(renewals.await.is_err(), "the renewals ended")?;
     let orphaned = LeaseState::Ended(LeaseEnd::Orphaned);
     same("the state once they were dropped", handle.state(), orphaned)?;
-    same("the keys", all_keys(&store).await?, vec!["a".to_owned()])
+    has_keys(&store, &["a"]).await
 }
 
 /// Polls the lease until the store is available again. Returns the start time of the
@@ -209,7 +207,7 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
             Err(error) => return Err(error.into()),
         }
         ensure(
-            clock.now() < ended_by(asked, granted.ttl),
+            clock.now() < asked + granted.ttl * 2 + PATIENCE,
             "the lease never expires",
         )?;
     };
@@ -221,7 +219,7 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
             format_args!("renewed at {renewed}, gone at {ended}"),
         )?;
     }
-    let (_, _) = gone(&*harness, &store, "a").await?;
+    gone(&*harness, &store, "a").await?;
     // An expired lease cannot be renewed.
     let lease = granted.lease;
     same(
@@ -231,10 +229,6 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-fn ended_by(asked: Timestamp, ttl: Duration) -> Timestamp {
-    asked + ttl * 2 + PATIENCE
-}
-
 async fn e30_closed<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl() * 50).await?;
@@ -242,19 +236,15 @@ async fn e30_closed<H: Harness>(harness: Arc<H>) -> Verdict {
     put_leased(&store, "a", handle.lease()).await?;
     ensure(handle.is_valid_at(clock.now()), "it is not valid at first")?;
     let closing = join(renewed.run(), handle.close());
-    match timeout(&clock, PATIENCE, closing).await {
-        Ok((end, closed)) => {
-            closed?;
-            same("the end of the renewals", end, LeaseEnd::Closed)?;
-        }
-        Err(elapsed) => return Err(broken(elapsed)),
-    }
+    let (end, closed) = timeout(&clock, PATIENCE, closing).await.map_err(broken)?;
+    closed?;
+    same("the end of the renewals", end, LeaseEnd::Closed)?;
     same(
         "the state",
         handle.state(),
         LeaseState::Ended(LeaseEnd::Closed),
     )?;
-    same("the keys", all_keys(&store).await?, Vec::new())?;
+    has_keys(&store, &[]).await?;
     same("once more", handle.close().await, Ok(()))
 }
 
@@ -265,11 +255,9 @@ async fn e30_orphaned<H: Harness>(harness: Arc<H>) -> Verdict {
     put_leased(&store, "a", handle.lease()).await?;
     let orphaned = clock.now();
     handle.orphan();
-    match timeout(&clock, PATIENCE, renewed.run()).await {
-        Ok(end) => same("the end", end, LeaseEnd::Orphaned)?,
-        Err(elapsed) => return Err(broken(elapsed)),
-    }
-    same("the keys", all_keys(&store).await?, vec!["a".to_owned()])?;
+    let end = timeout(&clock, PATIENCE, renewed.run()).await;
+    same("the end", end.map_err(broken)?, LeaseEnd::Orphaned)?;
+    has_keys(&store, &["a"]).await?;
     let (seen, _) = gone(&*harness, &store, "a").await?;
     let latest = orphaned + harness.ttl() + harness.slack();
     ensure(
@@ -307,11 +295,7 @@ async fn resumed<H: Harness>(harness: Arc<H>) -> Verdict {
     let lease = store.grant(harness.ttl() * 50).await?.lease;
     let mut watch = store.watch(KeyRange::all()).await?;
     let mut written = vec![store.put("a", "0").await?, store.put("a", "1").await?];
-    same(
-        "the delivered revision",
-        super::verdict::next(&*harness, &mut watch).await?.revision,
-        written[0],
-    )?;
+    delivers(&*harness, &mut watch, written[0]).await?;
     harness.depose().await;
     served(&*harness, lease).await?;
     let store = harness.store().await;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::harness::Harness;
-use super::verdict::{Verdict, keys_of, next, same, text};
+use super::verdict::{PATIENCE, Verdict, delivers, has_keys, same, text};
 use crate::runtime::contract::case::promises;
 use crate::runtime::timeout;
 use crate::store::entry::Revision;
@@ -57,11 +57,7 @@ async fn present<H: Harness>(harness: Arc<H>) -> Verdict {
     let before = store.read(all()).await?;
     store.compact(before.revision).await?;
     same("the reading", store.read(all()).await?, before)?;
-    same(
-        "the keys",
-        keys_of(&store, all()).await?,
-        ["a", "b"].map(String::from).into(),
-    )
+    has_keys(&store, &["a", "b"]).await
 }
 
 async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -71,7 +67,7 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
     // An engine may report the error when the watch starts or on its first poll.
     let begun = store.watch_from(KeyRange::all(), written[2]).await;
     let refused = match begun {
-        Ok(mut watch) => timeout(&harness.clock(), super::verdict::PATIENCE, watch.next())
+        Ok(mut watch) => timeout(&harness.clock(), PATIENCE, watch.next())
             .await
             .map(Result::err)
             .ok()
@@ -85,11 +81,7 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
     same("before", refused, Some(expected))?;
     let mut watch = store.watch_from(KeyRange::all(), written[3]).await?;
     for revision in &written[3..] {
-        same(
-            "from it on",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     Ok(())
 }
@@ -116,17 +108,13 @@ async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let mut watch = store.watch(KeyRange::all()).await?;
     let written = fill(&store, 6).await?;
-    same(
-        "the first",
-        next(&*harness, &mut watch).await?.revision,
-        written[0],
-    )?;
+    delivers(&*harness, &mut watch, written[0]).await?;
     store.compact(written[4]).await?;
     // Buffered and in-flight changes are delivered in order; then the watch continues or
     // fails.
     let mut expected = written[1];
     loop {
-        match timeout(&harness.clock(), super::verdict::PATIENCE, watch.next()).await {
+        match timeout(&harness.clock(), PATIENCE, watch.next()).await {
             Ok(Ok(told)) => {
                 same("delivered", told.revision, expected)?;
                 if expected == written[5] {
@@ -153,11 +141,7 @@ async fn idle<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, 6).await?;
     store.compact(written[5]).await?;
     let revision = store.put("b", "x").await?;
-    same(
-        "delivered",
-        next(&*harness, &mut watch).await?.revision,
-        revision,
-    )
+    delivers(&*harness, &mut watch, revision).await
 }
 
 async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {

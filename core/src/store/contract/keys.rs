@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, broken, ensure, same, text};
+use super::verdict::{Verdict, broken, ensure, has_keys, has_value, same};
 use crate::runtime::contract::case::promises;
 use crate::store::bytes::{Key, Value};
 use crate::store::entry::Revision;
@@ -25,8 +25,7 @@ promises! {
 
 async fn put<H: Harness>(harness: Arc<H>) -> Verdict {
     harness.store().await.put("a", "1").await?;
-    let found = harness.store().await.get("a").await?;
-    same("the value", text(found.as_ref()), Some("1".into()))
+    has_value(&harness.store().await, "a", "1").await
 }
 
 async fn missing<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -106,11 +105,7 @@ async fn prefix<H: Harness>(harness: Arc<H>) -> Verdict {
         store.put(key, "x").await?;
     }
     same("deleted", store.delete(KeyRange::prefix("a/")).await?, 3)?;
-    same(
-        "what is left",
-        all_keys(&store).await?,
-        ["a", "a0", "b"].map(String::from).into(),
-    )
+    has_keys(&store, &["a", "a0", "b"]).await
 }
 
 async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {

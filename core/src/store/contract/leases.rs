@@ -1,9 +1,10 @@
 //! Contract cases for leases, except expiry.
 
 use std::sync::Arc;
+use std::time::Duration;
 
 use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, ensure, put_leased, same};
+use super::verdict::{Verdict, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::case::promises;
 use crate::store::error::{Invalid, LeaseError, TransactError};
 use crate::store::lease::LeaseId;
@@ -50,7 +51,7 @@ async fn e29_identities<H: Harness>(harness: Arc<H>) -> Verdict {
     store.grant_as(lease, ttl).await?;
     let refused = Err(LeaseError::Exists { lease });
     same("a duplicate ID", store.grant_as(lease, ttl).await, refused)?;
-    for ttl in [std::time::Duration::ZERO, std::time::Duration::MAX] {
+    for ttl in [Duration::ZERO, Duration::MAX] {
         let answer = store.grant(ttl).await;
         let refused = matches!(answer, Err(LeaseError::Invalid(Invalid::Ttl { .. })));
         ensure(
@@ -67,7 +68,7 @@ async fn e29_missing<H: Harness>(harness: Arc<H>) -> Verdict {
     let lease = LeaseId(77);
     let refused = Err(TransactError::LeaseNotFound { lease });
     same("the put", put_leased(&store, "a", lease).await, refused)?;
-    same("the keys", all_keys(&store).await?, Vec::new())
+    has_keys(&store, &[]).await
 }
 
 async fn e27_revoked<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -79,7 +80,7 @@ async fn e27_revoked<H: Harness>(harness: Arc<H>) -> Verdict {
     let before = store.put("d", "x").await?;
     let revoked = store.revoke(lease).await?;
     same("the revision", revoked.revision, before.next())?;
-    same("the keys", all_keys(&store).await?, vec!["d".to_owned()])
+    has_keys(&store, &["d"]).await
 }
 
 async fn e26_over<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -119,11 +120,9 @@ async fn detached<H: Harness>(harness: Arc<H>) -> Verdict {
         Some(second),
     )?;
     store.revoke(first).await?;
-    let left = ["anew", "freed", "moved"].map(String::from).into();
-    same("without the first", all_keys(&store).await?, left)?;
+    has_keys(&store, &["anew", "freed", "moved"]).await?;
     store.revoke(second).await?;
-    let left = ["anew", "freed"].map(String::from).into();
-    same("without the second", all_keys(&store).await?, left)
+    has_keys(&store, &["anew", "freed"]).await
 }
 
 async fn info<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -164,6 +163,6 @@ async fn untouched<H: Harness>(harness: Arc<H>) -> Verdict {
     put_leased(&store, "a", first).await?;
     put_leased(&store, "a/b", second).await?;
     store.revoke(first).await?;
-    same("the keys", all_keys(&store).await?, vec!["a/b".to_owned()])?;
+    has_keys(&store, &["a/b"]).await?;
     same("the other", store.keep_alive(second).await.is_ok(), true)
 }

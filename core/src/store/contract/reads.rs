@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::harness::Harness;
-use super::verdict::{Verdict, keys_of, same, text};
+use super::verdict::{Verdict, reads_keys, same, text};
 use crate::runtime::contract::case::promises;
 use crate::store::entry::Revision;
 use crate::store::error::{ReadError, TransactError};
@@ -21,10 +21,6 @@ promises! {
     "reads.local" "A local read returns a consistent snapshot." local;
 }
 
-fn strings<const N: usize>(keys: [&str; N]) -> Vec<String> {
-    keys.map(String::from).into()
-}
-
 /// Creates b, a, c and then changes b.
 async fn fill(store: &Store) -> Result<[Revision; 4], TransactError> {
     Ok([
@@ -38,27 +34,15 @@ async fn fill(store: &Store) -> Result<[Revision; 4], TransactError> {
 async fn range<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     fill(&store).await?;
-    let read = |range| keys_of(&store, Read::new(range));
-    same(
-        "all",
-        read(KeyRange::all()).await?,
-        strings(["a", "b", "c"]),
-    )?;
-    same(
-        "a..c",
-        read(KeyRange::between("a", "c")).await?,
-        strings(["a", "b"]),
-    )?;
-    same(
-        "b..",
-        read(KeyRange::since("b")).await?,
-        strings(["b", "c"]),
-    )?;
-    same(
-        "c..a",
-        read(KeyRange::between("c", "a")).await?,
-        strings([]),
-    )
+    for (what, range, expected) in [
+        ("all", KeyRange::all(), &["a", "b", "c"][..]),
+        ("a..c", KeyRange::between("a", "c"), &["a", "b"]),
+        ("b..", KeyRange::since("b"), &["b", "c"]),
+        ("c..a", KeyRange::between("c", "a"), &[]),
+    ] {
+        reads_keys(what, &store, Read::new(range), expected).await?;
+    }
+    Ok(())
 }
 
 async fn limit<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -92,21 +76,17 @@ async fn order<H: Harness>(harness: Arc<H>) -> Verdict {
         ),
     ] {
         let what = format!("{read:?}");
-        same(&what, keys_of(&store, read).await?, strings(expected))?;
+        reads_keys(&what, &store, read, &expected).await?;
     }
     let oldest = all().order(Order::CreateRevision).limit(1);
-    same("the oldest", keys_of(&store, oldest).await?, strings(["b"]))
+    reads_keys("the oldest", &store, oldest, &["b"]).await
 }
 
 async fn created<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let [_, second, ..] = fill(&store).await?;
     let read = Read::new(KeyRange::all()).created_until(second);
-    same(
-        "until the second",
-        keys_of(&store, read).await?,
-        strings(["a", "b"]),
-    )
+    reads_keys("until the second", &store, read, &["a", "b"]).await
 }
 
 async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -114,7 +94,7 @@ async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
     let [first, _, third, fourth] = fill(&store).await?;
     store.delete(KeyRange::key("a")).await?;
     let read = Read::new(KeyRange::all()).at(first);
-    same("at the first", keys_of(&store, read).await?, strings(["b"]))?;
+    reads_keys("at the first", &store, read, &["b"]).await?;
     let reading = store.read(Read::new(KeyRange::key("b")).at(third)).await?;
     same("the reported revision", reading.revision, fourth.next())?;
     same(
@@ -123,11 +103,7 @@ async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
         Some("1".into()),
     )?;
     let read = Read::new(KeyRange::all()).at(fourth);
-    same(
-        "at the fourth",
-        keys_of(&store, read).await?,
-        strings(["a", "b", "c"]),
-    )
+    reads_keys("at the fourth", &store, read, &["a", "b", "c"]).await
 }
 
 async fn future<H: Harness>(harness: Arc<H>) -> Verdict {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, ensure, same, text};
+use super::verdict::{Verdict, ensure, has_keys, same, succeeds, text};
 use crate::runtime::contract::case::promises;
 use crate::store::entry::Revision;
 use crate::store::error::{Invalid, TransactError};
@@ -36,11 +36,7 @@ async fn branches<H: Harness>(harness: Arc<H>) -> Verdict {
             .then([Operation::put("a", "created")])
             .otherwise([Operation::put("b", "found"), Operation::read("a")])
     };
-    same(
-        "the first time",
-        store.transact(create()).await?.succeeded,
-        true,
-    )?;
+    succeeds("the first time", &store, create(), true).await?;
     let second = store.transact(create()).await?;
     same("the second time", second.succeeded, false)?;
     same("steps", second.done.len(), 2)?;
@@ -89,28 +85,25 @@ async fn ranges<H: Harness>(harness: Arc<H>) -> Verdict {
     store.put("a/2", "x").await?;
     store.put("a/2", "x").await?;
     let versions = |range, version| {
-        let compare = Compare::new(range, Relation::Equal, Operand::Version(version));
-        store.transact(Transaction::when([compare]))
+        Transaction::when([Compare::new(
+            range,
+            Relation::Equal,
+            Operand::Version(version),
+        )])
     };
-    same(
+    succeeds(
         "not all",
-        versions(KeyRange::prefix("a/"), 2).await?.succeeded,
+        &store,
+        versions(KeyRange::prefix("a/"), 2),
         false,
-    )?;
-    same(
-        "all",
-        versions(KeyRange::since("a/2"), 2).await?.succeeded,
-        true,
-    )?;
-    same(
-        "no key",
-        versions(KeyRange::prefix("b/"), 0).await?.succeeded,
-        true,
-    )?;
+    )
+    .await?;
+    succeeds("all", &store, versions(KeyRange::since("a/2"), 2), true).await?;
+    succeeds("no key", &store, versions(KeyRange::prefix("b/"), 0), true).await?;
     let empty = Transaction::when([Compare::empty(KeyRange::prefix("a/"))]);
-    same("empty", store.transact(empty).await?.succeeded, false)?;
+    succeeds("empty", &store, empty, false).await?;
     let both = Transaction::when([Compare::exists("a/1"), Compare::missing("a/2")]);
-    same("both", store.transact(both).await?.succeeded, false)
+    succeeds("both", &store, both, false).await
 }
 
 async fn one_revision<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -195,7 +188,7 @@ async fn refused<H: Harness>(harness: Arc<H>) -> Verdict {
     )?;
     let a = store.get("a").await?;
     same("a", a.map(|entry| entry.mod_revision), Some(before))?;
-    same("all keys", all_keys(&store).await?, vec!["a".to_owned()])
+    has_keys(&store, &["a"]).await
 }
 
 async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -216,7 +209,7 @@ async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
         );
         ensure(refused, format_args!("{what}: {answer:?}"))?;
     }
-    same("all keys", all_keys(&store).await?, Vec::new())
+    has_keys(&store, &[]).await
 }
 
 async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {

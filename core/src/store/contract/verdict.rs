@@ -55,19 +55,44 @@ pub(super) async fn put_leased(
     Ok(transacted.revision)
 }
 
-/// Performs a read and returns its keys as strings.
-pub(super) async fn keys_of(store: &Store, read: Read) -> Result<Vec<String>, ReadError> {
-    let reading = store.read(read).await?;
-    Ok(reading
-        .entries
-        .iter()
-        .map(|entry| entry.key.to_string())
-        .collect())
+/// Fails unless a read returns exactly these keys.
+pub(super) async fn reads_keys(
+    what: &str,
+    store: &Store,
+    read: Read,
+    expected: &[&str],
+) -> Verdict {
+    let entries = store.read(read).await?.entries;
+    let keys: Vec<_> = entries.iter().map(|entry| entry.key.to_string()).collect();
+    same(
+        what,
+        keys.iter().map(String::as_str).collect(),
+        expected.to_vec(),
+    )
 }
 
-/// Returns all existing keys as strings.
-pub(super) async fn all_keys(store: &Store) -> Result<Vec<String>, ReadError> {
-    keys_of(store, Read::new(KeyRange::all())).await
+/// Fails unless the store has exactly these keys.
+pub(super) async fn has_keys(store: &Store, expected: &[&str]) -> Verdict {
+    reads_keys("the keys", store, Read::new(KeyRange::all()), expected).await
+}
+
+/// Fails unless a key has this value.
+pub(super) async fn has_value(store: &Store, key: &str, value: &str) -> Verdict {
+    same(
+        key,
+        text(store.get(key).await?.as_ref()),
+        Some(value.into()),
+    )
+}
+
+/// Runs a transaction, and fails unless the result of its comparisons is `expected`.
+pub(super) async fn succeeds(
+    what: &str,
+    store: &Store,
+    transaction: Transaction,
+    expected: bool,
+) -> Verdict {
+    same(what, store.transact(transaction).await?.succeeded, expected)
 }
 
 /// Returns the value of the entry, if any, as a string.
@@ -83,6 +108,15 @@ pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<C
             "the watch delivered no change: {elapsed}"
         ))),
     }
+}
+
+/// Fails unless the next changes of a watch have this revision.
+pub(super) async fn delivers<H: Harness>(
+    harness: &H,
+    watch: &mut Watch,
+    revision: Revision,
+) -> Verdict {
+    same("delivered", next(harness, watch).await?.revision, revision)
 }
 
 /// Fails if the watch yields a change or an error.

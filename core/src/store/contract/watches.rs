@@ -5,10 +5,11 @@ use std::sync::Arc;
 use std::task::{Context, Waker};
 
 use super::harness::Harness;
-use super::verdict::{Verdict, broken, ensure, next, put_leased, same, silent, text};
+use super::verdict::{Verdict, broken, delivers, ensure, next, put_leased, same, silent, text};
 use crate::runtime::contract::case::promises;
 use crate::store::entry::Revision;
 use crate::store::range::KeyRange;
+use crate::store::read::Read;
 use crate::store::transaction::{Operation, Transaction};
 use crate::store::watch::Change;
 
@@ -32,16 +33,8 @@ async fn now<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut watch = store.watch(KeyRange::all()).await?;
     let first = store.put("a", "1").await?;
     let second = store.put("b", "2").await?;
-    same(
-        "the first",
-        next(&*harness, &mut watch).await?.revision,
-        first,
-    )?;
-    same(
-        "the second",
-        next(&*harness, &mut watch).await?.revision,
-        second,
-    )?;
+    delivers(&*harness, &mut watch, first).await?;
+    delivers(&*harness, &mut watch, second).await?;
     silent(&*harness, &mut watch).await
 }
 
@@ -56,11 +49,7 @@ async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
         written.push(store.put("a", round.to_string()).await?);
     }
     for revision in &written[3..] {
-        same(
-            "delivered",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     silent(&*harness, &mut watch).await
 }
@@ -73,11 +62,7 @@ async fn future<H: Harness>(harness: Arc<H>) -> Verdict {
     for round in 1..=3 {
         store.put("a", round.to_string()).await?;
     }
-    same(
-        "delivered",
-        next(&*harness, &mut watch).await?.revision,
-        from,
-    )?;
+    delivers(&*harness, &mut watch, from).await?;
     silent(&*harness, &mut watch).await
 }
 
@@ -117,8 +102,8 @@ async fn range<H: Harness>(harness: Arc<H>) -> Verdict {
     silent(&*harness, &mut between).await?;
     let a = store.put("a", "x").await?;
     let c = store.put("c", "x").await?;
-    same("a", next(&*harness, &mut one).await?.revision, a)?;
-    same("c", next(&*harness, &mut between).await?.revision, c)
+    delivers(&*harness, &mut one, a).await?;
+    delivers(&*harness, &mut between, c).await
 }
 
 async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -170,11 +155,7 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
     drop(watches.remove(2));
     for watch in &mut watches {
         for revision in &written {
-            same(
-                "delivered",
-                next(&*harness, watch).await?.revision,
-                *revision,
-            )?;
+            delivers(&*harness, watch, *revision).await?;
         }
     }
     Ok(())
@@ -189,11 +170,7 @@ async fn dropped_wait<H: Harness>(harness: Arc<H>) -> Verdict {
         ensure(polled.is_pending(), "there was a change already")?;
     }
     let revision = store.put("a", "1").await?;
-    same(
-        "delivered",
-        next(&*harness, &mut watch).await?.revision,
-        revision,
-    )
+    delivers(&*harness, &mut watch, revision).await
 }
 
 async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -204,11 +181,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
         written.push(store.put("a", round.to_string()).await?);
     }
     for revision in &written[..2] {
-        same(
-            "delivered",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     let position = watch.position();
     drop(watch);
@@ -218,11 +191,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
         .watch_from(KeyRange::all(), position)
         .await?;
     for revision in &written[2..] {
-        same(
-            "delivered",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     silent(&*harness, &mut watch).await
 }
@@ -230,7 +199,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn reading<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     store.put("a", "1").await?;
-    let read = crate::store::read::Read::new(KeyRange::all());
+    let read = Read::new(KeyRange::all());
     let reading = store.read(read).await?;
     let written = store.put("a", "2").await?;
     let from = reading.revision.next();

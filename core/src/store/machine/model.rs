@@ -2,12 +2,14 @@
 //! revision.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use super::command::{Command, Refusal, Response};
 use crate::store::bytes::Key;
 use crate::store::entry::{Entry, Revision};
 use crate::store::lease::{Granted, LeaseId, Revoked};
 use crate::store::range::KeyRange;
+use crate::store::read::Reading;
 use crate::store::transaction::{
     Compare, Done, Operand, Operation, Relation, Transacted, Transaction,
 };
@@ -20,7 +22,7 @@ pub(super) struct Model {
     copies: BTreeMap<Revision, Copy>,
     /// The order in which a revision changed its keys.
     changed: BTreeMap<Revision, Vec<Key>>,
-    leases: BTreeMap<LeaseId, std::time::Duration>,
+    leases: BTreeMap<LeaseId, Duration>,
     /// Every lease that was ever granted.
     grants: Vec<LeaseId>,
     compacted: Revision,
@@ -208,7 +210,7 @@ impl Model {
                 Operation::Read(read) => {
                     let inside = copy.values().filter(|e| read.range.contains(&e.key));
                     let entries: Vec<_> = inside.cloned().collect();
-                    Done::Read(crate::store::read::Reading {
+                    Done::Read(Reading {
                         revision: Revision::NONE,
                         count: entries.len(),
                         entries,

@@ -6,7 +6,6 @@ use super::{
     Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, SessionId, Stamp,
 };
 use crate::store::entry::Revision;
-use crate::store::error::ReadError;
 use crate::store::lease::LeaseId;
 use crate::store::limits::Limits;
 use crate::store::range::KeyRange;
@@ -23,6 +22,15 @@ fn put(key: &str, value: &str) -> Command {
 
 fn delete(key: &str) -> Command {
     Command::Transact(Transaction::of([Operation::delete(key)]))
+}
+
+fn grant(lease: LeaseId) -> Proposal {
+    let (lease, ttl) = (Some(lease), Duration::from_secs(1));
+    Command::Grant { lease, ttl }.into()
+}
+
+fn transact(operation: Operation) -> Proposal {
+    Command::Transact(Transaction::of([operation])).into()
 }
 
 fn value(machine: &Machine, key: &str) -> Option<String> {
@@ -67,8 +75,7 @@ fn a_refusal_is_remembered_like_any_answer() {
     let revoke = stamped(session, 1, 0, Command::Revoke(LeaseId(5)));
     let refused = Err(Refusal::LeaseNotFound(LeaseId(5)));
     assert_eq!(machine.apply(revoke.clone()).answer, refused);
-    let (lease, ttl) = (Some(LeaseId(5)), Duration::from_secs(9));
-    machine.apply(Command::Grant { lease, ttl }.into());
+    machine.apply(grant(LeaseId(5)));
     assert_eq!(machine.apply(revoke).answer, refused);
     assert!(machine.lease_ttl(LeaseId(5)).is_some());
 }
@@ -119,12 +126,8 @@ fn remembered_answers_and_sessions_are_bounded() {
     session(&mut machine);
     let evicted = machine.apply(stamped(second, 1, 0, put("a", "x")));
     assert_eq!(evicted.answer, Err(Refusal::SessionForgotten));
-    assert!(
-        machine
-            .apply(stamped(first, 7, 0, put("a", "x")))
-            .answer
-            .is_ok()
-    );
+    let kept = machine.apply(stamped(first, 7, 0, put("a", "x")));
+    assert!(kept.answer.is_ok());
 }
 
 #[test]
@@ -207,17 +210,10 @@ fn expire(machine: &Machine, leases: Vec<LeaseId>) -> Command {
 fn e27_all_keys_of_a_lease_go_in_one_revision() {
     let mut machine = machine();
     let lease = LeaseId(3);
-    let ttl = Duration::from_secs(1);
-    machine.apply(
-        Command::Grant {
-            lease: Some(lease),
-            ttl,
-        }
-        .into(),
-    );
+    machine.apply(grant(lease));
     for key in ["a", "b", "c"] {
         let operation = Operation::put_leased(key, "x", lease);
-        machine.apply(Command::Transact(Transaction::of([operation])).into());
+        machine.apply(transact(operation));
     }
     let Applied { before, leases, .. } = machine.apply(expire(&machine, vec![lease]).into());
     assert_eq!(machine.revision(), before.next());
@@ -236,15 +232,12 @@ fn e27_all_keys_of_a_lease_go_in_one_revision() {
 #[test]
 fn a_lease_that_was_granted_anew_outlives_the_end_of_the_one_before() {
     let mut machine = machine();
-    let grant = || Command::Grant {
-        lease: Some(LeaseId(7)),
-        ttl: Duration::from_secs(1),
-    };
-    machine.apply(grant().into());
+
+    machine.apply(grant(LeaseId(7)));
     // Proposed twice, because the first response was late.
     let expire = expire(&machine, vec![LeaseId(7)]);
     machine.apply(expire.clone().into());
-    machine.apply(grant().into());
+    machine.apply(grant(LeaseId(7)));
     let applied = machine.apply(expire.into());
     assert_eq!(applied.answer, Ok(Response::Expired(0)));
     assert!(machine.lease_ttl(LeaseId(7)).is_some());
@@ -253,65 +246,13 @@ fn a_lease_that_was_granted_anew_outlives_the_end_of_the_one_before() {
 #[test]
 fn several_leases_that_expire_at_once_have_a_revision_each() {
     let mut machine = machine();
-    let ttl = Duration::from_secs(1);
     for lease in [1, 2].map(LeaseId) {
-        machine.apply(
-            Command::Grant {
-                lease: Some(lease),
-                ttl,
-            }
-            .into(),
-        );
+        machine.apply(grant(lease));
         let operation = Operation::put_leased(format!("k{}", lease.0), "x", lease);
-        machine.apply(Command::Transact(Transaction::of([operation])).into());
+        machine.apply(transact(operation));
     }
     let gone = vec![LeaseId(1), LeaseId(9), LeaseId(2)];
     let applied = machine.apply(expire(&machine, gone).into());
     assert_eq!(applied.answer, Ok(Response::Expired(2)));
     assert_eq!(machine.revision(), applied.before.next().next());
-}
-
-#[test]
-fn a_lease_that_ended_never_takes_a_key_along_that_left_it() {
-    let mut machine = machine();
-    let ttl = Duration::from_secs(1);
-    for lease in [1, 2].map(LeaseId) {
-        machine.apply(
-            Command::Grant {
-                lease: Some(lease),
-                ttl,
-            }
-            .into(),
-        );
-    }
-    for operation in [
-        Operation::put_leased("moved", "x", LeaseId(1)),
-        Operation::put_leased("moved", "x", LeaseId(2)),
-        Operation::put_leased("freed", "x", LeaseId(1)),
-        Operation::put("freed", "x"),
-    ] {
-        machine.apply(Command::Transact(Transaction::of([operation])).into());
-    }
-    machine.apply(Command::Revoke(LeaseId(1)).into());
-    assert!(value(&machine, "moved").is_some());
-    assert!(value(&machine, "freed").is_some());
-    machine.apply(Command::Revoke(LeaseId(2)).into());
-    assert_eq!(value(&machine, "moved"), None);
-}
-
-#[test]
-fn reads_before_a_compaction_are_refused_and_at_it_answered() {
-    let mut machine = machine();
-    for number in 0..5 {
-        machine.apply(put("a", &number.to_string()).into());
-    }
-    machine.apply(Command::Compact(Revision(4)).into());
-    let read = |revision| machine.read(&Read::new(KeyRange::key("a")).at(Revision(revision)));
-    let refused = ReadError::Compacted {
-        requested: Revision(3),
-        compacted: Revision(4),
-    };
-    assert_eq!(read(3), Err(refused));
-    let found = read(4).unwrap().into_first().unwrap();
-    assert_eq!((&*found.value, found.version), (&b"2"[..], 3));
 }

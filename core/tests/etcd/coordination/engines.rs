@@ -1,6 +1,5 @@
 //! The etcd engine, and the macro that runs a list of cases on it.
 
-use std::future::Future;
 use std::time::Duration;
 
 use steadfast::process::{Context, IntoExit, Node, ProcessId, ProcessSpec};
@@ -68,8 +67,8 @@ where
 }
 
 /// Runs the cases, several at a time. A case fails by panicking.
-pub(super) fn all_hold(test: &str, cases: &[(&str, fn())]) {
-    if is_missing(test) {
+pub(super) fn all_hold(cases: &[(&str, fn())]) {
+    if is_missing() {
         return;
     }
     let mut broken = Vec::new();
@@ -95,7 +94,7 @@ macro_rules! coordination_cases {
         #[test]
         fn all_cases_hold_over_a_real_etcd() {
             use $crate::coordination::engines::{all_hold, on_a_server};
-            all_hold(module_path!(), &[$(
+            all_hold(&[$(
                 (stringify!($case), || {
                     on_a_server(|bench, engine| async {
                         $case(Fixture::open(bench, engine).await).await;

@@ -4,12 +4,12 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::fixture::{Fixture, Wrap};
+use super::fixture::{Fixture, TTL, Wrap};
 use crate::store::between::Between;
 use crate::store::contract::cases;
 use crate::store::{
-    Changes, CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, Pending, Read,
-    ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction, Watch,
+    Changes, CompactError, Engine, Granted, Key, KeyRange, LeaseError, LeaseId, Operation, Pending,
+    Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction, Watch,
     WatchError, WatchFrom, WatchSource,
 };
 use crate::testing::{TestRuntime, run};
@@ -97,7 +97,7 @@ impl Between for Faulty {
             }
             let renewed = self.1.keep_alive(lease, limit).await;
             if self.0 == Bug::RenewsAnything {
-                return Ok(renewed.unwrap_or(super::fixture::TTL));
+                return Ok(renewed.unwrap_or(TTL));
             }
             renewed
         })
@@ -147,8 +147,8 @@ impl Between for Faulty {
 }
 
 /// Puts a key once more, without a lease.
-fn moved(key: &crate::store::Key) -> Transaction {
-    Transaction::of([crate::store::Operation::put(key, "left")])
+fn moved(key: &Key) -> Transaction {
+    Transaction::of([Operation::put(key, "left")])
 }
 
 struct FaultyWatch {
