@@ -1,4 +1,4 @@
-//! Leader changes and their effect on pending requests.
+//! Leader changes, isolated nodes, and their effect on pending requests.
 
 use std::pin::Pin;
 use std::task::Poll;
@@ -6,12 +6,16 @@ use std::time::Duration;
 
 use steadfast::runtime::{Clock as _, NodeId, timeout};
 use steadfast::store::contract::Harness as _;
-use steadfast::store::{Operation, TransactError, Transaction, Unavailable};
+use steadfast::store::{
+    Consistency, KeyRange, Operation, Read, TransactError, Transaction, Unavailable,
+};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
 use steadfast_sim::{TestError, World};
 
 use crate::crashes::random_faults;
-use crate::fixture::{Cluster, NODES, SimParts, ensure, leader, part, put, simulation, status};
+use crate::fixture::{
+    Cluster, NODES, SimParts, cut, ensure, leader, part, put, simulation, status,
+};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -239,4 +243,76 @@ async fn read_much(world: World) -> Result<(), TestError> {
 #[test]
 fn an_answer_that_is_longer_than_a_message_arrives_at_every_node() {
     simulation("raft_long_answers", 0..2).run(read_much);
+}
+
+const CUT: Duration = Duration::from_secs(3);
+const HEALED: Duration = Duration::from_secs(63);
+
+/// Keeps submitting requests while a lease is continuously due to expire.
+async fn ask_in_vain(world: World) -> Result<(), TestError> {
+    let first = leader(&world).await?;
+    let store = first.raft.store();
+    store.grant(Duration::from_secs(4)).await?;
+    world.sleep_until(CUT).await;
+    while world.time() < HEALED - Duration::from_secs(1) {
+        let short = store.within(Duration::from_millis(50));
+        if let Ok(revision) = short.put("a", "1").await {
+            return Err(format!("{revision} was decided by one of three").into());
+        }
+    }
+    let status = first.raft.status().ok_or("it runs")?;
+    let waiting = status.last_index.unwrap_or(0) - status.applied_index.unwrap_or(0);
+    ensure!(
+        (10..100).contains(&waiting),
+        "{waiting} entries wait to be decided"
+    );
+    world.sleep_until(HEALED + Duration::from_secs(10)).await;
+    let (node, leases) = (leader(&world).await?.node(), store.leases().await?);
+    put(&world, node, "b").await?;
+    ensure!(leases.is_empty(), "{leases:?} outlived their time");
+    Ok(())
+}
+
+#[test]
+fn i15_the_log_of_a_leader_whom_nobody_hears_does_not_grow_without_end() {
+    simulation("raft_isolated_leader", 0..3)
+        .faults(|_| vec![cut(Target::All, CUT..HEALED)])
+        .plan(|plan| plan.limits.safety = Duration::from_secs(90))
+        .run(ask_in_vain);
+}
+
+#[test]
+fn i11_a_node_that_was_away_for_longer_than_the_log_catches_up_by_a_snapshot() {
+    simulation("raft_snapshot", 0..3)
+        .faults(|_| {
+            let time = Duration::from_secs(1)..Duration::from_secs(9);
+            vec![cut(Target::Node(NODES[2]), time)]
+        })
+        .run(|world| async move {
+            // Wait for the first node to boot.
+            Cluster::of(&world).await;
+            world.sleep_until(Duration::from_millis(1_500)).await;
+            let store = part(&world, NODES[0])?.raft.store();
+            let mut last = None;
+            for number in 0..200_u64 {
+                if let Ok(revision) = store.put("a", number.to_string()).await {
+                    last = Some(revision);
+                }
+            }
+            let away = part(&world, NODES[2])?.raft;
+            if away.status().and_then(|status| status.snapshot_index) > Some(60) {
+                return Err("n3 was not away".into());
+            }
+            world.sleep_until(Duration::from_secs(12)).await;
+            let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
+            let found = away.store().read(local).await?.into_first();
+            if found.map(|entry| entry.mod_revision) != last {
+                return Err(format!("n3 is behind: {:?}", away.status()).into());
+            }
+            let status = away.status().ok_or("n3 does not run")?;
+            if status.purged_index.is_none() {
+                return Err(format!("n3 got no snapshot: {status:?}").into());
+            }
+            Ok(())
+        });
 }

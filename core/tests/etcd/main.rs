@@ -12,7 +12,6 @@ mod coordination;
 #[path = "../../examples/etcd_lock.rs"]
 #[expect(dead_code, reason = "the test calls what its `main` does")]
 mod etcd_lock;
-mod example;
 mod promises;
 mod recipes;
 mod refusals;

@@ -1,4 +1,4 @@
-//! Recipes over a real etcd.
+//! Locks, elections, counters and the lock example on a real etcd.
 
 use std::time::Duration;
 
@@ -6,9 +6,11 @@ use steadfast::coordination::{
     Coordinator, CoordinatorOptions, Counter, Election, LockError, Mutex, Session, SessionOptions,
 };
 use steadfast::process::Node;
+use steadfast::runtime::Clock as _;
 use steadfast::runtime::tokio::TokioRuntime;
 
 use super::server::{Server, node, over, serves, with_etcd};
+use crate::etcd_lock::report;
 
 const PATIENCE: Duration = Duration::from_secs(20);
 
@@ -89,5 +91,19 @@ fn a_leader_and_a_counter_over_a_real_etcd() {
         assert_eq!(counter.add(2, PATIENCE).await.unwrap(), 2);
         assert_eq!(counter.add(3, PATIENCE).await.unwrap(), 5);
         assert!(node.stop(PATIENCE).await, "killed");
+    });
+}
+
+#[test]
+fn one_waits_for_the_other() {
+    with_etcd(async {
+        let server = Server::start();
+        let endpoint = server.address();
+        let node = node();
+        let begun = node.runtime().now();
+        let (one, other) = tokio::join!(report(endpoint.clone()), report(endpoint));
+        one.and(other).unwrap();
+        let took = node.runtime().now().since(begun);
+        assert!(took >= Duration::from_secs(4), "{took:?}");
     });
 }

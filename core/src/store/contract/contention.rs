@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use futures_util::future::try_join_all;
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{Verdict, broken, has_keys, has_value, same, succeeds, text};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{PATIENCE, Verdict, broken, delivers, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;

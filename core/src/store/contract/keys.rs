@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{Verdict, broken, ensure, has_keys, has_value, same};
 use crate::runtime::contract::case::promises;
 use crate::store::bytes::{Key, Value};

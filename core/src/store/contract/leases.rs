@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::case::promises;
 use crate::store::error::{Invalid, LeaseError, TransactError};

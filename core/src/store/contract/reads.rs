@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{Verdict, reads_keys, same, text};
 use crate::runtime::contract::case::promises;
 use crate::store::entry::Revision;

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, same, succeeds, text};
 use crate::runtime::contract::case::promises;
 use crate::store::entry::Revision;

@@ -3,7 +3,7 @@
 use std::fmt::Debug;
 use std::time::Duration;
 
-use super::harness::Harness;
+use super::Harness;
 use crate::runtime::contract::Broken;
 use crate::runtime::timeout;
 use crate::store::entry::{Entry, Revision};

@@ -4,7 +4,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use super::harness::Harness;
+use super::Harness;
 use super::verdict::{Verdict, broken, delivers, ensure, next, put_leased, same, silent, text};
 use crate::runtime::contract::case::promises;
 use crate::store::entry::Revision;

@@ -3,10 +3,10 @@
 use std::error::Error;
 use std::time::Duration;
 
-use super::admission;
 use super::backup::{self, Backup, BackupError};
 use super::cluster::ClusterId;
 use super::health::{self, Problem};
+use super::leader_calls;
 use super::members::ChangeMembersError;
 use super::new_cluster::{FoundError, found};
 use super::options::RaftOptions;
@@ -105,7 +105,7 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        admission::remove_node(self.engine(), node, limit).await
+        leader_calls::remove_node(self.engine(), node, limit).await
     }
 
     /// Returns the reason why this node cannot participate in its cluster, if known.

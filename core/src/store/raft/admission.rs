@@ -4,20 +4,16 @@
 //! learners are alive and eligible to vote. Manually added learners do not poll and remain
 //! learners.
 
-use std::collections::{BTreeMap, BTreeSet};
-use std::time::Duration;
+use std::collections::BTreeSet;
 
 use openraft::{ChangeMembers, EmptyNode};
 
-use super::engine::{Failed, RaftEngine};
-use super::gate::Gate;
-use super::members::{ChangeMembersError, change, changing_to, outcome};
-use super::options::RaftOptions;
-use super::rpc::{Admitted, Applicant, Request, Response, RpcError};
+use super::members::{ChangeMembersError, change, outcome};
+use super::quorum::changing_to;
+use super::rpc::{Admitted, Applicant, RpcError};
 use super::running::Running;
 use super::transfer::transfer;
-use crate::runtime::{BoxFuture, Clock, NodeId, Timestamp, timeout};
-use crate::sync::Mutex;
+use crate::runtime::{Clock, NodeId, timeout};
 
 /// A learner's polling interval, and the silence after which it is considered gone, in
 /// election timeouts.
@@ -27,26 +23,6 @@ const GONE_AFTER: u32 = 4 * ASKS_AFTER;
 /// The timeout for one step of a membership change, in election timeouts. Shorter than the
 /// server's request timeout.
 const STEP: u32 = 2;
-
-/// The learners that have requested promotion. Shared by the processes of one run.
-pub(super) struct Candidates {
-    voters_max: usize,
-    /// The time of each learner's last request.
-    asked: Mutex<BTreeMap<u32, Timestamp>>,
-    /// Held during a promotion. A second one that was chosen meanwhile would remove the voters
-    /// that the first has added.
-    promotion: Gate,
-}
-
-impl Candidates {
-    pub(super) fn new(options: &RaftOptions) -> Self {
-        Self {
-            voters_max: options.voters.len().max(RaftOptions::VOTERS_MAX),
-            asked: Mutex::default(),
-            promotion: Gate::default(),
-        }
-    }
-}
 
 /// Selects the voters: all current ones, plus as many `others` as keep the count odd and at
 /// most `max`. Adding one voter to an odd count does not increase fault tolerance.
@@ -186,24 +162,6 @@ fn most_advanced(running: &Running, voters: &BTreeSet<u32>) -> Option<u32> {
     });
     let furthest = voters.max_by_key(|(_, matched)| **matched);
     furthest.map(|(node, _)| *node)
-}
-
-/// Removes a node by forwarding the request to the leader.
-pub(super) fn remove_node(
-    engine: &RaftEngine,
-    node: NodeId,
-    limit: Duration,
-) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
-    Box::pin(async move {
-        let deadline = engine.runtime.now() + limit;
-        let (request, read) = (|| Request::Remove(node.0), Response::into_removed);
-        match engine.at_leader(request, read, deadline, limit).await {
-            Ok(Ok(())) => Ok(()),
-            Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),
-            Err(Failed::Unavailable(unavailable)) => Err(unavailable.into()),
-            Err(Failed::Unknown(unknown)) => Err(unknown.into()),
-        }
-    })
 }
 
 #[cfg(test)]

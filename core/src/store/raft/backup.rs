@@ -21,11 +21,11 @@ use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
 use super::cluster::{Affiliation, ClusterId, Identity};
+use super::codec::{decode, encode};
 use super::engine::RaftEngine;
 use super::files::Files;
 use super::options::RaftOptions;
 use super::recovery::{self, Found, LoadError};
-use super::rpc::{decode, encode};
 use super::snapshot_file::SnapshotFiles;
 use crate::process::ends_a_process;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, StorageError};

@@ -14,7 +14,7 @@ use std::sync::Arc;
 use std::task::{Poll, Waker};
 
 use super::consensus::Vote;
-use super::pre_vote::is_majority;
+use super::quorum::is_majority;
 use crate::sync::Mutex;
 
 /// The nodes that have granted a vote, and whether each is suspect.

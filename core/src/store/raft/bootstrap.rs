@@ -14,6 +14,7 @@ use futures_util::future::join_all;
 use openraft::error::RaftError;
 
 use super::cluster::{Affiliation, ClusterId};
+use super::quorum::names;
 use super::rpc::{Request, Response};
 use super::running::Running;
 use crate::failure::Severity;
@@ -114,15 +115,6 @@ fn has_data(other: &Option<(NodeId, ClusterId)>) -> String {
         Some((node, id)) => format!(", but {node} has data of cluster {id}"),
         None => ", but a cluster is known to exist".to_owned(),
     }
-}
-
-/// Formats a list of nodes for a message.
-pub(super) fn names<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
-    let names: Vec<String> = nodes
-        .into_iter()
-        .map(|it| NodeId(*it).to_string())
-        .collect();
-    names.join(", ")
 }
 
 /// Polls the other voters until this node belongs to a cluster.

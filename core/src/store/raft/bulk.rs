@@ -7,9 +7,10 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::bodies::Partial;
+use super::codec::{encode, encoded_len};
 use super::gate::{Gate, Pass};
 use super::peer_client::{Answer, PeerClient};
-use super::rpc::{Body, Note, Request, Response, encode, encoded_len};
+use super::rpc::{Body, Note, Request, Response};
 use super::window::{Bounds, Window};
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
 use crate::sync::Mutex;

@@ -7,7 +7,6 @@ use std::sync::{Arc, Weak};
 use std::task::Poll;
 use std::time::Duration;
 
-use super::admission::Candidates;
 use super::ballot::Ballot;
 use super::check_quorum::CheckQuorum;
 use super::cluster::Affiliation;
@@ -16,14 +15,15 @@ use super::consensus::Consensus;
 use super::current_runtime::{Host, WithRuntime, Work};
 use super::engine::RaftEngine;
 use super::followers::Followers;
-use super::join::Joining;
+use super::joining::{Candidates, Joining};
 use super::leadership::Leadership;
 use super::log_file::Obsolete;
 use super::network::Peers;
 use super::opening::{Opened, open};
+use super::options::Timeouts;
 use super::peer_client::PeerClient;
-use super::pre_vote::Timeouts;
 use super::proposals::Proposals;
+use super::quorum::is_majority;
 use super::running::Running;
 use super::tasks::Tasks;
 use super::{bootstrap, join, lease_expiry, members, pre_vote, proposals, restore, server, upkeep};
@@ -355,7 +355,7 @@ fn check_followers(
         let is_degraded = members.voter_ids().any(|it| !responding.contains(&it));
         running.peers.marks.set_degraded(is_degraded);
         // openraft does not see the heartbeats that accompany a transfer.
-        if pre_vote::is_majority(members.membership().get_joint_config(), &responding) {
+        if is_majority(members.membership().get_joint_config(), &responding) {
             answered = Some(Duration::ZERO);
         }
     }

@@ -7,7 +7,6 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::members::find_leader;
 use super::options::RaftOptions;
 use super::rpc::{Request, Response, RpcError};
 use super::running::Running;
@@ -472,5 +471,23 @@ impl fmt::Debug for RaftEngine {
         f.debug_struct("RaftEngine")
             .field("node", &self.runtime.node())
             .finish_non_exhaustive()
+    }
+}
+
+/// Queries a member for the current leader. A removed node receives no messages that
+/// identify it.
+async fn find_leader(running: &Running, turn: usize, limit: Duration) -> Option<u32> {
+    let members = running.membership();
+    let others = members.voter_ids().filter(|voter| *voter != running.id());
+    let others: Vec<u32> = others.collect();
+    let member = others[turn.checked_rem(others.len())?];
+    let limit = limit.min(running.timeouts.election);
+    let envelope = running
+        .requester
+        .try_ask(member, &Request::ReadIndex, limit);
+    match envelope.await?.response.into_read_index() {
+        Ok(_) => Some(member),
+        Err(RpcError::NotLeader(leader)) => leader,
+        Err(_) => None,
     }
 }

@@ -1,55 +1,18 @@
 //! The conditions under which a node does not take full part in its cluster.
 
 use openraft::raft::AppendEntriesRequest;
-use serde::{Deserialize, Serialize};
 
 use super::cluster::{Affiliation, ClusterId};
 use super::consensus::Types;
-use super::files::Files;
-use super::join::{self, JoinProblem};
+use super::joining;
+use super::joining::JoinProblem;
 use super::recovery::Loss;
 use super::rpc::Note;
 use super::running::Running;
+use super::state_hashes::Halt;
 use crate::failure::Severity;
-use crate::runtime::{NodeId, StorageError, file_format};
+use crate::runtime::NodeId;
 use crate::sync::Mutex;
-
-/// The version of the `halted` file, which holds a [`Halt`].
-const VERSION: u32 = 1;
-
-/// The reason why a node has stopped serving. It does not repair itself, because its data may
-/// be the only copy of acknowledged writes.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
-pub(super) enum Halt {
-    #[error(
-        "this node has stopped serving: its state differs from the leader's at entry {index}. {REMEDY}"
-    )]
-    Diverged { index: u64 },
-    #[error(
-        "this node has stopped serving: the leader would replace entry {index}, which is committed. {REMEDY}"
-    )]
-    Overwritten { index: u64 },
-    #[error(
-        "this node has stopped serving, and its file `halted` with the reason is damaged. {REMEDY}"
-    )]
-    Unreadable,
-}
-
-const REMEDY: &str = "Keep its data directory, which may hold writes that the other nodes lack, \
-                      and start it on an empty one";
-
-impl Halt {
-    /// Reads the reason why an earlier run has stopped serving.
-    pub(super) async fn read(files: &Files) -> Result<Option<Self>, StorageError> {
-        let bytes = files.read(&files.name("halted")?).await?;
-        Ok(bytes.map(|bytes| file_format::decode(VERSION, &bytes).unwrap_or(Self::Unreadable)))
-    }
-
-    pub(super) async fn write(self, files: &Files) -> Result<(), StorageError> {
-        let bytes = file_format::encode(VERSION, &self);
-        files.write(&files.name("halted")?, &bytes).await
-    }
-}
 
 /// The reason why a node does not take full part in its cluster.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -134,7 +97,7 @@ pub(super) fn problem(running: &Running) -> Option<Problem> {
         })
     } else if let Some(loss) = running.health.loss() {
         Some(Problem::Damaged { node, loss })
-    } else if let Some(problem) = join::problem(running) {
+    } else if let Some(problem) = joining::problem(running) {
         Some(Problem::Join(problem))
     } else if let Affiliation::New { must_join, .. } = affiliation {
         must_join.then_some(Problem::Empty { node })

@@ -5,20 +5,17 @@
 //! voter (see `admission.rs`). Any member that has lost contact with the leader sends the same
 //! request, to find out whether it was removed.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use super::admission::ASKS_AFTER;
-use super::bootstrap::names;
-use super::cluster::{Affiliation, ClusterId};
 use super::health::{self, Problem};
-use super::options::RaftOptions;
+use super::joining::JoinProblem;
 use super::rpc::{Admitted, Applicant, Request, Response, RpcError};
 use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
-use crate::sync::Mutex;
 
 /// The number of election timeouts without a cluster after which a warning is reported.
 const NOTICE_AFTER: u32 = 15;
@@ -26,101 +23,6 @@ const NOTICE_AFTER: u32 = 15;
 /// The number of election timeouts without a leader after which a node checks that it is
 /// still a member.
 const LONELY_AFTER: u32 = 10;
-
-/// The state of a joining node. Shared by the processes of one run.
-pub(super) struct Joining {
-    /// The nodes to contact.
-    seeds: BTreeSet<u32>,
-    may_vote: bool,
-    /// The affiliations that the seeds reported.
-    heard: Mutex<BTreeMap<u32, Affiliation>>,
-}
-
-impl Joining {
-    /// Returns `None` if the node is not configured to join.
-    pub(super) fn of(options: &RaftOptions, node: NodeId) -> Option<Self> {
-        let seeds = options.seeds.iter().map(|seed| seed.0);
-        (!options.seeds.is_empty()).then(|| Self {
-            seeds: seeds.filter(|seed| *seed != node.0).collect(),
-            may_vote: options.voters.is_empty() || options.voters.contains(&node),
-            heard: Mutex::default(),
-        })
-    }
-}
-
-/// The reason why a joining node cannot participate.
-#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-pub(super) enum JoinProblem {
-    #[error(
-        "{node} has no data and is waiting for a cluster to join: {}. Start a node that has \
-         data. If there is no cluster yet, call `bootstrap` once, on one node",
-        absent(.silent, .empty)
-    )]
-    NoCluster {
-        node: NodeId,
-        /// The seeds that do not respond.
-        silent: BTreeSet<u32>,
-        /// The seeds without data.
-        empty: BTreeSet<u32>,
-    },
-    #[error(
-        "{node} has no complete copy of cluster {cluster} yet, of which {member} is a member: the \
-         copy comes from its leader, which needs a majority of the voters"
-    )]
-    NoLeader {
-        node: NodeId,
-        member: NodeId,
-        cluster: ClusterId,
-    },
-    #[error(
-        "{node} was removed from cluster {cluster}: it can read and write, but its watches have \
-         failed. Stop it. To let it join again, start it on an empty directory"
-    )]
-    Removed { node: NodeId, cluster: ClusterId },
-}
-
-fn absent(silent: &BTreeSet<u32>, empty: &BTreeSet<u32>) -> String {
-    match (silent.is_empty(), empty.is_empty()) {
-        (true, true) => "no other node is configured".to_owned(),
-        (false, true) => format!("no response from {}", names(silent)),
-        (true, false) => format!("no data at {}", names(empty)),
-        (false, false) => format!(
-            "no response from {}, no data at {}",
-            names(silent),
-            names(empty)
-        ),
-    }
-}
-
-/// Returns the reason why a joining node has no data yet, or `None` if it has data.
-pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
-    let joining = running.joining.as_ref()?;
-    if running.has_data() {
-        return None;
-    }
-    let (node, heard) = (NodeId(running.id()), joining.heard.lock());
-    let (mut silent, mut empty) = (BTreeSet::new(), BTreeSet::new());
-    for seed in &joining.seeds {
-        let theirs = heard.get(seed).map(|theirs| theirs.cluster());
-        match theirs {
-            Some(Some(cluster)) => {
-                let member = NodeId(*seed);
-                return Some(JoinProblem::NoLeader {
-                    node,
-                    member,
-                    cluster,
-                });
-            }
-            Some(None) => empty.insert(*seed),
-            None => silent.insert(*seed),
-        };
-    }
-    Some(JoinProblem::NoCluster {
-        node,
-        silent,
-        empty,
-    })
-}
 
 /// Sends join requests whenever this node lacks data, a vote or a leader.
 pub(super) async fn run(running: Arc<Running>) -> ExitReason {

@@ -8,18 +8,16 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use openraft::EmptyNode;
 use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
-use openraft::{ChangeMembers, EmptyNode};
 
-use super::bootstrap::names;
 use super::consensus::Types;
-use super::engine::RaftEngine;
-use super::pre_vote::{is_majority, who_answers};
-use super::rpc::{Request, RpcError};
+use super::pre_vote::who_answers;
+use super::quorum::{changing_to, is_majority, names};
 use super::running::Running;
 use crate::process::ExitReason;
-use crate::runtime::{BoxFuture, Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
+use crate::runtime::{Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
 use crate::store::error::{Unavailable, Unknown};
 
 /// The number of times that new voters are probed before the change is rejected.
@@ -63,44 +61,6 @@ pub enum ChangeMembersError {
         /// The reason for the rejection.
         reason: String,
     },
-}
-
-pub(super) fn add_learner(
-    engine: &RaftEngine,
-    node: NodeId,
-    limit: Duration,
-) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
-    Box::pin(async move {
-        let running = engine.ready(engine.runtime.now() + limit).await?;
-        let change = running.raft.add_learner(node.0, EmptyNode::new(), false);
-        let changed = timeout(&engine.runtime, limit, running.enter(change)).await;
-        outcome(&running, changed, limit)
-    })
-}
-
-pub(super) fn remove_learner(
-    engine: &RaftEngine,
-    node: NodeId,
-    limit: Duration,
-) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
-    Box::pin(async move {
-        let running = engine.ready(engine.runtime.now() + limit).await?;
-        let removed = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-        let change = running.raft.change_membership(removed, false);
-        let changed = timeout(&engine.runtime, limit, running.enter(change)).await;
-        outcome(&running, changed, limit)
-    })
-}
-
-pub(super) fn change_voters(
-    engine: &RaftEngine,
-    voters: BTreeSet<u32>,
-    limit: Duration,
-) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
-    Box::pin(async move {
-        let running = engine.ready(engine.runtime.now() + limit).await?;
-        running.enter(change(&running, voters, limit)).await
-    })
 }
 
 pub(super) async fn change(
@@ -268,14 +228,6 @@ fn under_way(running: &Running) -> String {
     }
 }
 
-/// Returns the new voters of the change in progress, if any.
-pub(super) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Option<BTreeSet<u32>> {
-    match members.get_joint_config().as_slice() {
-        [] | [_] => None,
-        [.., last] => Some(last.clone()),
-    }
-}
-
 /// Completes voter changes while this node is the leader, until openraft stops.
 pub(super) async fn run(running: Arc<Running>) -> ExitReason {
     let (runtime, election) = (running.runtime(), running.timeouts.election);
@@ -300,23 +252,5 @@ pub(super) async fn run(running: Arc<Running>) -> ExitReason {
         }
         seen = *members.log_id();
         runtime.sleep(election).await;
-    }
-}
-
-/// Queries a member for the current leader. A removed node receives no messages that
-/// identify it.
-pub(super) async fn find_leader(running: &Running, turn: usize, limit: Duration) -> Option<u32> {
-    let members = running.membership();
-    let others = members.voter_ids().filter(|voter| *voter != running.id());
-    let others: Vec<u32> = others.collect();
-    let member = others[turn.checked_rem(others.len())?];
-    let limit = limit.min(running.timeouts.election);
-    let envelope = running
-        .requester
-        .try_ask(member, &Request::ReadIndex, limit);
-    match envelope.await?.response.into_read_index() {
-        Ok(_) => Some(member),
-        Err(RpcError::NotLeader(leader)) => leader,
-        Err(_) => None,
     }
 }

@@ -17,15 +17,16 @@ use openraft::{EmptyNode, OptionalSend, Snapshot};
 
 use super::ballot::Ballot;
 use super::cluster::Affiliation;
+use super::codec::encoded_len;
 use super::consensus::{LogId, Types, Vote};
 use super::current_runtime::current;
 use super::followers::Followers;
 use super::leadership::Leadership;
 use super::log_reader::LogReader;
 use super::mark::Marks;
+use super::options::Timeouts;
 use super::peer_client::PeerClient;
-use super::pre_vote::Timeouts;
-use super::rpc::{Note, Request, Response, encoded_len};
+use super::rpc::{Note, Request, Response};
 use super::snapshot_sender::Transfer;
 use super::state::Shared;
 use crate::failure::Severity;

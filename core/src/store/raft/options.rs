@@ -224,6 +224,44 @@ impl RaftOptions {
     }
 }
 
+/// Timeouts for elections and RPCs.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Timeouts {
+    /// The leader lease: the time after a leader's message during which no vote is granted.
+    pub(super) lease: Duration,
+    /// The minimum time without a leader before this node requests pre-votes.
+    pub(super) election: Duration,
+    /// The response timeout.
+    pub(super) answer: Duration,
+}
+
+impl Timeouts {
+    pub(super) fn of(options: &RaftOptions) -> Self {
+        Self {
+            lease: options.lease(),
+            election: options.election,
+            answer: options.heartbeat,
+        }
+    }
+
+    /// Returns an election timeout of 1 to 1.5 times the minimum, randomized so that two
+    /// nodes rarely start at once.
+    pub(super) fn election_timeout(&self, random: u64) -> Duration {
+        self.election + part(self.election / 2, random)
+    }
+
+    /// Returns the delay after a failed pre-vote.
+    pub(super) fn retry_timeout(&self, random: u64) -> Duration {
+        self.election / 2 + part(self.election / 2, random)
+    }
+}
+
+/// Returns a uniformly distributed fraction of `whole`.
+fn part(whole: Duration, random: u64) -> Duration {
+    let nanos = u64::try_from(whole.as_nanos()).unwrap_or(u64::MAX);
+    Duration::from_nanos(random % nanos.max(1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -280,6 +318,19 @@ mod tests {
                     options.config().validate().unwrap();
                 }
             }
+        }
+    }
+
+    #[test]
+    fn a_node_asks_for_pre_votes_only_once_others_would_vote() {
+        let options = RaftOptions::new([NodeId(1), NodeId(2), NodeId(3)]);
+        let timeouts = Timeouts::of(&options);
+        for random in [0, 1, 99_999_999, u64::MAX] {
+            let first = timeouts.election_timeout(random);
+            assert!(first > timeouts.lease && first >= options.election);
+            assert!(first < options.election * 3 / 2);
+            let again = timeouts.retry_timeout(random);
+            assert!(again >= options.election / 2 && again < options.election);
         }
     }
 }

@@ -16,49 +16,11 @@ use std::time::Duration;
 
 use super::ballot::{Grants, is_safe};
 use super::consensus::LogId;
-use super::options::RaftOptions;
+use super::quorum::is_majority;
 use super::rpc::{Request, Response};
 use super::running::Running;
 use crate::process::ExitReason;
-use crate::runtime::{Clock, NodeId, Timestamp};
-
-/// Timeouts for elections and RPCs.
-#[derive(Debug, Clone, Copy)]
-pub(super) struct Timeouts {
-    /// The leader lease: the time after a leader's message during which no vote is granted.
-    pub(super) lease: Duration,
-    /// The minimum time without a leader before this node requests pre-votes.
-    pub(super) election: Duration,
-    /// The response timeout.
-    pub(super) answer: Duration,
-}
-
-impl Timeouts {
-    pub(super) fn of(options: &RaftOptions) -> Self {
-        Self {
-            lease: options.lease(),
-            election: options.election,
-            answer: options.heartbeat,
-        }
-    }
-
-    /// Returns an election timeout of 1 to 1.5 times the minimum, randomized so that two
-    /// nodes rarely start at once.
-    fn election_timeout(&self, random: u64) -> Duration {
-        self.election + part(self.election / 2, random)
-    }
-
-    /// Returns the delay after a failed pre-vote.
-    fn retry_timeout(&self, random: u64) -> Duration {
-        self.election / 2 + part(self.election / 2, random)
-    }
-}
-
-/// Returns a uniformly distributed fraction of `whole`.
-fn part(whole: Duration, random: u64) -> Duration {
-    let nanos = u64::try_from(whole.as_nanos()).unwrap_or(u64::MAX);
-    Duration::from_nanos(random % nanos.max(1))
-}
+use crate::runtime::{Clock, Timestamp};
 
 /// Counts rejected pre-votes to decide when to start an election anyway.
 struct Refusals {
@@ -123,19 +85,6 @@ impl Voter {
     pub(super) fn would_vote(&self, lease: Duration, last: Option<LogId>) -> bool {
         !self.leads && self.since_leader > lease && last >= self.last
     }
-}
-
-/// Returns `true` if `nodes` is a majority of every voter set.
-pub(super) fn is_majority(voters: &[BTreeSet<u32>], nodes: &BTreeSet<u32>) -> bool {
-    let majority = |set: &BTreeSet<u32>| set.intersection(nodes).count() * 2 > set.len();
-    voters.iter().all(majority)
-}
-
-/// Returns `true` if the voters form a majority without `node`.
-pub(super) fn is_majority_without(voters: &[BTreeSet<u32>], node: u32) -> bool {
-    let mut others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
-    others.remove(&node);
-    is_majority(voters, &others)
 }
 
 /// Starts elections when they are due and this node belongs to a cluster, until openraft stops.
@@ -295,44 +244,5 @@ mod tests {
         let stands: Vec<u64> = (50..60).filter(|it| refusals.add(at(*it))).collect();
         assert_eq!(stands, [54]);
         assert!((8..20).all(|it| !refusals.add(at(it * 8))));
-    }
-
-    #[test]
-    fn while_members_change_both_majorities_elect() {
-        let voters = [BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5, 6])];
-        assert!(is_majority(&voters, &BTreeSet::from([2, 3, 4, 5])));
-        assert!(!is_majority(&voters, &BTreeSet::from([1, 2, 3, 4])));
-        assert!(!is_majority(&voters, &BTreeSet::from([3, 4, 5])));
-        assert!(is_majority(&voters[..1], &BTreeSet::from([1, 3])));
-    }
-
-    #[test]
-    fn of_one_or_two_voters_each_is_needed() {
-        let voters = |sets: &[&[u32]]| -> Vec<BTreeSet<u32>> {
-            let sets = sets.iter().map(|set| set.iter().copied().collect());
-            sets.collect()
-        };
-        assert!(!is_majority_without(&voters(&[&[1]]), 1));
-        assert!(!is_majority_without(&voters(&[&[1, 2]]), 1));
-        assert!(is_majority_without(&voters(&[&[1, 2, 3]]), 1));
-        assert!(is_majority_without(&voters(&[&[2, 3]]), 1));
-        // During a membership change, a node is required if either majority needs it.
-        assert!(!is_majority_without(&voters(&[&[1, 2, 3], &[1]]), 1));
-        assert!(is_majority_without(&voters(&[&[1, 2, 3], &[2]]), 1));
-        // The membership is not known yet.
-        assert!(is_majority_without(&[], 1));
-    }
-
-    #[test]
-    fn a_node_asks_for_pre_votes_only_once_others_would_vote() {
-        let options = RaftOptions::new([NodeId(1), NodeId(2), NodeId(3)]);
-        let timeouts = Timeouts::of(&options);
-        for random in [0, 1, 99_999_999, u64::MAX] {
-            let first = timeouts.election_timeout(random);
-            assert!(first > timeouts.lease && first >= options.election);
-            assert!(first < options.election * 3 / 2);
-            let again = timeouts.retry_timeout(random);
-            assert!(again >= options.election / 2 && again < options.election);
-        }
     }
 }

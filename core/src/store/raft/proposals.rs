@@ -10,9 +10,10 @@ use std::task::{Context, Poll, Waker};
 
 use openraft::error::RaftError;
 
+use super::codec::encoded_len;
 use super::consensus::{Batch, Step};
 use super::current_runtime::WithRuntime;
-use super::rpc::{RpcError, encoded_len};
+use super::rpc::RpcError;
 use super::running::Running;
 use super::state::Shared;
 use crate::failure::Severity;

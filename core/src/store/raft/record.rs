@@ -20,8 +20,8 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::codec::encoded_len;
 use super::consensus::{Entry, LogId, Vote};
-use super::rpc::encoded_len;
 
 const MARKER: [u8; 4] = [0xa5, b'r', b'l', 0x5a];
 const HEADER_LEN: usize = 16;

@@ -17,6 +17,7 @@ use openraft::raft::{
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
+use super::codec::decode;
 use super::consensus::{LogId, Meta, Types, Vote};
 use crate::store::bytes::Value;
 use crate::store::lease::{LeaseId, LeaseInfo};
@@ -243,31 +244,21 @@ pub(super) enum RpcError {
     Applied,
 }
 
-/// Encodes a message.
-pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
-    postcard::to_allocvec(message).expect("encoding a message cannot fail")
-}
-
-/// Decodes a message. Returns `None` if it is malformed.
-pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
-    postcard::from_bytes(bytes).ok()
-}
-
 /// Decodes a message and its note, if it has one.
 pub(super) fn decode_noted<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, Option<Note>)> {
     let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
     Some((message, decode(rest)))
 }
 
-/// Returns the encoded size of a value, in bytes.
-pub(super) fn encoded_len(value: &impl Serialize) -> usize {
-    postcard::experimental::serialized_size(value).expect("encoding a message cannot fail")
-}
+/// The timeout for storing a piece of a snapshot, in election timeouts. The sender retries
+/// meanwhile.
+pub(super) const PIECE_ELECTIONS_MAX: u32 = 150;
 
 #[cfg(test)]
 mod tests {
     use openraft::{CommittedLeaderId, EntryPayload};
 
+    use super::super::codec::encode;
     use super::super::consensus::{Batch, Entry, Step};
     use super::*;
     use crate::store::machine::Command;

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use super::cluster::{Affiliation, Relation};
-use super::rpc::{self, Note, Response, RpcError, decode, decode_noted, encode, encoded_len};
+use super::codec::{decode, encode, encoded_len};
+use super::rpc::{self, Note, PIECE_ELECTIONS_MAX, Response, RpcError, decode_noted};
 use super::running::Running;
 use crate::failure::Severity;
 use crate::process::ExitReason;
@@ -20,10 +21,6 @@ const WORK_MAX: usize = 256;
 /// The request timeout, in election timeouts. No node waits longer for a response, and a
 /// stalled disk would block one indefinitely.
 const ELECTIONS_MAX: u32 = 5;
-
-/// The timeout for storing a piece of a snapshot, in election timeouts. The sender retries
-/// meanwhile.
-pub(super) const PIECE_ELECTIONS_MAX: u32 = 150;
 
 /// An upper bound on the total size of a message's headers, in bytes.
 const ENVELOPE_LEN_MAX: usize = 128;

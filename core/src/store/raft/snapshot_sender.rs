@@ -6,8 +6,7 @@ use super::consensus::{Meta, Vote};
 use super::current_runtime::{Weight, current, discard, offload};
 use super::network::{PeerError, Peers};
 use super::peer_client::PeerMismatch;
-use super::rpc::{Piece, Received, Request, Response};
-use super::server::PIECE_ELECTIONS_MAX;
+use super::rpc::{PIECE_ELECTIONS_MAX, Piece, Received, Request, Response};
 use crate::runtime::{Clock, NodeId, RequestError};
 use crate::store::machine::{Machine, Pieces};
 

@@ -6,8 +6,7 @@ use std::task::{Poll, Waker};
 
 use super::consensus::{Batch, LogId, Membership, Meta, Reply};
 use super::current_runtime::{Weight, discard};
-use super::health::Halt;
-use super::state_hashes::StateHashes;
+use super::state_hashes::{Halt, StateHashes};
 use crate::runtime::Timestamp;
 use crate::store::entry::Revision;
 use crate::store::error::Unavailable;

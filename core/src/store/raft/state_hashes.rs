@@ -1,6 +1,11 @@
-//! Comparing the state hash of a follower with that of its leader.
+//! Detecting that a replica has diverged from its leader, and halting it.
 
 use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use super::files::Files;
+use crate::runtime::{StorageError, file_format};
 
 /// The number of recent hashes that are kept, for a leader's hash that arrives late.
 const KEPT: usize = 256;
@@ -37,6 +42,46 @@ impl StateHashes {
         }
         let own = self.recent.binary_search_by_key(&index, |(at, _)| *at);
         own.ok().is_none_or(|own| self.recent[own].1 == hash)
+    }
+}
+
+/// The version of the `halted` file, which holds a [`Halt`].
+const HALT_VERSION: u32 = 1;
+
+/// The reason why a node has stopped serving. It does not repair itself, because its data may
+/// be the only copy of acknowledged writes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize, thiserror::Error)]
+pub(super) enum Halt {
+    #[error(
+        "this node has stopped serving: its state differs from the leader's at entry {index}. {REMEDY}"
+    )]
+    Diverged { index: u64 },
+    #[error(
+        "this node has stopped serving: the leader would replace entry {index}, which is committed. {REMEDY}"
+    )]
+    Overwritten { index: u64 },
+    #[error(
+        "this node has stopped serving, and its file `halted` with the reason is damaged. {REMEDY}"
+    )]
+    Unreadable,
+}
+
+const REMEDY: &str = "Keep its data directory, which may hold writes that the other nodes lack, \
+                      and start it on an empty one";
+
+impl Halt {
+    /// Reads the reason why an earlier run has stopped serving.
+    pub(super) async fn read(files: &Files) -> Result<Option<Self>, StorageError> {
+        let bytes = files.read(&files.name("halted")?).await?;
+        Ok(
+            bytes
+                .map(|bytes| file_format::decode(HALT_VERSION, &bytes).unwrap_or(Self::Unreadable)),
+        )
+    }
+
+    pub(super) async fn write(self, files: &Files) -> Result<(), StorageError> {
+        let bytes = file_format::encode(HALT_VERSION, &self);
+        files.write(&files.name("halted")?, &bytes).await
     }
 }
 

@@ -1,7 +1,5 @@
 //! Tests of the log and snapshot files across restarts.
 
-use std::time::Duration;
-
 use openraft::{CommittedLeaderId, EntryPayload};
 
 use super::cluster::Identity;
@@ -10,17 +8,13 @@ use super::files::Files;
 use super::log_events::LogEvents;
 use super::log_store::{AddError, LogContext, LogStore};
 use super::mark::Marks;
-use super::options::RaftOptions;
 use super::recovery::{Found, Loss, load};
 use super::snapshot_file::SnapshotFiles;
-use super::store::RaftStore;
 use crate::process::Node;
-use crate::runtime::{Clock as _, Entropy as _, NodeId, Spawner as _, Storage as _};
+use crate::runtime::{Entropy as _, Spawner as _, Storage as _};
+use crate::store::Limits;
 use crate::store::machine::Machine;
-use crate::store::{KeyRange, Limits, Operation, Read, Transaction};
 use crate::testing::run;
-
-const LIMIT: Duration = Duration::from_secs(5);
 
 fn log_id(term: u64, index: u64) -> LogId {
     LogId::new(CommittedLeaderId::new(term, 1), index)
@@ -210,59 +204,5 @@ fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
         let (log, _snapshots) = start(&node).await.unwrap();
         assert_eq!(content(&log).1, [0]);
         assert!(!log.reader().is_suspect());
-    });
-}
-
-#[test]
-fn overwriting_one_key_keeps_the_files_small_and_a_restart_finds_it() {
-    run(0, async |node| {
-        let node = node.erased();
-        let options = RaftOptions::new([NodeId(1)])
-            .limits(Limits::default().history_len_max(2))
-            .snapshot_bytes(1 << 16);
-        let store = RaftStore::start(&node, "store", options.clone())
-            .unwrap()
-            .store();
-        for round in 0..200 {
-            store.put("a", vec![round; 10_000]).await.unwrap();
-        }
-        node.runtime().sleep(LIMIT).await;
-        let mut bytes = 0;
-        for file in files(&node).list("").await.unwrap() {
-            bytes += node.runtime().read(&file).await.unwrap().len();
-        }
-        assert!(bytes < 300_000, "{bytes}");
-        assert!(node.stop(LIMIT).await);
-        let backup = RaftStore::backup_stopped(node.runtime(), &options).await;
-        let found = backup
-            .unwrap()
-            .machine()
-            .read(&Read::new(KeyRange::key("a")));
-        assert_eq!(found.unwrap().entries[0].value, vec![199; 10_000].into());
-    });
-}
-
-#[test]
-fn wide_read_and_delete_work_on_a_copy_with_the_same_results() {
-    run(0, async |node| {
-        let options = RaftOptions::new([NodeId(1)]);
-        let store = RaftStore::start(&node, "store", options).unwrap().store();
-        for batch in 0..170 {
-            let puts = (0..128).map(|key| Operation::put(format!("{batch:03}/{key:03}"), ""));
-            store.transact(Transaction::of(puts)).await.unwrap();
-        }
-        let page = store
-            .read(Read::new(KeyRange::all()).limit(2))
-            .await
-            .unwrap();
-        assert_eq!(
-            (page.entries.len(), page.count, page.more),
-            (2, 21_760, true)
-        );
-        let mut watch = store.watch(KeyRange::key("007/007")).await.unwrap();
-        assert_eq!(store.delete(KeyRange::all()).await, Ok(21_760));
-        assert_eq!(watch.next().await.unwrap().changes.len(), 1);
-        assert_eq!(store.get("007/007").await, Ok(None));
-        assert!(node.stop(LIMIT).await);
     });
 }

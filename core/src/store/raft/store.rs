@@ -11,8 +11,9 @@ use super::consensus::Metrics;
 use super::engine::{DynRaftEngine, RaftEngine};
 use super::members::{self, ChangeMembersError};
 use super::options::RaftOptions;
-use super::transfer::{self, TransferError};
-use super::{driver, health};
+use super::quorum::changing_to;
+use super::transfer::TransferError;
+use super::{driver, health, leader_calls};
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError};
 use crate::runtime::{AnyRuntime, BoxFuture, NodeId, Runtime};
@@ -180,7 +181,7 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        members::add_learner(self.engine(), node, limit).await
+        leader_calls::add_learner(self.engine(), node, limit).await
     }
 
     /// Removes a learner. The node must not be a voter. Must be called on the leader.
@@ -198,7 +199,7 @@ impl<R: Runtime> RaftStore<R> {
         node: NodeId,
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
-        members::remove_learner(self.engine(), node, limit).await
+        leader_calls::remove_learner(self.engine(), node, limit).await
     }
 
     /// Replaces the set of voters. New voters must already be learners. Must be called on
@@ -222,7 +223,7 @@ impl<R: Runtime> RaftStore<R> {
         limit: Duration,
     ) -> Result<(), ChangeMembersError> {
         let voters = voters.into_iter().map(|node| node.0).collect();
-        members::change_voters(self.engine(), voters, limit).await
+        leader_calls::change_voters(self.engine(), voters, limit).await
     }
 
     /// Transfers leadership to another voter. Must be called on the leader. Succeeds
@@ -241,7 +242,7 @@ impl<R: Runtime> RaftStore<R> {
     /// Dropping the future cancels the transfer, unless the request to start an election
     /// has already been sent.
     pub async fn transfer_lead(&self, to: NodeId, limit: Duration) -> Result<(), TransferError> {
-        transfer::transfer_lead(self.engine(), to, limit).await
+        leader_calls::transfer_lead(self.engine(), to, limit).await
     }
 }
 
@@ -285,7 +286,7 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
     let metrics = running.raft.metrics();
     let metrics = metrics.borrow();
     let members = metrics.membership_config.membership();
-    let changing_to = members::changing_to(members);
+    let changing_to = changing_to(members);
     Some(RaftStatus {
         leader: leader.map(NodeId),
         term: metrics.current_term.max(term),
@@ -329,10 +330,12 @@ impl<R: Runtime> fmt::Debug for RaftStore<R> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::runtime::{Clock as _, Port};
-    use crate::store::error::Unavailable;
+    use crate::runtime::{Clock as _, Port, Storage as _};
+    use crate::store::{KeyRange, Limits, Operation, Read, Transaction, Unavailable};
     use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
     use crate::testing::run;
+
+    const LIMIT: Duration = Duration::from_secs(5);
 
     fn alone() -> RaftOptions {
         RaftOptions::new([NodeId(1)])
@@ -414,6 +417,60 @@ mod tests {
             let answer = store.get("a").await.unwrap_err();
             assert_eq!(answer, Unavailable::NotRunning.into());
             assert_eq!(node.runtime().now(), stopped);
+        });
+    }
+
+    #[test]
+    fn overwriting_one_key_keeps_the_files_small_and_a_restart_finds_it() {
+        run(0, async |node| {
+            let node = node.erased();
+            let options = alone()
+                .limits(Limits::default().history_len_max(2))
+                .snapshot_bytes(1 << 16);
+            let store = RaftStore::start(&node, "store", options.clone())
+                .unwrap()
+                .store();
+            for round in 0..200 {
+                store.put("a", vec![round; 10_000]).await.unwrap();
+            }
+            node.runtime().sleep(LIMIT).await;
+            let mut bytes = 0;
+            for file in node.runtime().list("store/").await.unwrap() {
+                bytes += node.runtime().read(&file).await.unwrap().len();
+            }
+            assert!(bytes < 300_000, "{bytes}");
+            assert!(node.stop(LIMIT).await);
+            let backup = RaftStore::backup_stopped(node.runtime(), &options).await;
+            let found = backup
+                .unwrap()
+                .machine()
+                .read(&Read::new(KeyRange::key("a")));
+            assert_eq!(found.unwrap().entries[0].value, vec![199; 10_000].into());
+        });
+    }
+
+    #[test]
+    fn wide_read_and_delete_work_on_a_copy_with_the_same_results() {
+        run(0, async |node| {
+            let options = alone();
+            let store = RaftStore::start(&node, "store", options).unwrap().store();
+            for batch in 0..170 {
+                let puts = (0..128).map(|key| Operation::put(format!("{batch:03}/{key:03}"), ""));
+                store.transact(Transaction::of(puts)).await.unwrap();
+            }
+            let page = store
+                .read(Read::new(KeyRange::all()).limit(2))
+                .await
+                .unwrap();
+            assert_eq!(
+                (page.entries.len(), page.count, page.more),
+                (2, 21_760, true)
+            );
+            let mut watch = store.watch(KeyRange::key("007/007")).await.unwrap();
+            assert_eq!(store.delete(KeyRange::all()).await, Ok(21_760));
+            assert_eq!(watch.next().await.unwrap().changes.len(), 1);
+            assert_eq!(store.get("007/007").await, Ok(None));
+            assert!(node.stop(LIMIT).await);
         });
     }
 }

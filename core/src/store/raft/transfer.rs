@@ -10,11 +10,10 @@ use std::time::Duration;
 use openraft::raft::VoteRequest;
 
 use super::consensus::Vote;
-use super::engine::RaftEngine;
 use super::rpc::{Request, Response};
 use super::running::Running;
 use crate::process::ends_a_process;
-use crate::runtime::{BoxFuture, Clock, NodeId, Timestamp, timeout};
+use crate::runtime::{Clock, NodeId, Timestamp, timeout};
 use crate::store::error::Unavailable;
 
 /// Leadership was not transferred. Unless the error is [`Unavailable`], this node is still the
@@ -63,18 +62,6 @@ enum Step {
     Lost(Option<u32>),
     /// The transferee lacks entries.
     CatchingUp,
-}
-
-pub(super) fn transfer_lead(
-    engine: &RaftEngine,
-    to: NodeId,
-    limit: Duration,
-) -> BoxFuture<'_, Result<(), TransferError>> {
-    Box::pin(async move {
-        let deadline = engine.runtime.now() + limit;
-        let running = engine.ready(deadline).await?;
-        running.enter(transfer(&running, to, deadline, limit)).await
-    })
 }
 
 pub(super) async fn transfer(

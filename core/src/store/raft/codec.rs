@@ -1,0 +1,19 @@
+//! Encoding with postcard, for messages and files.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Encodes a message.
+pub(super) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("encoding a message cannot fail")
+}
+
+/// Decodes a message. Returns `None` if it is malformed.
+pub(super) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    postcard::from_bytes(bytes).ok()
+}
+
+/// Returns the encoded size of a value, in bytes.
+pub(super) fn encoded_len(value: &impl Serialize) -> usize {
+    postcard::experimental::serialized_size(value).expect("encoding a message cannot fail")
+}
