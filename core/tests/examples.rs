@@ -57,13 +57,13 @@ impl Program {
     }
 
     /// Sends `SIGTERM` and returns whether the program exited successfully.
-    fn stops(mut self) -> bool {
+    fn terminate(mut self) -> bool {
         let process = self.0.id().to_string();
-        let asked = Command::new("kill")
+        let signalled = Command::new("kill")
             .args(["-TERM", &process])
             .status()
             .unwrap();
-        asked.success() && self.0.wait().unwrap().success()
+        signalled.success() && self.0.wait().unwrap().success()
     }
 }
 
@@ -76,16 +76,16 @@ impl Drop for Program {
 }
 
 #[test]
-fn a_worker_that_fails_counts_from_the_beginning() {
+fn failed_worker_restarts_its_count() {
     let (lines, output) = Lines::new();
     let program = Program::start("supervised_worker", &[], &output);
     lines.until("4");
     lines.until("1");
-    assert!(program.stops());
+    assert!(program.terminate());
 }
 
 #[test]
-fn three_nodes_do_jobs_also_when_the_one_that_hands_them_out_is_killed() {
+fn jobs_continue_after_the_scheduler_is_killed() {
     let files = tempfile::tempdir().unwrap();
     let config = files.path().join("config.toml");
     write_config(&config, files.path());
@@ -94,8 +94,8 @@ fn three_nodes_do_jobs_also_when_the_one_that_hands_them_out_is_killed() {
         let arguments = [config.to_str().unwrap(), &node.to_string()];
         Program::start("job_service", &arguments, &output)
     };
-    let founding = [config.to_str().unwrap(), "1", "bootstrap"];
-    let _founding = Program::start("job_service", &founding, &output);
+    let bootstrap = [config.to_str().unwrap(), "1", "bootstrap"];
+    let _bootstrap = Program::start("job_service", &bootstrap, &output);
     lines.until("node 1 bootstrapped cluster");
     let mut nodes = [1, 2, 3].map(|node| Some(start(node)));
 
@@ -111,7 +111,7 @@ fn three_nodes_do_jobs_also_when_the_one_that_hands_them_out_is_killed() {
     lines.until(&format!("done: jobs/worker-{scheduler}/"));
 
     for node in nodes {
-        assert!(node.unwrap().stops());
+        assert!(node.unwrap().terminate());
     }
     let journal = std::fs::read_to_string(files.path().join("journal.txt")).unwrap();
     assert!(journal.lines().count() > 3, "{journal}");

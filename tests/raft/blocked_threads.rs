@@ -25,13 +25,13 @@ const SESSION: Duration = Duration::from_secs(3);
 /// Longer than both.
 const BLOCKED: Duration = Duration::from_secs(4);
 
-struct Site {
+struct Host {
     node: Node<TokioRuntime>,
     raft: RaftStore<TokioRuntime>,
     executor: Runtime,
 }
 
-impl Site {
+impl Host {
     /// Returns the term and leader known to this node.
     fn led(&self) -> Option<(u64, NodeId)> {
         let status = self.raft.status()?;
@@ -51,26 +51,26 @@ impl Site {
         });
         for task in tasks {
             let ended = self.executor.block_on(task);
-            ended.expect("it only waits");
+            ended.expect("the task panicked");
         }
     }
 }
 
-fn start(files: &TempDir) -> Vec<Site> {
+fn start(files: &TempDir) -> Vec<Host> {
     let bound = NODES.map(|_| {
         let executor = Builder::new_multi_thread()
             .worker_threads(THREADS)
             .enable_all()
             .build()
-            .expect("threads can be started");
+            .expect("failed to build an executor");
         let network = executor.block_on(TcpNetwork::bind(ANY));
-        (executor, network.expect("loopback has ports"))
+        (executor, network.expect("failed to bind a port"))
     });
     let addresses: Vec<(NodeId, SocketAddr)> = NODES
         .into_iter()
         .zip(bound.iter().map(|(_, network)| network.local_address()))
         .collect();
-    let sites = NODES
+    let hosts = NODES
         .into_iter()
         .zip(bound)
         .map(|(id, (executor, network))| {
@@ -84,25 +84,26 @@ fn start(files: &TempDir) -> Vec<Site> {
                 let _entered = executor.enter();
                 builder.build()
             };
-            let node = Node::new(built.expect("the directory is free"));
+            let node = Node::new(built.expect("failed to build the runtime"));
             let mut options = RaftOptions::new(NODES);
             options.election = ELECTION;
-            let raft = RaftStore::start(&node, "store", options).expect("the node is new");
-            Site {
+            let raft =
+                RaftStore::start(&node, "store", options).expect("failed to start the store");
+            Host {
                 node,
                 raft,
                 executor,
             }
         });
-    sites.collect()
+    hosts.collect()
 }
 
 /// Waits until all nodes agree on the leader. A deposed leader may not have seen the new
 /// term yet.
 #[expect(clippy::disallowed_methods, reason = "there is no executor here")]
-fn agreed(sites: &[Site]) -> (u64, NodeId) {
+fn agreed(hosts: &[Host]) -> (u64, NodeId) {
     loop {
-        let known: BTreeSet<_> = sites.iter().map(Site::led).collect();
+        let known: BTreeSet<_> = hosts.iter().map(Host::led).collect();
         if let (1, Some(Some(led))) = (known.len(), known.first()) {
             return *led;
         }
@@ -111,26 +112,26 @@ fn agreed(sites: &[Site]) -> (u64, NodeId) {
 }
 
 #[test]
-fn a_leader_whose_threads_are_all_blocked_keeps_its_lead_and_its_sessions() {
-    let files = TempDir::new().expect("a directory can be made");
-    let sites = start(&files);
-    let first = &sites[0];
+fn leader_with_blocked_threads_keeps_leadership_and_sessions() {
+    let files = TempDir::new().expect("failed to create a directory");
+    let hosts = start(&files);
+    let first = &hosts[0];
     let put = async { while first.raft.store().put("a", "1").await.is_err() {} };
     first.executor.block_on(put);
-    let (term, led) = agreed(&sites);
-    let leader = &sites[led.0 as usize - 1];
+    let (term, led) = agreed(&hosts);
+    let leader = &hosts[led.0 as usize - 1];
     let session = leader.executor.block_on(async {
         let store = leader.raft.store();
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::start(&leader.node, "coordination", store, options).await;
-        let coordinator = coordinator.expect("the node is open");
+        let coordinator = coordinator.expect("failed to start the coordinator");
         coordinator.session(SessionOptions::ttl(SESSION)).await
     });
-    let session = session.expect("the store answers");
+    let session = session.expect("failed to open a session");
     leader.block();
     assert!(session.is_alive(), "{:?}", session.end());
     assert_eq!(leader.led(), Some((term, led)));
-    for site in &sites {
-        site.executor.block_on(site.node.stop(SESSION));
+    for host in &hosts {
+        host.executor.block_on(host.node.stop(SESSION));
     }
 }

@@ -43,13 +43,13 @@ impl Started {
         network: &LocalNetwork,
     ) -> Result<Self, Failure> {
         let incidents: Arc<Mutex<Vec<String>>> = Arc::default();
-        let heard = incidents.clone();
+        let reported = incidents.clone();
         let runtime = TokioRuntime::builder(id)
             .storage(directory)
             .local_network(network)
             .observer(move |event| {
                 if let Event::Failure(FailureEvent::Incident { what, .. }) = event {
-                    lock(&heard).push(what.to_string());
+                    lock(&reported).push(what.to_string());
                 }
             });
         let node = Node::new(runtime.build()?);
@@ -69,8 +69,8 @@ impl Started {
     /// Returns whether an incident containing all these words was reported.
     fn reported(&self, words: &[&str]) -> bool {
         let incidents = lock(&self.incidents);
-        let fits = |what: &String| words.iter().all(|word| what.contains(word));
-        incidents.iter().any(fits)
+        let matches = |what: &String| words.iter().all(|word| what.contains(word));
+        incidents.iter().any(matches)
     }
 
     /// Waits until something holds.
@@ -83,7 +83,7 @@ impl Started {
         }
         let incidents = lock(&self.incidents);
         let status = self.raft.status();
-        Err(format!("it does not come: {status:?}, {incidents:?}").into())
+        Err(format!("timed out: {status:?}, {incidents:?}").into())
     }
 
     async fn stop(self) {
@@ -108,7 +108,7 @@ async fn stop(nodes: [Started; 3]) {
 }
 
 #[test]
-fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
+fn lock_can_be_acquired_right_after_the_store_starts() {
     async fn acquire(started: &Started) -> Result<(), Failure> {
         let (node, store) = (&started.node, started.raft.store());
         let options = CoordinatorOptions::default();
@@ -129,7 +129,7 @@ fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
 }
 
 #[test]
-fn a_store_that_was_stopped_answers_at_once() {
+fn stopped_store_fails_immediately() {
     run(async {
         let root = TempDir::new()?;
         let network = LocalNetwork::default();
@@ -138,14 +138,14 @@ fn a_store_that_was_stopped_answers_at_once() {
         store.put("a", "1").await?;
         started.stop().await;
         let clock = TokioRuntime::builder(NodeId(2)).build()?;
-        let answer = timeout(&clock, LIMIT, store.get("a")).await?;
-        assert_eq!(answer, Err(ReadError::from(Unavailable::NotRunning)));
+        let response = timeout(&clock, LIMIT, store.get("a")).await?;
+        assert_eq!(response, Err(ReadError::from(Unavailable::NotRunning)));
         Ok(())
     });
 }
 
 #[test]
-fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
+fn node_with_data_of_another_cluster_is_rejected_without_disruption() {
     run(async {
         let root = TempDir::new()?;
         let mut clusters = Vec::new();
@@ -159,7 +159,7 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
             for node in &nodes {
                 node.until(|node| node.cluster().is_some()).await?;
             }
-            clusters.push(nodes[0].cluster().ok_or("it is known")?);
+            clusters.push(nodes[0].cluster().ok_or("no cluster ID")?);
             assert!(
                 nodes
                     .iter()
@@ -168,7 +168,7 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
             stop(nodes).await;
         }
         let [first, second] = clusters[..] else {
-            return Err("there are two".into());
+            return Err("expected two clusters".into());
         };
         assert_ne!(first, second);
 
@@ -180,18 +180,21 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
         }
         nodes[0].raft.store().put("goes on", "1").await?;
         let theirs = (first.to_string(), second.to_string());
-        let stranger = &nodes[2];
-        let told = |node: &Started| node.reported(&["n3 has data of", &theirs.0, &theirs.1]);
-        let told_there = |node: &Started| {
+        let foreign = &nodes[2];
+        let reported_by_own =
+            |node: &Started| node.reported(&["n3 has data of", &theirs.0, &theirs.1]);
+        let reported_by_foreign = |node: &Started| {
             ["n1", "n2"].iter().any(|other| {
                 let holds = format!("{other} has data of");
                 node.reported(&[&holds, &theirs.0, &theirs.1])
             })
         };
-        stranger.until(told_there).await?;
-        nodes[0].until(|node| told(node) || told(&nodes[1])).await?;
-        let asked = stranger.raft.store().within(Duration::from_millis(300));
-        assert!(asked.get("whose").await.is_err());
+        foreign.until(reported_by_foreign).await?;
+        nodes[0]
+            .until(|node| reported_by_own(node) || reported_by_own(&nodes[1]))
+            .await?;
+        let store = foreign.raft.store().within(Duration::from_millis(300));
+        assert!(store.get("whose").await.is_err());
         stop(nodes).await;
 
         // Nothing of the second cluster was replaced.
@@ -217,7 +220,7 @@ fn released(directory: impl AsRef<Path>) -> Result<TempDir, Failure> {
 }
 
 #[test]
-fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
+fn data_of_the_first_release_is_complete_and_gets_a_stable_id() {
     run(async {
         let directory = released(RELEASED)?;
         let (mut identities, mut tokens) = (Vec::new(), vec![30_011]);
@@ -284,7 +287,7 @@ fn directory_and_backup_of_format_1_are_read_completely() {
 }
 
 #[test]
-fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_late() {
+fn upgraded_members_get_the_same_id_even_if_one_starts_late() {
     run(async {
         let root = TempDir::new()?;
         let names = ["1", "2", "3"];
@@ -325,7 +328,7 @@ fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_
 }
 
 #[test]
-fn a_store_whose_majority_lost_its_disks_waits_and_goes_on_from_copies_of_what_is_left() {
+fn store_waits_after_losing_a_majority_of_disks_and_resumes_from_copies() {
     run(async {
         let root = TempDir::new()?;
         let names = ["1", "2", "3"];
@@ -340,7 +343,7 @@ fn a_store_whose_majority_lost_its_disks_waits_and_goes_on_from_copies_of_what_i
         }
 
         let nodes = start(root.path(), names)?;
-        let id = cluster.ok_or("it is known")?.to_string();
+        let id = cluster.ok_or("no cluster ID")?.to_string();
         let waits = |node: &Started| node.reported(&["n3 has data of cluster", &id]);
         nodes[0].until(waits).await?;
         for node in &nodes {

@@ -8,7 +8,7 @@ use steadfast::store::contract::cases;
 use crate::fixture::{Cluster, SimCluster, simulation};
 
 #[test]
-fn the_replicated_store_keeps_the_promises_in_simulation() {
+fn contract_holds_in_simulation() {
     let count = cases::<SimCluster>().len() as u64;
     simulation("raft_contract", 0..count)
         .plan(|plan| plan.limits.safety = Duration::from_secs(180))

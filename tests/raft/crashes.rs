@@ -13,13 +13,13 @@ use steadfast_sim::isolation::{Separation, relay};
 use steadfast_sim::sweep::{Keep, Source, Watchdog, run_isolated};
 use steadfast_sim::{Key, Outcome, ScenarioBuilder, TestError, World};
 
-use crate::fixture::{Cluster, NODES, SimParts, WATCHDOG, boot, ensure, simulation};
+use crate::fixture::{Cluster, NODES, SimReplicas, WATCHDOG, boot, ensure, simulation};
 
 /// Client timeout, since the node may have crashed.
-const ANSWER_MAX: Duration = Duration::from_secs(2);
+const CLIENT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// Duration of a test with faults.
-const STORY: Duration = Duration::from_secs(9);
+const DURATION: Duration = Duration::from_secs(9);
 
 /// Generates crashes with torn writes, one node at a time, plus partitions and message
 /// loss.
@@ -52,7 +52,7 @@ pub(crate) fn random_faults(seed: u64) -> Vec<Episode> {
 
 /// The results that one client received.
 #[derive(Default)]
-struct Book {
+struct ClientLog {
     put: BTreeMap<String, u64>,
     increments: u64,
     unknown: u64,
@@ -74,35 +74,35 @@ async fn increment(store: &Store) -> Result<bool, TransactError> {
     Ok(store.transact(transaction).await?.succeeded)
 }
 
-async fn client(world: World, node: NodeId) -> Book {
-    let parts = world.shared_state::<SimParts>();
-    let mut book = Book::default();
+async fn client(world: World, node: NodeId) -> ClientLog {
+    let replicas = world.shared_state::<SimReplicas>();
+    let mut log = ClientLog::default();
     let mut number = 0_u64;
-    while world.time() < STORY {
-        let Some(part) = parts.of(node) else {
+    while world.time() < DURATION {
+        let Some(replica) = replicas.of(node) else {
             world.sleep(Duration::from_millis(20)).await;
             continue;
         };
-        let store = part.raft.store().within(Duration::from_secs(1));
+        let store = replica.raft.store().within(Duration::from_secs(1));
         number += 1;
         let key = format!("{node}/{number}");
         let put = store.put(key.as_str(), number.to_string());
-        match world.within(ANSWER_MAX, put).await {
-            Some(Ok(revision)) => drop(book.put.insert(key, revision.0)),
+        match world.within(CLIENT_TIMEOUT, put).await {
+            Some(Ok(revision)) => drop(log.put.insert(key, revision.0)),
             Some(Err(_)) | None => world.sleep(Duration::from_millis(20)).await,
         }
-        match world.within(ANSWER_MAX, increment(&store)).await {
-            Some(Ok(done)) => book.increments += u64::from(done),
-            Some(Err(TransactError::Unknown(_))) | None => book.unknown += 1,
+        match world.within(CLIENT_TIMEOUT, increment(&store)).await {
+            Some(Ok(done)) => log.increments += u64::from(done),
+            Some(Err(TransactError::Unknown(_))) | None => log.unknown += 1,
             Some(Err(_)) => {}
         }
         world.sleep(Duration::from_millis(10)).await;
     }
-    book
+    log
 }
 
 /// Checks that every acknowledged write was applied exactly once on every node.
-async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
+async fn check_results(world: &World, logs: &[ClientLog]) -> Result<(), TestError> {
     let harness = Cluster::of(world).await;
     let mut seen = Vec::new();
     for _ in NODES {
@@ -114,8 +114,8 @@ async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
         return Err("the nodes hold different states".into());
     }
     let entries = &seen[0].1;
-    for book in books {
-        for (key, revision) in &book.put {
+    for log in logs {
+        for (key, revision) in &log.put {
             let found = entries.iter().find(|entry| entry.key.to_string() == *key);
             let found = found.map(|entry| entry.mod_revision.0);
             ensure!(
@@ -126,36 +126,36 @@ async fn audit(world: &World, books: &[Book]) -> Result<(), TestError> {
     }
     let counter = entries.iter().find(|entry| &*entry.key == b"counter");
     let counter: u64 = counter.map_or(0, |entry| entry.value.to_string().parse().unwrap_or(0));
-    let done: u64 = books.iter().map(|book| book.increments).sum();
-    let unknown: u64 = books.iter().map(|book| book.unknown).sum();
+    let done: u64 = logs.iter().map(|log| log.increments).sum();
+    let unknown: u64 = logs.iter().map(|log| log.unknown).sum();
     if counter < done || counter > done + unknown {
         return Err(format!("{done} increments, {unknown} unknown, and {counter}").into());
     }
-    if books.iter().any(|book| book.put.len() < 20) {
-        return Err("a client got nearly nothing done".into());
+    if logs.iter().any(|log| log.put.len() < 20) {
+        return Err("a client had fewer than 20 acknowledged writes".into());
     }
     Ok(())
 }
 
 /// Runs clients under faults and checks their results.
-pub(crate) async fn play(world: &World) -> Result<(), TestError> {
+pub(crate) async fn run_clients(world: &World) -> Result<(), TestError> {
     let [a, b, c] = NODES.map(|node| Box::pin(client(world.clone(), node)));
-    let books: [Book; 3] = tokio::join!(biased; a, b, c).into();
+    let logs: [ClientLog; 3] = tokio::join!(biased; a, b, c).into();
     world.sleep(Duration::from_secs(3)).await;
-    audit(world, &books).await
+    check_results(world, &logs).await
 }
 
-/// The checkers verify the voting and log rules (the first four cases) in every run. The
-/// test itself verifies that all nodes have the same state.
+/// The checkers verify the voting and log rules in every run. The test itself verifies that all
+/// nodes have the same state.
 #[test]
-fn i01_i02_i04_i05_i12_i19_whoever_crashes_the_log_keeps_its_rules_and_what_was_answered() {
+fn acknowledged_writes_survive_random_faults() {
     simulation("raft_crashes", 0..6)
         .faults(random_faults)
-        .run(|world| async move { play(&world).await });
+        .run(|world| async move { run_clients(&world).await });
 }
 
 #[test]
-fn nothing_that_was_answered_is_lost_at_whatever_step_of_a_write_the_leader_crashes() {
+fn acknowledged_writes_survive_a_leader_crash_at_any_step() {
     let steps = [
         (Trigger::Led, 1),
         (Trigger::LeaderStored, 40),
@@ -172,39 +172,44 @@ fn nothing_that_was_answered_is_lost_at_whatever_step_of_a_write_the_leader_cras
         simulation("raft_leader_crashes", 0..1)
             .faults(move |_| vec![crash.clone()])
             .run(|world| async move {
-                play(&world).await?;
+                run_clients(&world).await?;
                 let starts = NODES.map(|node| world.incarnation(node).map_or(0, |it| it.0));
                 match starts.iter().sum::<u32>() {
                     4 => Ok(()),
-                    _ => Err(format!("one node crashes once, and they started {starts:?}").into()),
+                    _ => Err(
+                        format!("expected one restart, but the incarnations are {starts:?}").into(),
+                    ),
                 }
             });
     }
 }
 
 #[test]
-fn i21_the_same_seed_twice_gives_the_same_trace() {
+fn same_seed_gives_the_same_trace() {
     let digests = relay(|separation| {
-        assert_eq!(separation, Separation::Process, "runs are kept apart");
-        let story = "clients of three nodes, under crashes, cuts and losses";
-        let scenario = ScenarioBuilder::new("raft_replay", story)
+        assert_eq!(separation, Separation::Process, "runs must be isolated");
+        let description = "clients of three nodes, under crashes, cuts and losses";
+        let scenario = ScenarioBuilder::new("raft_replay", description)
             .plan(|plan| {
                 plan.limits.safety = Duration::from_secs(60);
                 plan.episodes = random_faults(plan.seed);
             })
             .boot(|node, _plan| boot(node))
-            .drive(|world| async move { play(&world).await })
+            .drive(|world| async move { run_clients(&world).await })
             .build();
         let run = |seed| {
             let watchdog = Watchdog::new(WATCHDOG);
             let planned = run_isolated(&*scenario, Source::Seed(seed), Keep::Report, watchdog);
-            let report = planned.expect("a process can be had").run.report;
+            let report = planned.expect("failed to start a process").run.report;
             assert_eq!(report.outcome, Outcome::Passed, "seed {seed}");
-            format!("{:?}", report.known_digest().expect("something happened"))
+            format!(
+                "{:?}",
+                report.known_digest().expect("the run has no digest")
+            )
         };
         [run(3), run(4), run(3)]
     });
-    let [first, other, again] = digests.expect("a process can be had");
+    let [first, other, again] = digests.expect("failed to start a process");
     assert_eq!(first, again);
     assert_ne!(first, other);
 }

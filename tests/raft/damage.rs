@@ -10,17 +10,18 @@ use steadfast_sim::fault::{Delay, Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    NODES, Part, SimParts, leader, make_leader, options, parts, put, simulation, until_status,
+    NODES, Replica, SimReplicas, leader, make_leader, options, put, replicas, simulation,
+    until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
 
-type Replica = Part<SimRuntime>;
+type SimReplica = Replica<SimRuntime>;
 type Files = Vec<(FileName, Vec<u8>)>;
 
 /// Runs a test that edits the files of stopped stores, which the Raft checkers do not expect.
 /// The third node has a quota of `bytes_max`.
-fn tampering<F>(name: &'static str, bytes_max: usize, story: fn(World) -> F)
+fn tampering<F>(name: &'static str, bytes_max: usize, body: fn(World) -> F)
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
@@ -29,8 +30,8 @@ where
         if node.runtime().node() == NODES[2] {
             options.limits.bytes_max = bytes_max;
         }
-        let parts = node.runtime().shared_state::<SimParts>();
-        parts.add(Part::start(node, options).await?);
+        let replicas = node.runtime().shared_state::<SimReplicas>();
+        replicas.add(Replica::start(node, options).await?);
         Ok::<(), TestError>(())
     };
     simulation(name, 0..3)
@@ -47,32 +48,32 @@ where
             checkers.retain(|checker| !checker.name().starts_with("raft_"));
             checkers
         })
-        .run(story);
+        .run(body);
 }
 
 /// Returns the three replicas, of which the first is the leader.
-async fn led_by_first(world: &World) -> Result<[Replica; 3], TestError> {
+async fn with_first_as_leader(world: &World) -> Result<[SimReplica; 3], TestError> {
     leader(world).await?;
     put(world, NODES[0], "first").await?;
     make_leader(world, NODES[0]).await?;
     put(world, NODES[0], "first").await?;
-    for replica in parts(world)? {
+    for replica in replicas(world)? {
         replica.raft.store().get("first").await?;
         until_status(world, replica.node(), "data", |it| it.cluster.is_some()).await?;
     }
-    parts(world)
+    replicas(world)
 }
 
-async fn stop(replica: &Replica) -> Result<(), TestError> {
+async fn stop(replica: &SimReplica) -> Result<(), TestError> {
     Ok(replica.supervisor.terminate_child("store").await?)
 }
 
-async fn start(replica: &Replica) -> Result<(), TestError> {
+async fn start(replica: &SimReplica) -> Result<(), TestError> {
     replica.supervisor.restart_child("store").await?;
     Ok(())
 }
 
-async fn copy(replica: &Replica, prefix: &str) -> Result<Files, TestError> {
+async fn copy(replica: &SimReplica, prefix: &str) -> Result<Files, TestError> {
     let (storage, mut files) = (replica.node.runtime(), Files::new());
     for file in storage.list(prefix).await? {
         let bytes = storage.read(&file).await?;
@@ -81,7 +82,7 @@ async fn copy(replica: &Replica, prefix: &str) -> Result<Files, TestError> {
     Ok(files)
 }
 
-async fn overwrite(replica: &Replica, files: &Files) -> Result<(), TestError> {
+async fn overwrite(replica: &SimReplica, files: &Files) -> Result<(), TestError> {
     for (file, bytes) in files {
         replica.node.runtime().replace(file, bytes).await?;
     }
@@ -89,7 +90,7 @@ async fn overwrite(replica: &Replica, files: &Files) -> Result<(), TestError> {
 }
 
 /// Returns a consistent copy of a replica's files.
-async fn backup_files(replica: &Replica) -> Result<Files, TestError> {
+async fn backup_files(replica: &SimReplica) -> Result<Files, TestError> {
     stop(replica).await?;
     let files = copy(replica, "store/").await?;
     start(replica).await?;
@@ -103,8 +104,8 @@ async fn until_problem(world: &World, node: NodeId, words: &str) -> Result<(), T
     .await
 }
 
-async fn expect_paid_everywhere(world: &World) -> Result<(), TestError> {
-    for replica in parts(world)? {
+async fn expect_write_everywhere(world: &World) -> Result<(), TestError> {
+    for replica in replicas(world)? {
         let found = replica.raft.store().get("paid").await?;
         found.ok_or_else(|| format!("{} lacks the write", replica.node()))?;
         let healthy = |status: &RaftStatus| status.problem.is_none();
@@ -116,7 +117,7 @@ async fn expect_paid_everywhere(world: &World) -> Result<(), TestError> {
 #[test]
 fn node_that_may_have_lost_the_last_write_elects_no_leader_that_lacks_it() {
     tampering("raft_suspect", 1 << 30, |world| async move {
-        let [first, second, third] = led_by_first(&world).await?;
+        let [first, second, third] = with_first_as_leader(&world).await?;
         for _ in 0..100 {
             put(&world, NODES[0], "busy").await?;
         }
@@ -137,14 +138,14 @@ fn node_that_may_have_lost_the_last_write_elects_no_leader_that_lacks_it() {
             return Err(format!("{revision} was committed without the first node").into());
         }
         start(&first).await?;
-        expect_paid_everywhere(&world).await
+        expect_write_everywhere(&world).await
     });
 }
 
 #[test]
 fn follower_on_an_older_copy_of_its_files_is_repaired() {
     tampering("raft_older_copy", 1 << 30, |world| async move {
-        let [_, second, _] = led_by_first(&world).await?;
+        let [_, second, _] = with_first_as_leader(&world).await?;
         let older = backup_files(&second).await?;
         put(&world, NODES[0], "paid").await?;
         second.raft.store().get("paid").await?;
@@ -156,12 +157,12 @@ fn follower_on_an_older_copy_of_its_files_is_repaired() {
             it.snapshot_index.is_some()
         })
         .await?;
-        expect_paid_everywhere(&world).await
+        expect_write_everywhere(&world).await
     });
 }
 
 /// Checks that a node has stopped serving, also after a restart, and that the others have not.
-async fn expect_halted(world: &World, replica: &Replica, words: &str) -> Result<(), TestError> {
+async fn expect_halted(world: &World, replica: &SimReplica, words: &str) -> Result<(), TestError> {
     until_problem(world, replica.node(), words).await?;
     world.sleep(LIMIT / 10).await;
     if copy(replica, "store/halted").await?.is_empty() {
@@ -179,7 +180,7 @@ async fn expect_halted(world: &World, replica: &Replica, words: &str) -> Result<
 #[test]
 fn node_whose_state_differs_from_the_leaders_stops_serving() {
     tampering("raft_diverged", 8, |world| async move {
-        let [_, _, third] = led_by_first(&world).await?;
+        let [_, _, third] = with_first_as_leader(&world).await?;
         // Only the third node rejects this write.
         put(&world, NODES[0], "paid").await?;
         expect_halted(&world, &third, "its state differs").await
@@ -189,7 +190,7 @@ fn node_whose_state_differs_from_the_leaders_stops_serving() {
 #[test]
 fn node_whose_committed_entries_would_be_replaced_stops_serving() {
     tampering("raft_overwritten", 1 << 30, |world| async move {
-        let [first, second, third] = led_by_first(&world).await?;
+        let [first, second, third] = with_first_as_leader(&world).await?;
         let older = [backup_files(&second).await?, backup_files(&third).await?];
         for _ in 0..10 {
             put(&world, NODES[0], "paid").await?;

@@ -8,8 +8,8 @@ use steadfast_sim::check::standard;
 use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{Key, TestError, World};
 
-use crate::crashes::play;
-use crate::fixture::{NODES, SimParts, cut, ensure, leader, part, put, simulation};
+use crate::crashes::run_clients;
+use crate::fixture::{NODES, SimReplicas, cut, ensure, leader, put, replica_of, simulation};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -19,9 +19,9 @@ fn crash(wipe_disk: bool, node: NodeId, begin: Duration, end: Duration) -> Episo
 
 /// Waits until all nodes belong to one cluster and returns its ID.
 async fn cluster(world: &World) -> Result<ClusterId, TestError> {
-    let parts = world.shared_state::<SimParts>();
+    let replicas = world.shared_state::<SimReplicas>();
     let common = || {
-        let known = parts.statuses();
+        let known = replicas.statuses();
         let first = known.first()?.1.cluster;
         let same = known.iter().all(|(_, status)| status.cluster == first);
         first.filter(|_| same && known.len() == NODES.len())
@@ -31,16 +31,20 @@ async fn cluster(world: &World) -> Result<ClusterId, TestError> {
     {
         return Ok(cluster);
     }
-    Err(format!("they have no common cluster: {:?}", parts.statuses()).into())
+    Err(format!(
+        "the nodes have no common cluster: {:?}",
+        replicas.statuses()
+    )
+    .into())
 }
 
 /// Retries a put at one node until it is acknowledged.
-async fn put_at_last(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
-    let begun = world.time();
+async fn put_with_retries(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
+    let started_at = world.time();
     loop {
         match put(world, node, key).await {
             Ok(revision) => return Ok(revision),
-            Err(error) if world.time() - begun > SECOND * 10 => return Err(error),
+            Err(error) if world.time() - started_at > SECOND * 10 => return Err(error),
             Err(_) => world.sleep(SECOND / 20).await,
         }
     }
@@ -48,26 +52,26 @@ async fn put_at_last(world: &World, node: NodeId, key: &str) -> Result<Revision,
 
 /// Node 3 is away while the others write. Then node 2 loses its disk, and node 1, the only
 /// one that has everything, is down.
-async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError> {
+async fn wipe_one_while_another_lags(world: World) -> Result<(), TestError> {
     let first = cluster(&world).await?;
     world.sleep_until(SECOND * 2 + SECOND / 10).await;
     let mut last = Revision::NONE;
     for number in 0..20 {
-        last = put_at_last(&world, NODES[0], &format!("k{number}")).await?;
+        last = put_with_retries(&world, NODES[0], &format!("k{number}")).await?;
     }
     world.sleep_until(SECOND * 7).await;
     for node in [NODES[1], NODES[2]] {
-        let part = part(&world, node)?;
-        let store = part.raft.store().within(SECOND * 2);
+        let replica = replica_of(&world, node)?;
+        let store = replica.raft.store().within(SECOND * 2);
         if let Ok(revision) = store.put("forgotten", "1").await {
-            return Err(format!("{node} confirmed {revision} after {last}").into());
+            return Err(format!("{node} acknowledged {revision} after {last}").into());
         }
     }
     world.sleep_until(SECOND * 15).await;
     for node in NODES {
-        let next = put_at_last(&world, node, "goes on").await?;
+        let next = put_with_retries(&world, node, "goes on").await?;
         ensure!(next > last, "{next} at {node} after {last}");
-        let store = part(&world, node)?.raft.store();
+        let store = replica_of(&world, node)?.raft.store();
         for number in 0..20 {
             if store.get(format!("k{number}")).await?.is_none() {
                 return Err(format!("k{number} is lost at {node}").into());
@@ -76,12 +80,12 @@ async fn lose_one_while_another_is_behind(world: World) -> Result<(), TestError>
     }
     match cluster(&world).await? {
         again if again == first => Ok(()),
-        again => Err(format!("it was {first}, and is {again}").into()),
+        again => Err(format!("the cluster ID changed from {first} to {again}").into()),
     }
 }
 
 #[test]
-fn a_node_that_lost_its_disk_decides_nothing_while_whoever_has_the_data_is_down() {
+fn wiped_node_commits_nothing_while_the_node_with_the_data_is_down() {
     simulation("raft_disk_lost_others_behind", 0..6)
         .faults(|_| {
             vec![
@@ -90,11 +94,11 @@ fn a_node_that_lost_its_disk_decides_nothing_while_whoever_has_the_data_is_down(
                 crash(true, NODES[1], SECOND * 4, SECOND * 9 / 2),
             ]
         })
-        .run(lose_one_while_another_is_behind);
+        .run(wipe_one_while_another_lags);
 }
 
 #[test]
-fn nothing_that_was_answered_is_lost_with_one_disk_after_the_other() {
+fn acknowledged_writes_survive_successive_disk_losses() {
     simulation("raft_disks_lost_in_turn", 0..6)
         .faults(|seed| {
             let key = Key::new(seed, "disks");
@@ -106,14 +110,14 @@ fn nothing_that_was_answered_is_lost_with_one_disk_after_the_other() {
             });
             lost.collect()
         })
-        .run(|world| async move { play(&world).await });
+        .run(|world| async move { run_clients(&world).await });
 }
 
-async fn begin_again(world: World) -> Result<(), TestError> {
+async fn bootstrap_again(world: World) -> Result<(), TestError> {
     let first = cluster(&world).await?;
-    put_at_last(&world, NODES[0], "a").await?;
+    put_with_retries(&world, NODES[0], "a").await?;
     world.sleep_until(SECOND * 5).await;
-    put_at_last(&world, NODES[1], "b").await?;
+    put_with_retries(&world, NODES[1], "b").await?;
     let second = cluster(&world).await?;
     let store = leader(&world).await?.raft.store();
     let (a, b) = (store.get("a").await?, store.get("b").await?);
@@ -124,7 +128,7 @@ async fn begin_again(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn a_store_whose_disks_are_all_lost_is_another_one_afterwards() {
+fn losing_all_disks_bootstraps_a_new_cluster() {
     simulation("raft_all_disks_lost", 0..4)
         .faults(|_| {
             let fault = Fault::Crash { wipe_disk: true };
@@ -137,11 +141,11 @@ fn a_store_whose_disks_are_all_lost_is_another_one_afterwards() {
             checkers.retain(|checker| checker.name() != "raft_logs");
             checkers
         })
-        .run(begin_again);
+        .run(bootstrap_again);
 }
 
 #[test]
-fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
+fn majority_bootstraps_and_a_late_voter_joins() {
     simulation("raft_founded_without_one", 0..6)
         .faults(|seed| {
             vec![crash(
@@ -154,12 +158,12 @@ fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
         .run(|world| async move {
             let late = NODES[(world.plan().seed % 3) as usize];
             let early = NODES.into_iter().find(|node| *node != late);
-            let early = early.ok_or("there are three")?;
+            let early = early.ok_or("no other node")?;
             world.sleep(SECOND / 10).await;
             // Within the handle's default timeout.
             let written = put(&world, early, "a").await?;
             world.sleep_until(SECOND * 7).await;
-            let found = put_at_last(&world, late, "b").await?;
+            let found = put_with_retries(&world, late, "b").await?;
             cluster(&world).await?;
             if found > written {
                 Ok(())
@@ -170,7 +174,7 @@ fn a_store_is_founded_by_a_majority_and_whoever_comes_up_late_belongs_to_it() {
 }
 
 /// Generates partitions, message loss and crashes during bootstrap.
-fn at_the_beginning(seed: u64) -> Vec<Episode> {
+fn bootstrap_faults(seed: u64) -> Vec<Episode> {
     let key = Key::new(seed, "beginning");
     let episodes = (0..4_u64).map(|number| {
         let draw = |what: &str, bound: u64| key.with_text(what).with(number).below(bound);
@@ -190,14 +194,14 @@ fn at_the_beginning(seed: u64) -> Vec<Episode> {
 }
 
 #[test]
-fn a_store_that_is_founded_under_faults_works_as_one_once_they_are_over() {
+fn cluster_bootstrapped_under_faults_converges() {
     simulation("raft_founded_under_faults", 0..30)
-        .faults(at_the_beginning)
+        .faults(bootstrap_faults)
         .run(|world| async move {
             world.sleep_until(SECOND * 5).await;
             let mut last = Revision::NONE;
             for node in NODES {
-                let next = put_at_last(&world, node, "a").await?;
+                let next = put_with_retries(&world, node, "a").await?;
                 ensure!(next > last, "{next} at {node} after {last}");
                 last = next;
             }

@@ -20,16 +20,16 @@ pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// Polling interval.
-const PACE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// One node's replica, in its current incarnation.
-pub(crate) struct Part<R: Runtime> {
+pub(crate) struct Replica<R: Runtime> {
     pub(crate) node: Node<R>,
     pub(crate) supervisor: SupervisorRef<R>,
     pub(crate) raft: RaftStore<R>,
 }
 
-impl<R: Runtime> Clone for Part<R> {
+impl<R: Runtime> Clone for Replica<R> {
     fn clone(&self) -> Self {
         Self {
             node: self.node.clone(),
@@ -39,8 +39,8 @@ impl<R: Runtime> Clone for Part<R> {
     }
 }
 
-impl<R: Runtime> Part<R> {
-    /// Its node.
+impl<R: Runtime> Replica<R> {
+    /// Returns the ID of its node.
     pub(crate) fn node(&self) -> NodeId {
         self.node.runtime().node()
     }
@@ -61,31 +61,31 @@ impl<R: Runtime> Part<R> {
 }
 
 /// The most recently started replica of each node.
-pub(crate) struct Parts<R: Runtime>(Mutex<BTreeMap<NodeId, Part<R>>>);
+pub(crate) struct Replicas<R: Runtime>(Mutex<BTreeMap<NodeId, Replica<R>>>);
 
-pub(crate) type SimParts = Parts<SimRuntime>;
+pub(crate) type SimReplicas = Replicas<SimRuntime>;
 
-impl<R: Runtime> Default for Parts<R> {
+impl<R: Runtime> Default for Replicas<R> {
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
-impl<R: Runtime> Parts<R> {
-    pub(crate) fn add(&self, part: Part<R>) {
-        lock(&self.0).insert(part.node.runtime().node(), part);
+impl<R: Runtime> Replicas<R> {
+    pub(crate) fn add(&self, replica: Replica<R>) {
+        lock(&self.0).insert(replica.node.runtime().node(), replica);
     }
 
-    pub(crate) fn of(&self, node: NodeId) -> Option<Part<R>> {
+    pub(crate) fn of(&self, node: NodeId) -> Option<Replica<R>> {
         lock(&self.0).get(&node).cloned()
     }
 
     /// Returns the status of each running node.
     pub(crate) fn statuses(&self) -> Vec<(NodeId, RaftStatus)> {
-        let parts: Vec<_> = lock(&self.0).values().cloned().collect();
-        let known = parts.iter().filter_map(|part| {
-            let node = part.node.runtime().node();
-            Some((node, part.raft.status()?))
+        let replicas: Vec<_> = lock(&self.0).values().cloned().collect();
+        let known = replicas.iter().filter_map(|replica| {
+            let node = replica.node.runtime().node();
+            Some((node, replica.raft.status()?))
         });
         known.collect()
     }
@@ -108,9 +108,9 @@ pub(crate) fn options() -> RaftOptions {
 
 /// The boot function of every simulated node.
 pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let parts = node.runtime().shared_state::<SimParts>();
-    let part = Part::start(node, options()).await?;
-    parts.add(part);
+    let replicas = node.runtime().shared_state::<SimReplicas>();
+    let replica = Replica::start(node, options()).await?;
+    replicas.add(replica);
     Ok(())
 }
 
@@ -166,14 +166,14 @@ pub(crate) fn block_on<F: Future>(test: F) -> F::Output {
 }
 
 /// Returns the replica of a node.
-pub(crate) fn part(world: &World, node: NodeId) -> Result<Part<SimRuntime>, TestError> {
-    let part = world.shared_state::<SimParts>().of(node);
-    part.ok_or_else(|| format!("{node} has not booted").into())
+pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica<SimRuntime>, TestError> {
+    let replica = world.shared_state::<SimReplicas>().of(node);
+    replica.ok_or_else(|| format!("{node} has not booted").into())
 }
 
 /// Returns the status of a node's replica.
 pub(crate) fn status(world: &World, node: NodeId) -> Result<RaftStatus, TestError> {
-    let status = part(world, node)?.raft.status();
+    let status = replica_of(world, node)?.raft.status();
     status.ok_or_else(|| format!("the store of {node} is not running").into())
 }
 
@@ -185,21 +185,21 @@ pub(crate) async fn make_leader(world: &World, node: NodeId) -> Result<(), TestE
 
 /// The store as seen by its clients.
 pub(crate) struct Cluster<R: Runtime> {
-    pub(crate) parts: Arc<Parts<R>>,
+    pub(crate) replicas: Arc<Replicas<R>>,
     clock: R,
     ttl: Duration,
-    asked: AtomicUsize,
+    next_node: AtomicUsize,
 }
 
 pub(crate) type SimCluster = Cluster<SimRuntime>;
 
 impl<R: Runtime> Cluster<R> {
-    pub(crate) fn new(parts: Arc<Parts<R>>, clock: R, ttl: Duration) -> Self {
+    pub(crate) fn new(replicas: Arc<Replicas<R>>, clock: R, ttl: Duration) -> Self {
         Self {
-            parts,
+            replicas,
             clock,
             ttl,
-            asked: AtomicUsize::new(0),
+            next_node: AtomicUsize::new(0),
         }
     }
 }
@@ -207,14 +207,14 @@ impl<R: Runtime> Cluster<R> {
 impl Cluster<SimRuntime> {
     /// The store of a simulated world, once its first node has booted.
     pub(crate) async fn of(world: &World) -> Self {
-        let parts = world.shared_state::<SimParts>();
+        let replicas = world.shared_state::<SimReplicas>();
         let clock = loop {
-            if let Some(part) = parts.of(NODES[0]) {
-                break part.node.runtime().clone();
+            if let Some(replica) = replicas.of(NODES[0]) {
+                break replica.node.runtime().clone();
             }
             world.sleep(Duration::from_millis(1)).await;
         };
-        Self::new(parts, clock, Duration::from_secs(2))
+        Self::new(replicas, clock, Duration::from_secs(2))
     }
 }
 
@@ -222,15 +222,15 @@ impl<R: Runtime> Harness for Cluster<R> {
     type Clock = R;
 
     async fn store(&self) -> Store {
-        let node = NODES[self.asked.fetch_add(1, Ordering::Relaxed) % NODES.len()];
+        let node = NODES[self.next_node.fetch_add(1, Ordering::Relaxed) % NODES.len()];
         loop {
-            if let Some(part) = self.parts.of(node) {
-                let store = part.raft.store();
+            if let Some(replica) = self.replicas.of(node) {
+                let store = replica.raft.store();
                 if store.get("any").await.is_ok() {
                     return store;
                 }
             }
-            self.clock.sleep(PACE).await;
+            self.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -240,15 +240,19 @@ impl<R: Runtime> Harness for Cluster<R> {
 
     async fn depose(&self) {
         loop {
-            if let Some(part) = self.parts.leader().and_then(|leader| self.parts.of(leader)) {
-                let child = part.supervisor.which_child("store").await;
+            if let Some(replica) = self
+                .replicas
+                .leader()
+                .and_then(|leader| self.replicas.of(leader))
+            {
+                let child = replica.supervisor.which_child("store").await;
                 if let Some(process) = child.ok().and_then(|child| child.process) {
-                    part.node.kill(process);
-                    drop(part.node.exited(process).await);
+                    replica.node.kill(process);
+                    drop(replica.node.exited(process).await);
                     return;
                 }
             }
-            self.clock.sleep(PACE).await;
+            self.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -262,31 +266,31 @@ impl<R: Runtime> Harness for Cluster<R> {
 }
 
 /// Waits for a leader and returns its replica.
-pub(crate) async fn leader(world: &World) -> Result<Part<SimRuntime>, TestError> {
-    let parts = world.shared_state::<SimParts>();
+pub(crate) async fn leader(world: &World) -> Result<Replica<SimRuntime>, TestError> {
+    let replicas = world.shared_state::<SimReplicas>();
     let led = || {
-        let leader = parts.leader()?;
-        let part = parts.of(leader)?;
-        let knows = part.raft.status()?.leader == Some(leader);
-        knows.then_some(part)
+        let leader = replicas.leader()?;
+        let replica = replicas.of(leader)?;
+        let knows = replica.raft.status()?.leader == Some(leader);
+        knows.then_some(replica)
     };
     let limit = Duration::from_secs(5);
     if world.until(limit, || led().is_some()).await
-        && let Some(part) = led()
+        && let Some(replica) = led()
     {
-        return Ok(part);
+        return Ok(replica);
     }
-    Err("nobody leads".into())
+    Err("no leader".into())
 }
 
 /// Puts a key at one node.
 pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
-    Ok(part(world, node)?.raft.store().put(key, "1").await?)
+    Ok(replica_of(world, node)?.raft.store().put(key, "1").await?)
 }
 
 /// Returns the replicas of the three nodes.
-pub(crate) fn parts(world: &World) -> Result<[Part<SimRuntime>; 3], TestError> {
-    let [first, second, third] = NODES.map(|node| part(world, node));
+pub(crate) fn replicas(world: &World) -> Result<[Replica<SimRuntime>; 3], TestError> {
+    let [first, second, third] = NODES.map(|node| replica_of(world, node));
     Ok([first?, second?, third?])
 }
 
@@ -297,10 +301,10 @@ pub(crate) async fn until_status(
     what: &str,
     holds: impl Fn(&RaftStatus) -> bool,
 ) -> Result<(), TestError> {
-    let parts = world.shared_state::<SimParts>();
+    let replicas = world.shared_state::<SimReplicas>();
     let is_met = || status(world, node).is_ok_and(|status| holds(&status));
     if world.until(Duration::from_secs(5), is_met).await {
         return Ok(());
     }
-    Err(format!("{node} never had {what}: {:?}", parts.statuses()).into())
+    Err(format!("{node} never had {what}: {:?}", replicas.statuses()).into())
 }

@@ -16,8 +16,8 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World, test};
 
 use crate::fixture::{
-    Part, SimParts, WATCHDOG, ensure, leader, lock, on_note, part, put, simulation, status,
-    until_status,
+    Replica, SimReplicas, WATCHDOG, ensure, leader, lock, on_note, put, replica_of, simulation,
+    status, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -27,7 +27,7 @@ const FIRST: NodeId = NodeId(1);
 
 /// State kept outside the nodes.
 #[derive(Default)]
-struct Outside {
+struct SharedState {
     /// The clusters bootstrapped so far.
     clusters: Mutex<Vec<ClusterId>>,
     /// The backup to restore the next cluster from.
@@ -43,18 +43,18 @@ async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
 }
 
 async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError> {
-    let (runtime, parts) = (node.runtime(), node.runtime().shared_state::<SimParts>());
-    let outside = runtime.shared_state::<Outside>();
+    let (runtime, replicas) = (node.runtime(), node.runtime().shared_state::<SimReplicas>());
+    let shared = runtime.shared_state::<SharedState>();
     let mut options = RaftOptions::join((1..=seeds).map(NodeId))
         .limits(Limits::default().history_len_max(150))
         .snapshot_after(60, 20);
-    if let Some(files) = &*lock(&outside.files) {
+    if let Some(files) = &*lock(&shared.files) {
         options.files = files.clone();
     }
     if runtime.node() == FIRST {
-        let backup = lock(&outside.backup).take();
-        let is_first = lock(&outside.clusters).is_empty();
-        let founded = match backup {
+        let backup = lock(&shared.backup).take();
+        let is_first = lock(&shared.clusters).is_empty();
+        let bootstrapped = match backup {
             Some(backup) => {
                 let backup = Backup::from_bytes(&backup)?;
                 Some(RaftStore::restore(runtime, &options, &backup).await?)
@@ -62,14 +62,14 @@ async fn boot_among(node: Node<SimRuntime>, seeds: u32) -> Result<(), TestError>
             None if is_first => Some(RaftStore::bootstrap(runtime, &options).await?),
             None => None,
         };
-        if let Some(founded) = founded {
+        if let Some(cluster) = bootstrapped {
             let again = RaftStore::bootstrap(runtime, &options).await;
-            let refused = FoundError::Exists { cluster: founded };
-            ensure!(again == Err(refused), "founded twice: {again:?}");
-            lock(&outside.clusters).push(founded);
+            let rejected = FoundError::Exists { cluster };
+            ensure!(again == Err(rejected), "bootstrapped twice: {again:?}");
+            lock(&shared.clusters).push(cluster);
         }
     }
-    parts.add(Part::start(node, options).await?);
+    replicas.add(Replica::start(node, options).await?);
     Ok(())
 }
 
@@ -97,7 +97,7 @@ fn replaced(target: Target, note: &'static str) -> Episode {
     on_note(note, wipe, target, Duration::from_millis(500))
 }
 
-async fn come_and_go(world: World) -> Result<(), TestError> {
+async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
     let all = nodes(1..=5);
     until(&world, 5, "five voters", votes(&all)).await?;
     put(&world, NodeId(5), "a").await?;
@@ -105,11 +105,11 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     // Replace a voter: same node ID, new disk.
     world.note("replace");
     let down = || !world.is_up(NodeId(2));
-    ensure!(world.until(LIMIT, down).await, "n2 never fell");
-    ensure!(world.until(LIMIT, || !down()).await, "n2 never came back");
-    let founded = lock(&world.shared_state::<Outside>().clusters).clone();
+    ensure!(world.until(LIMIT, down).await, "n2 did not crash");
+    ensure!(world.until(LIMIT, || !down()).await, "n2 did not restart");
+    let bootstrapped = lock(&world.shared_state::<SharedState>().clusters).clone();
     until(&world, 2, "a copy", |status| {
-        status.cluster == founded.first().copied() && status.voters == all
+        status.cluster == bootstrapped.first().copied() && status.voters == all
     })
     .await?;
 
@@ -118,8 +118,8 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     let other = all
         .iter()
         .find(|node| **node != removed && **node != NodeId(2));
-    let other = part(&world, *other.ok_or("there are five")?)?;
-    let leaving = part(&world, removed)?;
+    let other = replica_of(&world, *other.ok_or("no other node")?)?;
+    let leaving = replica_of(&world, removed)?;
     let mut changes = leaving.raft.store().watch(KeyRange::prefix("x")).await?;
     other.raft.remove_node(removed, LIMIT).await?;
     other.raft.remove_node(removed, LIMIT).await?;
@@ -137,7 +137,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     world.sleep(Duration::from_secs(4)).await;
     until(&world, other.node().0, "four voters still", votes(&rest)).await?;
     let learners = status(&world, other.node())?.learners;
-    ensure!(learners.is_empty(), "{learners:?} learn");
+    ensure!(learners.is_empty(), "unexpected learners {learners:?}");
 
     // With an empty disk, it does.
     if removed == FIRST {
@@ -148,7 +148,7 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn nodes_join_by_themselves_are_replaced_and_removed_also_the_leader() {
+fn nodes_join_automatically_and_can_be_replaced_or_removed() {
     simulation("raft_joining", 0..5)
         .nodes(5)
         .boot(boot)
@@ -158,24 +158,27 @@ fn nodes_join_by_themselves_are_replaced_and_removed_also_the_leader() {
                 replaced(Target::Node(FIRST), "again"),
             ]
         })
-        .run(come_and_go);
+        .run(add_and_remove_nodes);
 }
 
-async fn lose_everything(world: World) -> Result<(), TestError> {
-    let outside = world.shared_state::<Outside>();
+async fn restore_after_total_loss(world: World) -> Result<(), TestError> {
+    let shared = world.shared_state::<SharedState>();
     until(&world, 3, "three voters", votes(&nodes(1..=3))).await?;
     put(&world, NodeId(1), "kept").await?;
-    let part = part(&world, NodeId(3))?;
-    let backup = part.raft.backup(LIMIT).await?;
+    let replica = replica_of(&world, NodeId(3))?;
+    let backup = replica.raft.backup(LIMIT).await?;
     let last = put(&world, NodeId(2), "lost").await?;
     ensure!(backup.revision() < last, "{backup:?}, {last}");
-    *lock(&outside.backup) = Some(backup.to_bytes());
-    *lock(&outside.files) = Some("restored".into());
+    *lock(&shared.backup) = Some(backup.to_bytes());
+    *lock(&shared.files) = Some("restored".into());
     world.note("lose all");
-    let founded = || lock(&outside.clusters).len() == 2;
-    ensure!(world.until(LIMIT, founded).await, "nothing was restored");
+    let bootstrapped = || lock(&shared.clusters).len() == 2;
+    ensure!(
+        world.until(LIMIT, bootstrapped).await,
+        "nothing was restored"
+    );
 
-    let clusters = lock(&outside.clusters).clone();
+    let clusters = lock(&shared.clusters).clone();
     ensure!(
         backup.cluster() == Some(clusters[0]) && clusters[0] != clusters[1],
         "{clusters:?} from {backup:?}"
@@ -185,22 +188,22 @@ async fn lose_everything(world: World) -> Result<(), TestError> {
         status.cluster == Some(clusters[1]) && votes(&restored)(status)
     })
     .await?;
-    let part = part(&world, NodeId(2))?;
-    let store = part.raft.store();
+    let replica = replica_of(&world, NodeId(2))?;
+    let store = replica.raft.store();
     let (kept, lost) = (store.get("kept").await?, store.get("lost").await?);
     ensure!(kept.is_some() && lost.is_none(), "{kept:?}, {lost:?}");
     let next = put(&world, NodeId(2), "next").await?;
-    ensure!(next > last, "{next} was given again after {last}");
+    ensure!(next > last, "{next} was reissued after {last}");
     Ok(())
 }
 
 #[test]
-fn a_backup_makes_a_new_cluster_whose_tokens_go_on_above_the_old_ones() {
+fn restored_cluster_continues_above_the_old_revisions() {
     simulation("raft_restored", 0..5)
         .nodes(3)
         .boot(boot)
         .faults(|_| vec![replaced(Target::All, "lose all")])
-        .run(lose_everything);
+        .run(restore_after_total_loss);
 }
 
 #[test]
@@ -218,9 +221,9 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
             // The third node will keep naming the joining one as its leader.
             first.transfer_lead(NodeId(2), LIMIT).await?;
             let backup = first.backup(LIMIT).await?;
-            let outside = world.shared_state::<Outside>();
-            *lock(&outside.backup) = Some(backup.to_bytes());
-            *lock(&outside.files) = Some("restored".into());
+            let shared = world.shared_state::<SharedState>();
+            *lock(&shared.backup) = Some(backup.to_bytes());
+            *lock(&shared.files) = Some("restored".into());
             world.note("lose two");
             until(&world, 2, "data of the new cluster", |status| {
                 status.cluster.is_some() && status.cluster != backup.cluster()
@@ -231,17 +234,17 @@ fn node_of_the_old_cluster_does_not_block_a_join_after_a_restore() {
 
 async fn remove_the_last(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
-    let refused = first.raft.remove_node(FIRST, LIMIT).await;
+    let rejected = first.raft.remove_node(FIRST, LIMIT).await;
     ensure!(
-        matches!(refused, Err(ChangeMembersError::Refused { .. })),
-        "the only voter was removed: {refused:?}"
+        matches!(rejected, Err(ChangeMembersError::Refused { .. })),
+        "the only voter was removed: {rejected:?}"
     );
     put(&world, FIRST, "a").await?;
     Ok(())
 }
 
 #[test]
-fn the_only_voter_is_not_removed() {
+fn only_voter_cannot_be_removed() {
     test("raft_only_voter")
         .nodes(1)
         .seeds(0..2)

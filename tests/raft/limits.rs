@@ -9,8 +9,8 @@ use steadfast_sim::fault::Target;
 use steadfast_sim::{SimRuntime, TestError, test};
 
 use crate::fixture::{
-    NODES, Part, SimParts, WATCHDOG, boot, cut, leader, make_leader, options, parts, simulation,
-    until_status,
+    NODES, Replica, SimReplicas, WATCHDOG, boot, cut, leader, make_leader, options, replicas,
+    simulation, until_status,
 };
 
 const LIMIT: Duration = Duration::from_secs(5);
@@ -20,8 +20,8 @@ fn quota_of_the_leader_applies_to_all_nodes() {
     let boot = |node: Node<SimRuntime>| async move {
         let mut options = options();
         options.quota = Some(100 * node.runtime().node().0 as usize);
-        let parts = node.runtime().shared_state::<SimParts>();
-        parts.add(Part::start(node, options).await?);
+        let replicas = node.runtime().shared_state::<SimReplicas>();
+        replicas.add(Replica::start(node, options).await?);
         Ok::<(), TestError>(())
     };
     test("raft_quota")
@@ -34,7 +34,11 @@ fn quota_of_the_leader_applies_to_all_nodes() {
                 for node in NODES {
                     until_status(&world, node, "the quota", |it| it.bytes_max == quota).await?;
                 }
-                let put = parts(&world)?[1].raft.store().put("a", vec![0; 200]).await;
+                let put = replicas(&world)?[1]
+                    .raft
+                    .store()
+                    .put("a", vec![0; 200])
+                    .await;
                 if matches!(put, Err(TransactError::Full { .. })) != (quota < 200) {
                     return Err(format!("with a quota of {quota}: {put:?}").into());
                 }
@@ -44,14 +48,14 @@ fn quota_of_the_leader_applies_to_all_nodes() {
 }
 
 #[test]
-fn removed_node_says_so_after_a_restart_and_can_still_read_large_values() {
+fn removed_node_reports_its_removal_after_a_restart_and_can_read_large_values() {
     simulation("raft_removed", 0..2).run(|world| async move {
         leader(&world)
             .await?
             .raft
             .remove_node(NODES[2], LIMIT)
             .await?;
-        let [first, _, removed] = parts(&world)?;
+        let [first, _, removed] = replicas(&world)?;
         removed.supervisor.terminate_child("store").await?;
         removed.supervisor.restart_child("store").await?;
         let value: Vec<u8> = (0..=250).cycle().take(200_000).collect();
@@ -79,7 +83,7 @@ fn lease_query_without_a_response_is_unavailable_and_not_unknown() {
         .faults(|_| vec![cut(Target::Node(NODES[2]), LIMIT / 2..LIMIT)])
         .run(|world| async move {
             make_leader(&world, NODES[0]).await?;
-            let store = parts(&world)?[2].raft.store().within(LIMIT / 5);
+            let store = replicas(&world)?[2].raft.store().within(LIMIT / 5);
             let lease = store.grant(LIMIT * 9).await?.lease;
             world.sleep_until(LIMIT * 3 / 5).await;
             match store.lease(lease).await {

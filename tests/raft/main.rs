@@ -1,5 +1,5 @@
 //! Tests of the replicated store: the store contract in simulation and over loopback, and
-//! the consensus cases (I) under faults.
+//! consensus under faults.
 
 mod blocked_threads;
 mod clusters;

@@ -10,7 +10,8 @@ use steadfast_sim::fault::{Episode, Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
 use crate::fixture::{
-    NODES, Part, SimParts, cut, ensure, leader, on_note, options, part, put, simulation, status,
+    NODES, Replica, SimReplicas, cut, ensure, leader, on_note, options, put, replica_of,
+    simulation, status,
 };
 
 const LIMIT: Duration = Duration::from_secs(3);
@@ -19,24 +20,24 @@ const LIMIT: Duration = Duration::from_secs(3);
 const NEW: NodeId = NodeId(4);
 
 async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let parts = node.runtime().shared_state::<SimParts>();
+    let replicas = node.runtime().shared_state::<SimReplicas>();
     let mut options = options();
     if node.runtime().node() >= NEW {
         options.voters.clear();
     }
-    parts.add(Part::start(node, options).await?);
+    replicas.add(Replica::start(node, options).await?);
     Ok(())
 }
 
-async fn come_and_go(world: World) -> Result<(), TestError> {
-    let parts = world.shared_state::<SimParts>();
+async fn add_and_remove_nodes(world: World) -> Result<(), TestError> {
+    let replicas = world.shared_state::<SimReplicas>();
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
     // A node that is not yet a learner cannot become a voter.
     let all = NODES.into_iter().chain([NEW]);
     let early = first.raft.change_voters(all.clone(), LIMIT).await;
     if !matches!(early, Err(ChangeMembersError::Refused { .. })) {
-        return Err(format!("a voter that is no learner: {early:?}").into());
+        return Err(format!("promotion of a non-member: {early:?}").into());
     }
     first.raft.add_learner(NEW, LIMIT).await?;
     let learners = status(&world, first.node())?.learners;
@@ -46,9 +47,9 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     ensure!(learners.is_empty(), "the learners are still {learners:?}");
     first.raft.add_learner(NEW, LIMIT).await?;
     first.raft.change_voters(all, LIMIT).await?;
-    let decides = first.raft.remove_learner(NEW, LIMIT).await;
-    if !matches!(decides, Err(ChangeMembersError::Refused { .. })) {
-        return Err(format!("a voter was removed as a learner: {decides:?}").into());
+    let removal = first.raft.remove_learner(NEW, LIMIT).await;
+    if !matches!(removal, Err(ChangeMembersError::Refused { .. })) {
+        return Err(format!("a voter was removed as a learner: {removal:?}").into());
     }
     put(&world, NEW, "b").await?;
 
@@ -59,8 +60,8 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
     let led = || leads(&world, &rest);
     ensure!(
         world.until(LIMIT, led).await,
-        "nobody of {rest:?} leads: {:?}",
-        parts.statuses()
+        "no leader among {rest:?}: {:?}",
+        replicas.statuses()
     );
     put(&world, rest[0], "c").await?;
     let term = status(&world, rest[0])?.term;
@@ -74,14 +75,14 @@ async fn come_and_go(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn i10_a_node_joins_and_decides_and_the_leader_leaves_and_disturbs_nobody() {
+fn learner_is_promoted_and_removed_leader_does_not_disrupt() {
     simulation("raft_members", 0..3)
         .nodes(4)
         .boot(boot)
-        .run(come_and_go);
+        .run(add_and_remove_nodes);
 }
 
-async fn change_alone(world: World) -> Result<(), TestError> {
+async fn change_without_quorum(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
     first.raft.add_learner(NEW, LIMIT).await?;
@@ -96,13 +97,13 @@ async fn change_alone(world: World) -> Result<(), TestError> {
     );
     let next = first.raft.change_voters(NODES, short).await;
     if !matches!(next, Err(ChangeMembersError::Refused { .. })) {
-        return Err(format!("while a change is undecided: {next:?}").into());
+        return Err(format!("while a change is uncommitted: {next:?}").into());
     }
-    let told = next.err().map(|error| error.to_string());
+    let message = next.err().map(|error| error.to_string());
     let why = "to n1, n2, n3, n4 is in progress";
     ensure!(
-        told.iter().any(|told| told.contains(why)),
-        "whoever asks next is told {told:?}"
+        message.iter().any(|message| message.contains(why)),
+        "unexpected error {message:?}"
     );
     world.sleep_until(Duration::from_secs(9)).await;
     // The next leader determines the outcome; then another change can proceed.
@@ -113,7 +114,7 @@ async fn change_alone(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn i10_a_change_that_is_undecided_holds_up_the_next() {
+fn uncommitted_change_blocks_the_next() {
     simulation("raft_members_alone", 0..3)
         .nodes(4)
         .boot(boot)
@@ -121,71 +122,74 @@ fn i10_a_change_that_is_undecided_holds_up_the_next() {
             let time = Duration::from_millis(3_900)..Duration::from_millis(6_900);
             vec![cut(Target::All, time)]
         })
-        .run(change_alone);
+        .run(change_without_quorum);
 }
 
 /// Returns the current leader's voters, unless a change is in progress.
 fn settled(world: &World) -> Option<Vec<NodeId>> {
-    let parts = world.shared_state::<SimParts>();
-    let status = parts.of(parts.leader()?)?.raft.status()?;
+    let replicas = world.shared_state::<SimReplicas>();
+    let status = replicas.of(replicas.leader()?)?.raft.status()?;
     let is_settled = status.changing_to.is_none();
     is_settled.then(|| status.voters.into_iter().collect())
 }
 
 /// Starts a voter change at the leader and cancels it between its two steps.
-async fn give_up_midway(world: &World, first: &Part<SimRuntime>, voters: &[NodeId]) {
+async fn cancel_midway(world: &World, first: &Replica<SimRuntime>, voters: &[NodeId]) {
     let mut change = pin!(first.raft.change_voters(voters.iter().copied(), LIMIT));
     let midway = || status(world, first.node()).is_ok_and(|it| it.changing_to.is_some());
     let mut midway = pin!(world.until(LIMIT, midway));
     std::future::poll_fn(|task| {
-        assert!(change.as_mut().poll(task).is_pending(), "it was too fast");
+        assert!(
+            change.as_mut().poll(task).is_pending(),
+            "the change completed before it was cancelled"
+        );
         midway
             .as_mut()
             .poll(task)
-            .map(|found| assert!(found, "it never began"))
+            .map(|found| assert!(found, "the change did not begin"))
     })
     .await;
 }
 
 /// The outcome of an abandoned change.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Then {
+enum Ending {
     /// Its leader completes it.
     Completed,
     /// Its leader crashes, and the next one completes it.
     Inherited,
     /// A new request restores the old voters.
-    TakenBack,
+    Reverted,
 }
 
-async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
+async fn abandon_change(world: World, ending: Ending) -> Result<(), TestError> {
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
     first.raft.add_learner(NEW, LIMIT).await?;
     put(&world, NEW, "a").await?;
     let all: Vec<NodeId> = NODES.into_iter().chain([NEW]).collect();
-    give_up_midway(&world, &first, &all).await;
-    if then != Then::Inherited {
+    cancel_midway(&world, &first, &all).await;
+    if ending != Ending::Inherited {
         // Wait for joint consensus.
         world.sleep(Duration::from_millis(20)).await;
     }
-    match then {
-        Then::Completed => {
+    match ending {
+        Ending::Completed => {
             let short = Duration::from_millis(1);
             let same = first.raft.change_voters(all.clone(), short).await;
             ensure!(
                 matches!(same, Err(ChangeMembersError::Unfinished { .. })),
-                "the same change, for a moment: {same:?}"
+                "the same change with a short timeout: {same:?}"
             );
         }
-        Then::Inherited => world.note("crash"),
-        Then::TakenBack => {
+        Ending::Inherited => world.note("crash"),
+        Ending::Reverted => {
             first.raft.change_voters(NODES, LIMIT).await?;
             world.sleep(Duration::from_secs(1)).await;
             let voters = settled(&world);
             ensure!(
                 voters.as_deref() == Some(&NODES),
-                "it was taken back, and now {voters:?} decide"
+                "the change was reverted, but the voters are {voters:?}"
             );
             return Ok(());
         }
@@ -194,8 +198,8 @@ async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
     let limit = Duration::from_secs(2);
     ensure!(
         world.until(limit, done).await,
-        "nobody completed it: {:?}",
-        world.shared_state::<SimParts>().statuses()
+        "the change was not completed: {:?}",
+        world.shared_state::<SimReplicas>().statuses()
     );
     put(&world, NEW, "b").await?;
     leader(&world).await?.raft.change_voters(all, LIMIT).await?;
@@ -203,23 +207,23 @@ async fn leave_unfinished(world: World, then: Then) -> Result<(), TestError> {
 }
 
 #[test]
-fn a_change_that_nobody_waits_for_is_completed() {
+fn abandoned_change_is_completed() {
     simulation("raft_members_unfinished", 0..5)
         .nodes(4)
         .boot(boot)
-        .run(|world| leave_unfinished(world, Then::Completed));
+        .run(|world| abandon_change(world, Ending::Completed));
 }
 
 #[test]
-fn a_change_that_is_unfinished_can_be_taken_back() {
+fn unfinished_change_can_be_reverted() {
     simulation("raft_members_taken_back", 0..5)
         .nodes(4)
         .boot(boot)
-        .run(|world| leave_unfinished(world, Then::TakenBack));
+        .run(|world| abandon_change(world, Ending::Reverted));
 }
 
 #[test]
-fn a_change_whose_leader_is_gone_is_completed_by_the_next() {
+fn change_of_a_crashed_leader_is_completed_by_the_next() {
     simulation("raft_members_orphaned", 0..5)
         .nodes(4)
         .boot(boot)
@@ -227,11 +231,11 @@ fn a_change_whose_leader_is_gone_is_completed_by_the_next() {
             let (crash, time) = (Fault::Crash { wipe_disk: false }, Duration::from_secs(10));
             vec![on_note("crash", crash, Target::Leader, time)]
         })
-        .run(|world| leave_unfinished(world, Then::Inherited));
+        .run(|world| abandon_change(world, Ending::Inherited));
 }
 
 /// Removes the leader and then a follower. Both continue to use the store.
-async fn use_from_outside(world: World) -> Result<(), TestError> {
+async fn use_removed_nodes(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
     first.raft.add_learner(NEW, LIMIT).await?;
@@ -239,39 +243,39 @@ async fn use_from_outside(world: World) -> Result<(), TestError> {
     rest.retain(|node| *node != first.node());
     first.raft.change_voters(rest.clone(), LIMIT).await?;
     let led = || settled(&world).as_ref() == Some(&rest) && leads(&world, &rest);
-    ensure!(world.until(LIMIT, led).await, "nobody else leads");
+    ensure!(world.until(LIMIT, led).await, "no new leader");
     world.sleep(Duration::from_secs(1)).await;
-    let said = status(&world, first.node())?.leader;
+    let reported = status(&world, first.node())?.leader;
     ensure!(
-        said.is_none_or(|leader| rest.contains(&leader)),
-        "{} was removed, and says that {said:?} leads",
+        reported.is_none_or(|leader| rest.contains(&leader)),
+        "{} was removed, but reports {reported:?} as the leader",
         first.node()
     );
-    ask_from(&world, first.node()).await?;
+    use_through(&world, first.node()).await?;
 
     // A follower is not notified of its removal.
     let second = leader(&world).await?;
     let gone = rest.iter().position(|node| *node != second.node());
-    let gone = rest.remove(gone.ok_or("there are three")?);
+    let gone = rest.remove(gone.ok_or("no other node")?);
     second.raft.change_voters(rest.clone(), LIMIT).await?;
-    ask_from(&world, gone).await?;
+    use_through(&world, gone).await?;
     // Its last known leader steps down.
     let third = rest.iter().find(|node| **node != second.node());
-    let third = *third.ok_or("there are two")?;
+    let third = *third.ok_or("no other node")?;
     second.raft.transfer_lead(third, LIMIT).await?;
-    ask_from(&world, gone).await?;
-    ask_from(&world, first.node()).await
+    use_through(&world, gone).await?;
+    use_through(&world, first.node()).await
 }
 
 fn leads(world: &World, nodes: &[NodeId]) -> bool {
-    let leader = world.shared_state::<SimParts>().leader();
+    let leader = world.shared_state::<SimReplicas>().leader();
     leader.is_some_and(|leader| nodes.contains(&leader))
 }
 
 /// Writes, reads and keeps a lease alive through one node.
-async fn ask_from(world: &World, node: NodeId) -> Result<(), TestError> {
-    let part = part(world, node)?;
-    let store = part.raft.store().within(LIMIT);
+async fn use_through(world: &World, node: NodeId) -> Result<(), TestError> {
+    let replica = replica_of(world, node)?;
+    let store = replica.raft.store().within(LIMIT);
     let put = store.put("outside", node.to_string()).await?;
     let found = store.get("outside").await?;
     ensure!(
@@ -286,14 +290,14 @@ async fn ask_from(world: &World, node: NodeId) -> Result<(), TestError> {
 }
 
 #[test]
-fn a_removed_node_leads_no_more_and_its_clients_go_on() {
+fn removed_node_steps_down_and_still_serves_clients() {
     simulation("raft_members_removed", 0..5)
         .nodes(4)
         .boot(boot)
-        .run(use_from_outside);
+        .run(use_removed_nodes);
 }
 
-async fn choose_the_absent(world: World) -> Result<(), TestError> {
+async fn promote_crashed_nodes(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     put(&world, first.node(), "a").await?;
     for node in [4, 5] {
@@ -301,11 +305,11 @@ async fn choose_the_absent(world: World) -> Result<(), TestError> {
     }
     world.sleep_until(Duration::from_secs(5)).await;
     let absent = [first.node(), NodeId(4), NodeId(5)];
-    let refused = first.raft.change_voters(absent, LIMIT).await;
-    let told = refused.as_ref().err().map(ToString::to_string);
+    let rejected = first.raft.change_voters(absent, LIMIT).await;
+    let message = rejected.as_ref().err().map(ToString::to_string);
     ensure!(
-        told.is_some_and(|it| it.contains("n4, n5 do not respond")),
-        "a change to nodes that are down: {refused:?}"
+        message.is_some_and(|it| it.contains("n4, n5 do not respond")),
+        "a change to nodes that are down: {rejected:?}"
     );
     put(&world, first.node(), "b").await?;
     // One of four may be down.
@@ -316,7 +320,7 @@ async fn choose_the_absent(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn voters_most_of_whom_are_down_are_refused() {
+fn change_is_rejected_if_most_new_voters_are_down() {
     let crash = |node| {
         let fault = Fault::Crash { wipe_disk: false };
         let time = Duration::from_secs(4)..Duration::from_secs(34);
@@ -326,5 +330,5 @@ fn voters_most_of_whom_are_down_are_refused() {
         .nodes(5)
         .boot(boot)
         .faults(move |_| vec![crash(4), crash(5)])
-        .run(choose_the_absent);
+        .run(promote_crashed_nodes);
 }

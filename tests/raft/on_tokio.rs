@@ -12,12 +12,12 @@ use steadfast::runtime::tokio::{TcpNetwork, TokioRuntime};
 use steadfast::store::contract::{Case, Harness as _, cases};
 use tempfile::TempDir;
 
-use crate::fixture::{Cluster, NODES, Part, Parts, block_on, options};
+use crate::fixture::{Cluster, NODES, Replica, Replicas, block_on, options};
 
 const ANY: SocketAddr = SocketAddr::new(IpAddr::V4(Ipv4Addr::LOCALHOST), 0);
 
 /// Number of concurrent clusters. Cases mostly wait.
-const AT_A_TIME: usize = 6;
+const CONCURRENCY: usize = 6;
 
 /// Timeout for stopping a node.
 const STOP: Duration = Duration::from_secs(10);
@@ -31,14 +31,14 @@ struct Nodes {
 impl Nodes {
     /// Three nodes that know each other.
     async fn start() -> Self {
-        let files = TempDir::new().expect("a directory can be made");
+        let files = TempDir::new().expect("failed to create a directory");
         let mut networks = Vec::new();
         for _ in NODES {
             let network = TcpNetwork::bind(ANY).await;
-            networks.push(network.expect("loopback has ports"));
+            networks.push(network.expect("failed to bind a port"));
         }
         let addresses: Vec<_> = networks.iter().map(TcpNetwork::local_address).collect();
-        let parts = Arc::new(Parts::default());
+        let replicas = Arc::new(Replicas::default());
         let mut clock = None;
         for (network, node) in networks.into_iter().zip(NODES) {
             let peers = NODES.into_iter().zip(&addresses);
@@ -49,14 +49,14 @@ impl Nodes {
                 .storage(files.path().join(node.to_string()))
                 .tcp_network(network)
                 .build()
-                .expect("the directory is there");
+                .expect("failed to build the runtime");
             clock.get_or_insert_with(|| runtime.clone());
-            let part = Part::start(Node::new(runtime), options()).await;
-            parts.add(part.expect("the store starts"));
+            let replica = Replica::start(Node::new(runtime), options()).await;
+            replicas.add(replica.expect("failed to start the store"));
         }
-        let clock = clock.expect("there are nodes");
+        let clock = clock.expect("no nodes");
         Self {
-            cluster: Arc::new(Cluster::new(parts, clock, Duration::from_millis(600))),
+            cluster: Arc::new(Cluster::new(replicas, clock, Duration::from_millis(600))),
             files,
         }
     }
@@ -65,14 +65,18 @@ impl Nodes {
         for node in NODES {
             self.stop_node(node).await;
         }
-        self.files.close().expect("the files can be removed");
+        self.files.close().expect("failed to remove the files");
     }
 
     /// Stops a node and takes it off the network.
     async fn stop_node(&self, node: NodeId) {
-        let part = self.cluster.parts.of(node).expect("it was started");
-        assert!(part.node.stop(STOP).await, "{node} had to be killed");
-        part.node.runtime().close().await;
+        let replica = self
+            .cluster
+            .replicas
+            .of(node)
+            .expect("the node was not started");
+        assert!(replica.node.stop(STOP).await, "{node} had to be killed");
+        replica.node.runtime().close().await;
     }
 }
 
@@ -90,21 +94,21 @@ fn run(case: &Case<Cluster<TokioRuntime>>) -> Running<'_> {
 }
 
 #[test]
-fn the_replicated_store_keeps_the_promises_over_loopback() {
+fn contract_holds_over_loopback() {
     let executor = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
         .build()
-        .expect("an executor needs only memory");
+        .expect("failed to build an executor");
     let cases = cases::<Cluster<TokioRuntime>>();
-    assert!(cases.len() >= 30, "only {} promises", cases.len());
+    assert!(cases.len() >= 30, "only {} cases", cases.len());
     let mut waiting = cases.iter();
     let mut running: Vec<Running<'_>> = Vec::new();
     let mut broken = Vec::new();
     executor.block_on(std::future::poll_fn(|task| {
         loop {
             let before = running.len();
-            while running.len() < AT_A_TIME {
+            while running.len() < CONCURRENCY {
                 let Some(case) = waiting.next() else { break };
                 running.push(run(case));
             }
@@ -119,7 +123,7 @@ fn the_replicated_store_keeps_the_promises_over_loopback() {
             if running.is_empty() {
                 return Poll::Ready(());
             }
-            if running.len() == AT_A_TIME || !started {
+            if running.len() == CONCURRENCY || !started {
                 return Poll::Pending;
             }
         }
@@ -128,30 +132,32 @@ fn the_replicated_store_keeps_the_promises_over_loopback() {
 }
 
 #[test]
-fn i12_what_was_answered_is_there_after_all_nodes_were_stopped() {
+fn acknowledged_write_survives_a_restart_of_the_leader() {
     block_on(async {
         let nodes = Nodes::start().await;
         let store = nodes.cluster.store().await;
-        let put = store.put("a", "1").await.expect("it is served");
+        let put = store.put("a", "1").await.expect("the request failed");
         nodes.cluster.depose().await;
         let found = nodes.cluster.store().await.get("a").await;
-        let found = found.expect("it is served").map(|entry| entry.mod_revision);
+        let found = found
+            .expect("the request failed")
+            .map(|entry| entry.mod_revision);
         assert_eq!(found, Some(put));
         nodes.stop().await;
     });
 }
 
 #[test]
-fn another_node_leads_once_the_leader_has_gone() {
+fn another_node_is_elected_after_the_leader_stops() {
     block_on(async {
         let nodes = Nodes::start().await;
         let first = nodes.cluster.store().await.put("a", "1").await;
-        let first = first.expect("it is served");
-        let leader = nodes.cluster.parts.leader().expect("it was elected");
+        let first = first.expect("the request failed");
+        let leader = nodes.cluster.replicas.leader().expect("no leader");
         nodes.stop_node(leader).await;
         let other = NODES.into_iter().find(|node| *node != leader);
-        let other = nodes.cluster.parts.of(other.expect("there are three"));
-        let store = other.expect("it was started").raft.store();
+        let other = nodes.cluster.replicas.of(other.expect("no other node"));
+        let store = other.expect("the node was not started").raft.store();
         // A request may fail while there is no leader. It takes effect at most once.
         let mut attempts = 0;
         let second = loop {
@@ -159,12 +165,12 @@ fn another_node_leads_once_the_leader_has_gone() {
                 Ok(revision) => break revision,
                 Err(error) => {
                     attempts += 1;
-                    assert!(attempts < 10, "nobody leads: {error}");
+                    assert!(attempts < 10, "no leader: {error}");
                 }
             }
         };
         assert!(second > first);
-        let found = store.get("a").await.expect("it is served");
+        let found = store.get("a").await.expect("the request failed");
         assert_eq!(found.map(|entry| entry.mod_revision), Some(first));
         let (term, led) = latest(&nodes);
         assert!(
@@ -177,7 +183,7 @@ fn another_node_leads_once_the_leader_has_gone() {
 
 /// Returns the highest term known to any node, and its leader.
 fn latest(nodes: &Nodes) -> (u64, Option<NodeId>) {
-    let statuses = nodes.cluster.parts.statuses().into_iter();
+    let statuses = nodes.cluster.replicas.statuses().into_iter();
     let known = statuses.map(|(_, status)| (status.term, status.leader));
-    known.max().expect("nodes run")
+    known.max().expect("no node is running")
 }

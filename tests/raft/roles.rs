@@ -14,7 +14,7 @@ use steadfast_sim::{TestError, World};
 
 use crate::crashes::random_faults;
 use crate::fixture::{
-    Cluster, NODES, SimParts, cut, ensure, leader, part, put, simulation, status,
+    Cluster, NODES, SimReplicas, cut, ensure, leader, put, replica_of, simulation, status,
 };
 
 const SECOND: Duration = Duration::from_secs(1);
@@ -36,7 +36,7 @@ fn in_turn(fault: &Fault) -> Vec<Episode> {
 
 fn another(than: NodeId) -> NodeId {
     let other = NODES.into_iter().find(|node| *node != than);
-    other.expect("there are three")
+    other.expect("no other node")
 }
 
 async fn isolate_each(world: World) -> Result<(), TestError> {
@@ -48,10 +48,10 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
         world.sleep_until(end - SECOND).await;
         // The others stay available, electing a new leader if necessary.
         put(&world, another(node), "meanwhile").await?;
-        let alone = part(&world, node)?;
+        let alone = replica_of(&world, node)?;
         let alone = alone.raft.store().within(SECOND / 2);
         if let Ok(found) = alone.get("meanwhile").await {
-            return Err(format!("{node} answered alone: {found:?}").into());
+            return Err(format!("{node} served a read while isolated: {found:?}").into());
         }
         world.sleep_until(end + SECOND * 2).await;
         put(&world, node, "back").await?;
@@ -60,14 +60,14 @@ async fn isolate_each(world: World) -> Result<(), TestError> {
             return Err(format!("{node} was not replaced").into());
         }
         if led != node && (now, status(&world, now)?.term) != (led, before) {
-            return Err(format!("{node} came back, and {led} led no more").into());
+            return Err(format!("{node} returned and deposed {led}").into());
         }
     }
     Ok(())
 }
 
 #[test]
-fn i06_i07_a_leader_alone_is_replaced_and_a_follower_that_returns_deposes_nobody() {
+fn isolated_leader_is_replaced_and_returning_follower_causes_no_election() {
     simulation("raft_isolated_in_turn", 0..4)
         .faults(|_| in_turn(&Fault::Cut { in_flight: true }))
         .run(isolate_each);
@@ -82,12 +82,12 @@ async fn pause_each(world: World) -> Result<(), TestError> {
             continue;
         }
         while world.time() < end {
-            let asked = world.time();
+            let started_at = world.time();
             put(&world, led, "goes on").await?;
-            let took = world.time() - asked;
+            let elapsed = world.time() - started_at;
             ensure!(
-                took <= SECOND / 10,
-                "a write took {took:?} while {node} stood still"
+                elapsed <= SECOND / 10,
+                "a write took {elapsed:?} while {node} was paused"
             );
         }
     }
@@ -95,13 +95,13 @@ async fn pause_each(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn i14_a_follower_that_hangs_holds_nobody_up() {
+fn paused_follower_does_not_delay_writes() {
     simulation("raft_paused_in_turn", 0..3)
         .faults(|_| in_turn(&Fault::Pause))
         .run(pause_each);
 }
 
-async fn ask_everybody(world: World) -> Result<(), TestError> {
+async fn write_through_each(world: World) -> Result<(), TestError> {
     let mut last = put(&world, leader(&world).await?.node(), "first").await?;
     for node in NODES.into_iter().cycle().take(9) {
         let next = put(&world, node, "next").await?;
@@ -110,9 +110,9 @@ async fn ask_everybody(world: World) -> Result<(), TestError> {
     }
     // A node that cannot reach a leader reports that.
     world.sleep_until(turn(0).0 + SECOND).await;
-    let alone = part(&world, NODES[0])?;
-    let refused = alone.raft.store().within(SECOND / 2).put("a", "1").await;
-    match refused {
+    let alone = replica_of(&world, NODES[0])?;
+    let rejected = alone.raft.store().within(SECOND / 2).put("a", "1").await;
+    match rejected {
         Err(
             TransactError::Unknown(_)
             | TransactError::Unavailable(
@@ -124,54 +124,54 @@ async fn ask_everybody(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn i16_a_follower_hands_on_what_it_is_asked_or_says_that_it_does_not_lead() {
+fn follower_forwards_writes_or_fails_without_a_leader() {
     simulation("raft_forwarded", 0..4)
         .faults(|_| in_turn(&Fault::Cut { in_flight: true }))
-        .run(ask_everybody);
+        .run(write_through_each);
 }
 
 /// Submits many concurrent requests, deposes the leader and counts the responses.
-async fn ask_and_depose(world: World) -> Result<(), TestError> {
+async fn depose_with_pending_writes(world: World) -> Result<(), TestError> {
     let cluster = Cluster::of(&world).await;
     let first = leader(&world).await?;
     let store = first.raft.store().within(SECOND * 5);
-    let asked = (0..100).map(|number| {
+    let puts = (0..100).map(|number| {
         let store = store.clone();
         async move { store.put(format!("k{number}"), "1").await }
     });
-    let mut asked: Vec<_> = asked.map(|put| Some(Box::pin(put))).collect();
-    let mut answers = 0;
+    let mut puts: Vec<_> = puts.map(|put| Some(Box::pin(put))).collect();
+    let mut responses = 0;
     let mut deposing: Pin<Box<dyn Future<Output = ()> + Send>> = Box::pin(cluster.depose());
     let mut deposed = false;
     let all = std::future::poll_fn(|task| {
-        for slot in &mut asked {
+        for slot in &mut puts {
             if let Some(put) = slot
                 && put.as_mut().poll(task).is_ready()
             {
                 *slot = None;
-                answers += 1;
+                responses += 1;
             }
         }
         deposed = deposed || deposing.as_mut().poll(task).is_ready();
-        if deposed && asked.iter().all(Option::is_none) {
+        if deposed && puts.iter().all(Option::is_none) {
             Poll::Ready(())
         } else {
             Poll::Pending
         }
     });
     let clock = first.node.runtime().clone();
-    let begun = clock.now();
+    let started_at = clock.now();
     let ended = timeout(&clock, SECOND * 10, all).await;
-    if ended.is_err() || answers != 100 {
-        let took = clock.now().since(begun);
-        return Err(format!("{answers} of 100 were answered within {took:?}").into());
+    if ended.is_err() || responses != 100 {
+        let elapsed = clock.now().since(started_at);
+        return Err(format!("{responses} of 100 completed within {elapsed:?}").into());
     }
     Ok(())
 }
 
 #[test]
-fn i17_whoever_waits_when_the_leader_goes_gets_one_answer() {
-    simulation("raft_deposed", 0..6).run(ask_and_depose);
+fn pending_writes_complete_when_the_leader_is_deposed() {
+    simulation("raft_deposed", 0..6).run(depose_with_pending_writes);
 }
 
 /// Checks recovery after the last fault heals.
@@ -189,13 +189,13 @@ async fn recover(world: World) -> Result<(), TestError> {
         }
         ensure!(
             world.time() - since <= SECOND * 5,
-            "no write came through within 5 s of health"
+            "no write succeeded within 5 s after the last fault"
         );
         world.sleep(SECOND / 100).await;
     };
-    let parts = world.shared_state::<SimParts>();
+    let replicas = world.shared_state::<SimReplicas>();
     for node in NODES {
-        let store = part(&world, node)?.raft.store();
+        let store = replica_of(&world, node)?.raft.store();
         let found = store.get("fresh").await?.map(|entry| entry.mod_revision);
         ensure!(
             found == Some(written),
@@ -203,7 +203,7 @@ async fn recover(world: World) -> Result<(), TestError> {
         );
     }
     let agreed = || {
-        let known = parts.statuses();
+        let known = replicas.statuses();
         let known = known.iter().map(|(_, it)| (it.leader, it.last_index));
         let known: Vec<_> = known.collect();
         known.len() == NODES.len() && known.iter().all(|one| *one == known[0])
@@ -211,19 +211,19 @@ async fn recover(world: World) -> Result<(), TestError> {
     if world.until(SECOND * 5, agreed).await {
         Ok(())
     } else {
-        Err(format!("they do not agree: {:?}", parts.statuses()).into())
+        Err(format!("the nodes disagree: {:?}", replicas.statuses()).into())
     }
 }
 
 #[test]
-fn i20_once_all_faults_are_over_one_leads_and_all_have_the_same_log() {
+fn logs_converge_after_the_last_fault() {
     simulation("raft_recovery", 0..10)
         .faults(random_faults)
         .run(recover);
 }
 
 /// Reads more in one transaction than fits in a message.
-async fn read_much(world: World) -> Result<(), TestError> {
+async fn read_large_response(world: World) -> Result<(), TestError> {
     let store = leader(&world).await?.raft.store();
     let (many, value) = (20, vec![0_u8; store.limits().value_len_max]);
     let key = |number: usize| format!("l{number:02}");
@@ -231,25 +231,25 @@ async fn read_much(world: World) -> Result<(), TestError> {
         store.put(key(number), value.clone()).await?;
     }
     for node in NODES {
-        let store = part(&world, node)?.raft.store();
+        let store = replica_of(&world, node)?.raft.store();
         let all = (0..many).map(|number| Operation::read(key(number)));
-        let answer = store.transact(Transaction::of(all)).await?;
-        let found: usize = answer.readings().map(|it| it.entries.len()).sum();
-        ensure!(found == many, "{node} was told of {found} entries");
+        let response = store.transact(Transaction::of(all)).await?;
+        let found: usize = response.readings().map(|it| it.entries.len()).sum();
+        ensure!(found == many, "{node} received {found} entries");
     }
     Ok(())
 }
 
 #[test]
-fn an_answer_that_is_longer_than_a_message_arrives_at_every_node() {
-    simulation("raft_long_answers", 0..2).run(read_much);
+fn response_larger_than_a_message_reaches_every_node() {
+    simulation("raft_long_answers", 0..2).run(read_large_response);
 }
 
 const CUT: Duration = Duration::from_secs(3);
 const HEALED: Duration = Duration::from_secs(63);
 
 /// Keeps submitting requests while a lease is continuously due to expire.
-async fn ask_in_vain(world: World) -> Result<(), TestError> {
+async fn write_without_quorum(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     let store = first.raft.store();
     store.grant(Duration::from_secs(4)).await?;
@@ -257,32 +257,32 @@ async fn ask_in_vain(world: World) -> Result<(), TestError> {
     while world.time() < HEALED - Duration::from_secs(1) {
         let short = store.within(Duration::from_millis(50));
         if let Ok(revision) = short.put("a", "1").await {
-            return Err(format!("{revision} was decided by one of three").into());
+            return Err(format!("{revision} was committed without a quorum").into());
         }
     }
-    let status = first.raft.status().ok_or("it runs")?;
+    let status = first.raft.status().ok_or("the store is not running")?;
     let waiting = status.last_index.unwrap_or(0) - status.applied_index.unwrap_or(0);
     ensure!(
         (10..100).contains(&waiting),
-        "{waiting} entries wait to be decided"
+        "{waiting} entries are uncommitted"
     );
     world.sleep_until(HEALED + Duration::from_secs(10)).await;
     let (node, leases) = (leader(&world).await?.node(), store.leases().await?);
     put(&world, node, "b").await?;
-    ensure!(leases.is_empty(), "{leases:?} outlived their time");
+    ensure!(leases.is_empty(), "{leases:?} did not expire");
     Ok(())
 }
 
 #[test]
-fn i15_the_log_of_a_leader_whom_nobody_hears_does_not_grow_without_end() {
+fn log_of_an_isolated_leader_stays_bounded() {
     simulation("raft_isolated_leader", 0..3)
         .faults(|_| vec![cut(Target::All, CUT..HEALED)])
         .plan(|plan| plan.limits.safety = Duration::from_secs(90))
-        .run(ask_in_vain);
+        .run(write_without_quorum);
 }
 
 #[test]
-fn i11_a_node_that_was_away_for_longer_than_the_log_catches_up_by_a_snapshot() {
+fn node_behind_the_purged_log_catches_up_from_a_snapshot() {
     simulation("raft_snapshot", 0..3)
         .faults(|_| {
             let time = Duration::from_secs(1)..Duration::from_secs(9);
@@ -292,16 +292,16 @@ fn i11_a_node_that_was_away_for_longer_than_the_log_catches_up_by_a_snapshot() {
             // Wait for the first node to boot.
             Cluster::of(&world).await;
             world.sleep_until(Duration::from_millis(1_500)).await;
-            let store = part(&world, NODES[0])?.raft.store();
+            let store = replica_of(&world, NODES[0])?.raft.store();
             let mut last = None;
             for number in 0..200_u64 {
                 if let Ok(revision) = store.put("a", number.to_string()).await {
                     last = Some(revision);
                 }
             }
-            let away = part(&world, NODES[2])?.raft;
+            let away = replica_of(&world, NODES[2])?.raft;
             if away.status().and_then(|status| status.snapshot_index) > Some(60) {
-                return Err("n3 was not away".into());
+                return Err("n3 was not isolated".into());
             }
             world.sleep_until(Duration::from_secs(12)).await;
             let local = Read::new(KeyRange::key("a")).consistency(Consistency::Local);
@@ -309,7 +309,7 @@ fn i11_a_node_that_was_away_for_longer_than_the_log_catches_up_by_a_snapshot() {
             if found.map(|entry| entry.mod_revision) != last {
                 return Err(format!("n3 is behind: {:?}", away.status()).into());
             }
-            let status = away.status().ok_or("n3 does not run")?;
+            let status = away.status().ok_or("n3 is not running")?;
             if status.purged_index.is_none() {
                 return Err(format!("n3 got no snapshot: {status:?}").into());
             }

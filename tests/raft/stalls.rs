@@ -11,7 +11,9 @@ use steadfast::store::RaftOptions;
 use steadfast_sim::fault::{Fault, Target};
 use steadfast_sim::{SimRuntime, TestError, World};
 
-use crate::fixture::{Part, SimParts, ensure, leader, lock, on_note, part, put, simulation};
+use crate::fixture::{
+    Replica, SimReplicas, ensure, leader, lock, on_note, put, replica_of, simulation,
+};
 
 /// The note that triggers a stall of the leader's disk.
 const STALL: &str = "stall";
@@ -23,11 +25,11 @@ type Coordinators = Mutex<BTreeMap<NodeId, Coordinator<SimRuntime>>>;
 
 async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
     let options = RaftOptions::new((1..=nodes).map(NodeId));
-    let part = Part::start(node.clone(), options).await?;
-    let (store, options) = (part.raft.store(), CoordinatorOptions::default());
+    let replica = Replica::start(node.clone(), options).await?;
+    let (store, options) = (replica.raft.store(), CoordinatorOptions::default());
     let coordinator = Coordinator::start(&node, "coordination", store, options).await?;
     let runtime = node.runtime();
-    runtime.shared_state::<SimParts>().add(part);
+    runtime.shared_state::<SimReplicas>().add(replica);
     let coordinators = runtime.shared_state::<Coordinators>();
     lock(&coordinators).insert(runtime.node(), coordinator);
     Ok(())
@@ -35,7 +37,7 @@ async fn boot(node: Node<SimRuntime>, nodes: u32) -> Result<(), TestError> {
 
 /// Runs a store on `nodes` nodes. The leader's disk stalls for `stall` once `STALL` is
 /// noted.
-fn stalled<F>(name: &'static str, nodes: u32, stall: Duration, story: fn(World) -> F)
+fn stalled<F>(name: &'static str, nodes: u32, stall: Duration, body: fn(World) -> F)
 where
     F: Future<Output = Result<(), TestError>> + Send + 'static,
 {
@@ -47,15 +49,16 @@ where
             vec![on_note(STALL, Fault::Hold, disk, stall)]
         })
         .plan(|plan| plan.limits.safety = Duration::from_secs(40))
-        .run(story);
+        .run(body);
 }
 
 /// Starts a continuous writer on every node. An idle leader would not detect the stall.
 fn writers(world: &World) -> Result<(), TestError> {
     for node in world.plan().topology.ids() {
-        let part = part(world, node)?;
-        let store = part.raft.store().within(Duration::from_millis(500));
-        part.node
+        let replica = replica_of(world, node)?;
+        let store = replica.raft.store().within(Duration::from_millis(500));
+        replica
+            .node
             .start(ProcessSpec::new("writer"), move |context| async move {
                 for number in 0..250_u32 {
                     // Some writes fail while there is no leader.
@@ -75,7 +78,7 @@ async fn keep_sessions(world: World, ttl: Duration, stall: Duration) -> Result<(
     for node in nodes.iter().cycle().take(9) {
         let coordinators = world.shared_state::<Coordinators>();
         let coordinator = lock(&coordinators).get(node).cloned();
-        let coordinator = coordinator.ok_or("it is there")?;
+        let coordinator = coordinator.ok_or("the node has not booted")?;
         let session = coordinator.session(SessionOptions::ttl(ttl)).await?;
         sessions.push((*node, session));
     }
@@ -126,11 +129,11 @@ fn sessions_outlive_a_stalled_disk_of_the_only_node() {
 
 /// Returns the leader reported by each node.
 fn leaders(world: &World) -> Vec<Option<NodeId>> {
-    let statuses = world.shared_state::<SimParts>().statuses().into_iter();
+    let statuses = world.shared_state::<SimReplicas>().statuses().into_iter();
     statuses.map(|(_, status)| status.leader).collect()
 }
 
-async fn go_on(world: World) -> Result<(), TestError> {
+async fn stay_available(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?.node();
     writers(&world)?;
     world.sleep(Duration::from_millis(200)).await;
@@ -147,8 +150,8 @@ async fn go_on(world: World) -> Result<(), TestError> {
     );
     for turn in 0..20 {
         for node in world.plan().topology.ids() {
-            let part = part(&world, node)?;
-            let (store, key) = (part.raft.store().within(ELECTIONS), format!("{node}"));
+            let replica = replica_of(&world, node)?;
+            let (store, key) = (replica.raft.store().within(ELECTIONS), format!("{node}"));
             store.put(key.as_str(), turn.to_string()).await?;
             let found = store.get(key.as_str()).await?;
             let found = found.map(|entry| entry.value.to_string());
@@ -169,6 +172,11 @@ async fn go_on(world: World) -> Result<(), TestError> {
 }
 
 #[test]
-fn another_node_leads_while_the_disk_of_the_leader_is_stalled_and_every_node_goes_on() {
-    stalled("raft_stall_go_on", 3, Duration::from_secs(10), go_on);
+fn stalled_leader_is_replaced_and_every_node_stays_available() {
+    stalled(
+        "raft_stall_go_on",
+        3,
+        Duration::from_secs(10),
+        stay_available,
+    );
 }

@@ -7,98 +7,104 @@ use steadfast::store::{TransferError, Unavailable};
 use steadfast_sim::fault::Target;
 use steadfast_sim::{TestError, World};
 
-use crate::fixture::{NODES, SimParts, cut, ensure, leader, part, put, simulation};
+use crate::fixture::{NODES, SimReplicas, cut, ensure, leader, put, replica_of, simulation};
 
 const LIMIT: Duration = Duration::from_secs(2);
 
 /// Returns a voter that is not in `than`.
 fn another(than: &[NodeId]) -> NodeId {
     let other = NODES.into_iter().find(|node| !than.contains(node));
-    other.expect("there are three")
+    other.expect("no other node")
 }
 
-async fn hand_around(world: World) -> Result<(), TestError> {
+async fn transfer(world: World) -> Result<(), TestError> {
     let first = leader(&world).await?;
     let before = put(&world, first.node(), "a").await?;
-    let heir = another(&[first.node()]);
+    let target = another(&[first.node()]);
 
-    let refused = first.raft.transfer_lead(NodeId(9), LIMIT).await;
+    let rejected = first.raft.transfer_lead(NodeId(9), LIMIT).await;
     let unknown = TransferError::NoVoter { node: NodeId(9) };
-    ensure!(refused == Err(unknown), "to an unknown node: {refused:?}");
+    ensure!(rejected == Err(unknown), "to an unknown node: {rejected:?}");
     let kept = first.raft.transfer_lead(first.node(), LIMIT).await;
     ensure!(kept.is_ok(), "to itself: {kept:?}");
-    let follower = part(&world, heir)?.raft;
-    let refused = follower.transfer_lead(heir, LIMIT).await;
+    let follower = replica_of(&world, target)?.raft;
+    let rejected = follower.transfer_lead(target, LIMIT).await;
     let elsewhere = matches!(
-        refused,
+        rejected,
         Err(TransferError::Unavailable(Unavailable::NotLeader { leader, .. }))
             if leader == Some(first.node())
     );
-    ensure!(elsewhere, "at a node that does not lead: {refused:?}");
+    ensure!(elsewhere, "at a node that does not lead: {rejected:?}");
 
-    let asked = world.time();
-    let handed = first.raft.transfer_lead(heir, LIMIT).await;
-    ensure!(handed.is_ok(), "to a node that has everything: {handed:?}");
-    let status = follower.status().ok_or("it runs")?;
-    ensure!(status.leader == Some(heir), "who leads: {status:?}");
-    let taken = world.time() - asked;
+    let started_at = world.time();
+    let transferred = first.raft.transfer_lead(target, LIMIT).await;
+    ensure!(
+        transferred.is_ok(),
+        "to an up-to-date voter: {transferred:?}"
+    );
+    let status = follower.status().ok_or("the store is not running")?;
+    ensure!(status.leader == Some(target), "the leader: {status:?}");
+    let elapsed = world.time() - started_at;
     // The transfer did not wait for an election timeout.
     ensure!(
-        taken < Duration::from_millis(150),
-        "how long it took: {taken:?}"
+        elapsed < Duration::from_millis(150),
+        "the duration of the transfer: {elapsed:?}"
     );
-    let third = another(&[first.node(), heir]);
+    let third = another(&[first.node(), target]);
     let after = put(&world, third, "b").await?;
     ensure!(after > before, "revisions: {:?}", (before, after));
     Ok(())
 }
 
 #[test]
-fn i09_the_lead_is_handed_to_a_voter_that_has_everything_and_to_nobody_else() {
-    simulation("raft_transfer", 0..4).run(hand_around);
+fn leadership_is_transferred_only_to_an_up_to_date_voter() {
+    simulation("raft_transfer", 0..4).run(transfer);
 }
 
-async fn hand_in_vain(world: World) -> Result<(), TestError> {
+async fn transfer_to_unreachable(world: World) -> Result<(), TestError> {
     world.sleep_until(Duration::from_secs(3)).await;
-    let parts = world.shared_state::<SimParts>();
+    let replicas = world.shared_state::<SimReplicas>();
     let first = leader(&world).await?;
-    ensure!(first.node() != NODES[2], "who leads: {:?}", first.node());
+    ensure!(first.node() != NODES[2], "the leader: {:?}", first.node());
     put(&world, first.node(), "a").await?;
     let limit = Duration::from_millis(500);
-    let late = first.raft.transfer_lead(NODES[2], limit).await;
+    let result = first.raft.transfer_lead(NODES[2], limit).await;
     let node = NODES[2];
-    let timed_out = late == Err(TransferError::TimedOut { node, limit });
-    ensure!(timed_out, "to a node that cannot be reached: {late:?}");
-    let asked = world.time();
+    let timed_out = result == Err(TransferError::TimedOut { node, limit });
+    ensure!(timed_out, "to a node that cannot be reached: {result:?}");
+    let started_at = world.time();
     put(&world, first.node(), "b").await?;
-    let taken = world.time() - asked;
+    let elapsed = world.time() - started_at;
     ensure!(
-        taken < Duration::from_millis(200),
-        "until it goes on: {taken:?}"
+        elapsed < Duration::from_millis(200),
+        "the delay of the next write: {elapsed:?}"
     );
-    let status = first.raft.status().ok_or("it runs")?;
-    ensure!(status.leader == Some(first.node()), "who leads: {status:?}");
+    let status = first.raft.status().ok_or("the store is not running")?;
+    ensure!(
+        status.leader == Some(first.node()),
+        "the leader: {status:?}"
+    );
 
     let pair = [first.node(), another(&[first.node(), NODES[2]])];
     let changed = first.raft.change_voters(pair, LIMIT).await;
     ensure!(changed.is_ok(), "the change: {changed:?}");
-    let refused = first.raft.transfer_lead(NODES[2], limit).await;
-    let removed = refused == Err(TransferError::NoVoter { node });
-    ensure!(removed, "to a node that was removed: {refused:?}");
+    let rejected = first.raft.transfer_lead(NODES[2], limit).await;
+    let removed = rejected == Err(TransferError::NoVoter { node });
+    ensure!(removed, "to a node that was removed: {rejected:?}");
     ensure!(
-        parts.leader() == Some(first.node()),
-        "who leads: {:?}",
-        parts.leader()
+        replicas.leader() == Some(first.node()),
+        "the leader: {:?}",
+        replicas.leader()
     );
     Ok(())
 }
 
 #[test]
-fn i09_a_leader_whose_heir_does_not_follow_in_time_goes_on() {
+fn leader_resumes_after_a_transfer_times_out() {
     simulation("raft_transfer_in_vain", 0..3)
         .faults(|_| {
             let time = Duration::from_secs(1)..Duration::from_secs(10);
             vec![cut(Target::Node(NODES[2]), time)]
         })
-        .run(hand_in_vain);
+        .run(transfer_to_unreachable);
 }

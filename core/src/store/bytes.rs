@@ -8,9 +8,9 @@ use serde::de::{SeqAccess, Visitor};
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 /// A visitor that deserializes either a byte string or a sequence of bytes.
-struct Whole;
+struct BytesVisitor;
 
-impl<'de> Visitor<'de> for Whole {
+impl<'de> Visitor<'de> for BytesVisitor {
     type Value = Arc<[u8]>;
 
     fn expecting(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
@@ -31,8 +31,8 @@ impl<'de> Visitor<'de> for Whole {
 }
 
 macro_rules! bytes {
-    ($(#[$about:meta])* $name:ident) => {
-        $(#[$about])*
+    ($(#[$attribute:meta])* $name:ident) => {
+        $(#[$attribute])*
         #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
         pub struct $name(Arc<[u8]>);
 
@@ -45,7 +45,7 @@ macro_rules! bytes {
 
         impl<'de> Deserialize<'de> for $name {
             fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
-                deserializer.deserialize_bytes(Whole).map(Self)
+                deserializer.deserialize_bytes(BytesVisitor).map(Self)
             }
         }
 

@@ -59,7 +59,7 @@ pub(super) fn transaction(limits: &Limits, transaction: &Transaction) -> Result<
         for step in operations {
             bytes += operation(limits, step)?;
         }
-        changes_apart(operations)?;
+        disjoint_changes(operations)?;
     }
     let bytes_max = limits.transaction_bytes_max;
     if bytes > bytes_max {
@@ -113,7 +113,7 @@ fn range_len(range: &KeyRange) -> usize {
 }
 
 /// Checks that no key is put twice, or put and deleted. Deletes may overlap.
-fn changes_apart(operations: &[Operation]) -> Result<(), Invalid> {
+fn disjoint_changes(operations: &[Operation]) -> Result<(), Invalid> {
     let mut puts = std::collections::BTreeSet::new();
     for operation in operations {
         if let Operation::Put { key, .. } = operation

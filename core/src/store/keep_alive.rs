@@ -21,15 +21,15 @@ struct Shared {
 }
 
 #[derive(Clone)]
-struct Cell(Arc<Mutex<Shared>>);
+struct LeaseCell(Arc<Mutex<Shared>>);
 
-impl Cell {
+impl LeaseCell {
     fn state(&self) -> LeaseState {
         self.0.lock().state
     }
 
     /// Extends the deadline of a valid lease.
-    fn prolong(&self, renewal: Renewal) {
+    fn extend(&self, renewal: Renewal) {
         let mut shared = self.0.lock();
         if let LeaseState::Valid { .. } = shared.state {
             let until = renewal.until();
@@ -40,7 +40,7 @@ impl Cell {
 
     /// Marks the lease as ended. Returns the reason given to the first call.
     fn end(&self, end: LeaseEnd) -> LeaseEnd {
-        let (end, woken) = {
+        let (end, wakers) = {
             let mut shared = self.0.lock();
             match shared.state {
                 LeaseState::Ended(first) => (first, Vec::new()),
@@ -50,7 +50,7 @@ impl Cell {
                 }
             }
         };
-        woken.into_iter().for_each(Waker::wake);
+        wakers.into_iter().for_each(Waker::wake);
         end
     }
 
@@ -71,7 +71,7 @@ impl Cell {
 pub struct LeaseHandle {
     store: Store,
     lease: LeaseId,
-    cell: Cell,
+    cell: LeaseCell,
 }
 
 impl LeaseHandle {
@@ -177,9 +177,9 @@ impl<C: Clock> KeepAlive<C> {
         ttl: Duration,
         delay: Duration,
     ) -> Result<Self, LeaseError> {
-        let asked = clock.now();
+        let sent_at = clock.now();
         let granted = store.grant_beyond(ttl, delay).await?;
-        let renewal = Renewal::new(granted.ttl, asked);
+        let renewal = Renewal::new(granted.ttl, sent_at);
         Ok(Self::of(store, clock, granted.lease, renewal))
     }
 
@@ -193,7 +193,7 @@ impl<C: Clock> KeepAlive<C> {
         let handle = LeaseHandle {
             store: store.clone(),
             lease,
-            cell: Cell(Arc::new(Mutex::new(shared))),
+            cell: LeaseCell(Arc::new(Mutex::new(shared))),
         };
         Self {
             store: store.clone(),
@@ -227,14 +227,14 @@ impl<C: Clock> KeepAlive<C> {
                     self.unless_ended(slept).await.unwrap_or(());
                 }
                 Step::Renew(limit) => {
-                    let asked = self.clock.now();
+                    let sent_at = self.clock.now();
                     let store = self.store.within(limit);
                     let renewed = store.keep_alive(self.handle.lease);
                     match self.unless_ended(renewed).await {
                         None => {}
                         Some(Ok(ttl)) => {
-                            self.renewal.renewed(ttl, asked);
-                            self.handle.cell.prolong(self.renewal);
+                            self.renewal.renewed(ttl, sent_at);
+                            self.handle.cell.extend(self.renewal);
                         }
                         Some(Err(LeaseError::NotFound { .. })) => {
                             return self.handle.cell.end(LeaseEnd::Gone);

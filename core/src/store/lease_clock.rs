@@ -8,7 +8,7 @@ use super::machine::{LeaseChange, Machine};
 use crate::runtime::Timestamp;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-struct Term {
+struct Timer {
     ttl: Duration,
     deadline: Timestamp,
     /// Whether the lease has not been renewed since this clock started.
@@ -25,7 +25,7 @@ struct Term {
 /// already have been proposed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(super) struct LeaseClock {
-    terms: BTreeMap<LeaseId, Term>,
+    timers: BTreeMap<LeaseId, Timer>,
     deadlines: BTreeSet<(Timestamp, LeaseId)>,
 }
 
@@ -35,23 +35,23 @@ impl LeaseClock {
         let mut clock = Self::default();
         for (lease, ttl) in machine.leases() {
             let checkpoint = machine.lease_checkpoint(lease);
-            let term = Term {
+            let timer = Timer {
                 ttl,
                 deadline: now + checkpoint.unwrap_or(ttl),
                 inherited: true,
                 checkpointed: checkpoint.is_some(),
             };
-            clock.insert(lease, term);
+            clock.insert(lease, timer);
         }
         clock
     }
 
     /// Applies lease changes.
-    pub(super) fn follow(&mut self, changes: &[LeaseChange], now: Timestamp) {
+    pub(super) fn apply_changes(&mut self, changes: &[LeaseChange], now: Timestamp) {
         for change in changes {
             match *change {
                 LeaseChange::Granted(lease, ttl) => self.set(lease, ttl, now, false),
-                LeaseChange::Ended(lease) => self.forget(lease),
+                LeaseChange::Ended(lease) => self.remove(lease),
             }
         }
     }
@@ -59,19 +59,19 @@ impl LeaseClock {
     /// Resets a lease to its full TTL and returns the TTL, or `None` if it is due or does
     /// not exist.
     pub(super) fn renew(&mut self, lease: LeaseId, now: Timestamp) -> Option<Duration> {
-        let term = self.terms.get(&lease)?;
-        if term.deadline <= now {
+        let timer = self.timers.get(&lease)?;
+        if timer.deadline <= now {
             return None;
         }
-        let ttl = term.ttl;
-        self.set(lease, ttl, now, term.checkpointed);
+        let ttl = timer.ttl;
+        self.set(lease, ttl, now, timer.checkpointed);
         Some(ttl)
     }
 
     /// Returns the remaining TTL of a lease.
     pub(super) fn remaining(&self, lease: LeaseId, now: Timestamp) -> Option<Duration> {
-        let term = self.terms.get(&lease)?;
-        Some(term.deadline.since(now))
+        let timer = self.timers.get(&lease)?;
+        Some(timer.deadline.since(now))
     }
 
     /// Returns the earliest deadline.
@@ -87,24 +87,24 @@ impl LeaseClock {
     }
 
     fn set(&mut self, lease: LeaseId, ttl: Duration, now: Timestamp, checkpointed: bool) {
-        let term = Term {
+        let timer = Timer {
             ttl,
             deadline: now + ttl,
             inherited: false,
             checkpointed,
         };
-        self.insert(lease, term);
+        self.insert(lease, timer);
     }
 
-    fn insert(&mut self, lease: LeaseId, term: Term) {
-        self.forget(lease);
-        self.terms.insert(lease, term);
-        self.deadlines.insert((term.deadline, lease));
+    fn insert(&mut self, lease: LeaseId, timer: Timer) {
+        self.remove(lease);
+        self.timers.insert(lease, timer);
+        self.deadlines.insert((timer.deadline, lease));
     }
 
-    fn forget(&mut self, lease: LeaseId) {
-        if let Some(term) = self.terms.remove(&lease) {
-            self.deadlines.remove(&(term.deadline, lease));
+    fn remove(&mut self, lease: LeaseId) {
+        if let Some(timer) = self.timers.remove(&lease) {
+            self.deadlines.remove(&(timer.deadline, lease));
         }
     }
 }
@@ -114,23 +114,25 @@ impl LeaseClock {
     /// Returns the remaining TTLs of the leases that have not been renewed since this clock
     /// started. Their next renewals must remove the checkpoints.
     pub(super) fn checkpoint(&mut self, now: Timestamp) -> Vec<(LeaseId, Duration)> {
-        let inherited = self.terms.iter_mut().filter(|(_, term)| term.inherited);
-        let remaining = inherited.map(|(lease, term)| {
-            term.checkpointed = true;
-            (*lease, term.deadline.since(now))
+        let inherited = self.timers.iter_mut().filter(|(_, timer)| timer.inherited);
+        let remaining = inherited.map(|(lease, timer)| {
+            timer.checkpointed = true;
+            (*lease, timer.deadline.since(now))
         });
         remaining.collect()
     }
 
     pub(super) fn is_checkpointed(&self, lease: LeaseId) -> bool {
-        self.terms.get(&lease).is_some_and(|term| term.checkpointed)
+        self.timers
+            .get(&lease)
+            .is_some_and(|timer| timer.checkpointed)
     }
 
     /// Records that the checkpoint of a renewed lease was removed. Returns `false` if this
     /// clock has not seen the renewal.
     pub(super) fn checkpoint_removed(&mut self, lease: LeaseId) -> bool {
-        let renewed = self.terms.get_mut(&lease).filter(|term| !term.inherited);
-        renewed.map(|term| term.checkpointed = false).is_some()
+        let renewed = self.timers.get_mut(&lease).filter(|timer| !timer.inherited);
+        renewed.map(|timer| timer.checkpointed = false).is_some()
     }
 }
 
@@ -149,13 +151,13 @@ mod tests {
     fn clock(leases: &[u64]) -> LeaseClock {
         let mut clock = LeaseClock::default();
         for lease in leases {
-            clock.follow(&[LeaseChange::Granted(LeaseId(*lease), TTL)], at(0));
+            clock.apply_changes(&[LeaseChange::Granted(LeaseId(*lease), TTL)], at(0));
         }
         clock
     }
 
     #[test]
-    fn a_lease_is_due_at_its_deadline_and_not_before() {
+    fn lease_is_due_at_its_deadline_and_not_before() {
         let clock = clock(&[1]);
         let before = Timestamp(at(10).0 - 1);
         assert_eq!(clock.due(before, 9), []);
@@ -164,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_counts_from_its_own_instant() {
+    fn renewal_restarts_the_ttl() {
         let mut clock = clock(&[1, 2]);
         assert_eq!(clock.renew(LeaseId(1), at(4)), Some(TTL));
         assert_eq!(clock.due(at(13), 9), [LeaseId(2)]);
@@ -176,17 +178,17 @@ mod tests {
     }
 
     #[test]
-    fn e26_a_lease_that_is_due_is_not_renewed() {
+    fn due_lease_cannot_be_renewed() {
         let mut clock = clock(&[1]);
         assert_eq!(clock.renew(LeaseId(1), at(10)), None);
         assert_eq!(clock.due(at(10), 9), [LeaseId(1)]);
-        clock.follow(&[LeaseChange::Ended(LeaseId(1))], at(10));
+        clock.apply_changes(&[LeaseChange::Ended(LeaseId(1))], at(10));
         assert_eq!(clock.renew(LeaseId(1), at(11)), None);
         assert_eq!(clock.next_deadline(), None);
     }
 
     #[test]
-    fn e24_whoever_begins_to_count_gives_the_full_time() {
+    fn restarted_clock_grants_the_full_ttl() {
         let mut machine = Machine::new(Limits::default());
         let lease = Some(LeaseId(7));
         machine.apply(Command::Grant { lease, ttl: TTL }.into());
@@ -195,7 +197,7 @@ mod tests {
     }
 
     #[test]
-    fn so_many_are_due_at_once_and_the_longest_overdue_go_first() {
+    fn due_leases_are_limited_and_ordered_by_deadline() {
         let mut clock = clock(&[1, 2, 3]);
         clock.renew(LeaseId(1), at(1));
         assert_eq!(clock.due(at(60), 2), [LeaseId(2), LeaseId(3)]);

@@ -18,14 +18,14 @@
 //! let store = LocalStore::start(&node, "store", Default::default())?;
 //!
 //! let lease = store.grant(Duration::from_secs(10)).await?.lease;
-//! let wanted = Transaction::when([Compare::missing("locks/a")])
+//! let acquire = Transaction::when([Compare::missing("locks/a")])
 //!     .then([Operation::put_leased("locks/a", "me", lease)])
 //!     .otherwise([Operation::read("locks/a")]);
-//! let answer = store.transact(wanted).await?;
-//! assert!(answer.succeeded);
+//! let result = store.transact(acquire).await?;
+//! assert!(result.succeeded);
 //!
-//! let mut watch = store.watch_from(KeyRange::prefix("locks/"), answer.revision).await?;
-//! assert_eq!(watch.next().await?.revision, answer.revision);
+//! let mut watch = store.watch_from(KeyRange::prefix("locks/"), result.revision).await?;
+//! assert_eq!(watch.next().await?.revision, result.revision);
 //! store.revoke(lease).await?;
 //! assert_eq!(store.get("locks/a").await?, None);
 //! # node.stop(Duration::from_secs(1)).await;
@@ -42,8 +42,8 @@
 //! | `error.rs` | errors, which distinguish definite from indeterminate failures |
 //! | `keep_alive.rs`, `renewal.rs` | renewing leases |
 //! | [`machine`] | the replicated state machine, without I/O |
-//! | `lease_clock.rs`, `watchers.rs`, `settle.rs` | I/O-free code shared by engines that use the state machine |
-//! | `service.rs` | tracking and awaiting an engine's readiness |
+//! | `lease_clock.rs`, `watchers.rs`, `response.rs` | I/O-free code shared by engines that use the state machine |
+//! | `readiness.rs` | tracking and awaiting an engine's readiness |
 //! | `permit.rs` | the bound on concurrent requests |
 //! | `local/` | the single-node, in-memory engine |
 //! | `raft/` | the replicated engine (feature `raft`) |
@@ -71,9 +71,9 @@ mod permit;
 mod raft;
 mod range;
 mod read;
+mod readiness;
 mod renewal;
-mod service;
-mod settle;
+mod response;
 mod transaction;
 mod watch;
 mod watchers;

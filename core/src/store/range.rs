@@ -136,7 +136,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_holds_what_begins_with_it_and_nothing_else() {
+    fn prefix_contains_exactly_the_keys_that_start_with_it() {
         let range = KeyRange::prefix("a/");
         for inside in ["a/", "a/b", "a/\u{7f}"] {
             assert!(range.contains(&inside.into()), "{inside}");
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn a_prefix_of_highest_bytes_has_an_end_of_its_own() {
+    fn prefix_that_ends_in_0xff_has_the_right_bound() {
         let range = KeyRange::prefix(&b"a\xff"[..]);
         assert_eq!(range.end(), Some(&key(b"b")));
         assert!(range.contains(&key(b"a\xff\x00")));
@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_range_whose_end_is_not_behind_its_start_is_empty() {
+    fn range_whose_end_is_not_after_its_start_is_empty() {
         for range in [KeyRange::between("b", "b"), KeyRange::between("b", "a")] {
             assert_eq!(range.bounds(), None);
             assert!(!range.contains(&"b".into()));
@@ -170,7 +170,7 @@ mod tests {
     }
 
     #[test]
-    fn one_key_holds_no_longer_one() {
+    fn single_key_range_excludes_longer_keys() {
         let range = KeyRange::key("a");
         assert!(range.contains(&"a".into()));
         assert!(!range.contains(&"a/".into()));

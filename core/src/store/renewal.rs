@@ -54,12 +54,12 @@ pub(super) struct Renewal {
 }
 
 impl Renewal {
-    /// Creates the schedule for a lease that was requested at `asked`.
-    pub(super) fn new(ttl: Duration, asked: Timestamp) -> Self {
+    /// Creates the schedule for a lease that was requested at `sent_at`.
+    pub(super) fn new(ttl: Duration, sent_at: Timestamp) -> Self {
         Self {
             ttl,
-            until: asked + ttl,
-            next: asked + ttl / 3,
+            until: sent_at + ttl,
+            next: sent_at + ttl / 3,
         }
     }
 
@@ -79,18 +79,18 @@ impl Renewal {
         }
     }
 
-    /// Records that the renewal sent at `asked` succeeded with this TTL.
-    pub(super) fn renewed(&mut self, ttl: Duration, asked: Timestamp) {
+    /// Records that the renewal sent at `sent_at` succeeded with this TTL.
+    pub(super) fn renewed(&mut self, ttl: Duration, sent_at: Timestamp) {
         self.ttl = ttl;
-        self.until = self.until.max(asked + ttl);
-        self.next = asked + ttl / 3;
+        self.until = self.until.max(sent_at + ttl);
+        self.next = sent_at + ttl / 3;
     }
 
     /// Records a failed renewal and schedules a retry.
     pub(super) fn failed(&mut self, now: Timestamp) {
-        let pause = (self.ttl / 10).max(Duration::from_millis(1));
+        let delay = (self.ttl / 10).max(Duration::from_millis(1));
         // Never past the deadline, so that expiry is detected on time.
-        self.next = (now + pause).min(self.until);
+        self.next = (now + delay).min(self.until);
     }
 }
 
@@ -105,7 +105,7 @@ mod tests {
     }
 
     #[test]
-    fn a_third_of_the_time_passes_between_renewals() {
+    fn renewals_are_a_third_of_the_ttl_apart() {
         let mut renewal = Renewal::new(TTL, at(0));
         assert_eq!(renewal.step(at(1)), Step::WaitUntil(at(3)));
         assert_eq!(renewal.step(at(3)), Step::Renew(TTL / 3));
@@ -115,7 +115,7 @@ mod tests {
     }
 
     #[test]
-    fn a_renewal_counts_from_when_it_was_asked_for() {
+    fn validity_counts_from_when_the_renewal_was_sent() {
         let mut renewal = Renewal::new(TTL, at(0));
         // Sent at 3, acknowledged at 5.
         renewal.renewed(TTL, at(3));
@@ -123,14 +123,17 @@ mod tests {
     }
 
     #[test]
-    fn failures_are_tried_again_until_the_lease_lapses_and_never_beyond() {
+    fn failed_renewals_are_retried_until_the_lease_lapses() {
         let mut renewal = Renewal::new(TTL, at(0));
-        let (mut now, mut tried) = (at(3), 0);
+        let (mut now, mut attempts) = (at(3), 0);
         loop {
             match renewal.step(now) {
                 Step::Renew(limit) => {
-                    assert!(now + limit <= at(9), "a try at {now} may take {limit:?}");
-                    tried += 1;
+                    assert!(
+                        now + limit <= at(9),
+                        "an attempt at {now} may take {limit:?}"
+                    );
+                    attempts += 1;
                     renewal.failed(now);
                 }
                 Step::WaitUntil(next) => {
@@ -141,6 +144,6 @@ mod tests {
             }
         }
         assert_eq!((now, renewal.until()), (at(9), at(9)));
-        assert!(tried > 3, "{tried} tries");
+        assert!(attempts > 3, "{attempts} attempts");
     }
 }

@@ -21,7 +21,7 @@ struct Watcher {
 #[derive(Default)]
 pub(super) struct Watchers {
     watchers: BTreeMap<u64, Watcher>,
-    begun: u64,
+    last_id: u64,
 }
 
 impl Watchers {
@@ -37,14 +37,14 @@ impl Watchers {
             return Err(WatchError::TooMany { limit });
         }
         let next = revision.unwrap_or_else(|| machine.revision().next());
-        if let Some(lost) = lost(machine, next) {
-            return Err(lost);
+        if let Some(error) = compaction_error(machine, next) {
+            return Err(error);
         }
-        self.begun += 1;
+        self.last_id += 1;
         let waker = None;
         self.watchers
-            .insert(self.begun, Watcher { range, next, waker });
-        Ok(self.begun)
+            .insert(self.last_id, Watcher { range, next, waker });
+        Ok(self.last_id)
     }
 
     pub(super) fn end(&mut self, watcher: u64) {
@@ -65,8 +65,8 @@ impl Watchers {
         let Some(watcher) = self.watchers.get_mut(&watcher) else {
             return Poll::Pending;
         };
-        if let Some(lost) = lost(machine, watcher.next) {
-            return Poll::Ready(Err(lost));
+        if let Some(error) = compaction_error(machine, watcher.next) {
+            return Poll::Ready(Err(error));
         }
         if let Some(changes) = machine.next_changes(&watcher.range, watcher.next) {
             watcher.next = changes.revision.next();
@@ -115,7 +115,7 @@ impl Watchers {
     }
 }
 
-fn lost(machine: &Machine, next: Revision) -> Option<WatchError> {
+fn compaction_error(machine: &Machine, next: Revision) -> Option<WatchError> {
     let compacted = machine.compacted();
     (next < compacted).then_some(WatchError::Compacted {
         requested: next,

@@ -3,16 +3,13 @@
 //! If `etcd` is not on the path, the tests print a notice and are skipped, unless
 //! `STEADFAST_REQUIRE_ETCD` is set.
 
-#![expect(
-    clippy::unwrap_used,
-    reason = "a test that cannot do what it needs fails"
-)]
+#![expect(clippy::unwrap_used, reason = "a panic fails the test")]
 
+mod contract;
 mod coordination;
 #[path = "../../examples/etcd_lock.rs"]
-#[expect(dead_code, reason = "the test calls what its `main` does")]
+#[expect(dead_code, reason = "the test does not call its `main`")]
 mod etcd_lock;
-mod promises;
 mod recipes;
 mod refusals;
 mod restarts;

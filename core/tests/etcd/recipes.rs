@@ -9,14 +9,14 @@ use steadfast::process::Node;
 use steadfast::runtime::Clock as _;
 use steadfast::runtime::tokio::TokioRuntime;
 
-use super::server::{Server, node, over, serves, with_etcd};
+use super::server::{Server, connect, node, wait_until_serving, with_etcd};
 use crate::etcd_lock::report;
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 async fn coordinator(server: &Server, node: &Node<TokioRuntime>) -> Coordinator<TokioRuntime> {
-    let store = over(node, [server]);
-    serves(node, &store).await;
+    let store = connect(node, [server]);
+    wait_until_serving(node, &store).await;
     let options = CoordinatorOptions::default();
     Coordinator::start(node, "coordination", store, options)
         .await
@@ -31,79 +31,79 @@ async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRun
 }
 
 #[test]
-fn a_lock_over_a_real_etcd_has_one_holder_and_rising_tokens() {
+fn lock_has_one_holder_and_increasing_tokens() {
     with_etcd(async {
         let server = Server::start();
         let nodes = [node(), node()];
         let one = session(&server, &nodes[0]).await;
         let two = session(&server, &nodes[1]).await;
         let (first, second) = (Mutex::new(&one, "a"), Mutex::new(&two, "a"));
-        let held = first.lock(PATIENCE).await.unwrap();
-        let refused = second.try_lock().await;
-        assert!(refused.is_err(), "{refused:?}");
+        let held = first.lock(TIMEOUT).await.unwrap();
+        let rejected = second.try_lock().await;
+        assert!(rejected.is_err(), "{rejected:?}");
         held.release().await.unwrap();
-        let next = second.lock(PATIENCE).await.unwrap();
+        let next = second.lock(TIMEOUT).await.unwrap();
         assert!(next.token() > held.token());
         next.release().await.unwrap();
         for node in nodes {
-            assert!(node.stop(PATIENCE).await, "killed");
+            assert!(node.stop(TIMEOUT).await, "killed");
         }
     });
 }
 
 #[test]
-fn a_lock_over_a_real_etcd_outlives_a_restart_of_the_server() {
+fn lock_survives_a_server_restart() {
     with_etcd(async {
         let mut server = Server::start();
         let nodes = [node(), node()];
         let one = session(&server, &nodes[0]).await;
         let two = session(&server, &nodes[1]).await;
-        let held = Mutex::new(&one, "a").lock(PATIENCE).await.unwrap();
+        let held = Mutex::new(&one, "a").lock(TIMEOUT).await.unwrap();
         server.kill();
         server.run();
         let wait = Mutex::new(&two, "a").lock(Duration::from_secs(4)).await;
         assert!(matches!(wait, Err(LockError::TimedOut { .. })), "{wait:?}");
-        assert!(held.is_held(), "the restart took the lock");
+        assert!(held.is_held(), "the restart released the lock");
         // The holder stops renewing; the lock is released when its lease expires.
         one.orphan();
-        let next = Mutex::new(&two, "a").lock(PATIENCE).await.unwrap();
+        let next = Mutex::new(&two, "a").lock(TIMEOUT).await.unwrap();
         assert!(next.token() > held.token());
-        assert!(!held.is_held(), "two hold the lock");
+        assert!(!held.is_held(), "the lock has two holders");
         for node in nodes {
-            assert!(node.stop(PATIENCE).await, "killed");
+            assert!(node.stop(TIMEOUT).await, "killed");
         }
     });
 }
 
 #[test]
-fn a_leader_and_a_counter_over_a_real_etcd() {
+fn election_and_counter_work() {
     with_etcd(async {
         let (server, node) = (Server::start(), node());
         let coordinator = coordinator(&server, &node).await;
         let options = SessionOptions::ttl(Duration::from_secs(2));
         let session = coordinator.session(options).await.unwrap();
         let election = Election::new(&session, "leader");
-        let leadership = election.campaign("me", PATIENCE).await.unwrap();
+        let leadership = election.campaign("me", TIMEOUT).await.unwrap();
         let leader = election.leader().await.unwrap();
         assert_eq!(leader.term, leadership.term());
         leadership.resign().await.unwrap();
         let counter = Counter::new(&coordinator, "visits");
-        assert_eq!(counter.add(2, PATIENCE).await.unwrap(), 2);
-        assert_eq!(counter.add(3, PATIENCE).await.unwrap(), 5);
-        assert!(node.stop(PATIENCE).await, "killed");
+        assert_eq!(counter.add(2, TIMEOUT).await.unwrap(), 2);
+        assert_eq!(counter.add(3, TIMEOUT).await.unwrap(), 5);
+        assert!(node.stop(TIMEOUT).await, "killed");
     });
 }
 
 #[test]
-fn one_waits_for_the_other() {
+fn second_instance_of_the_example_waits_for_the_lock() {
     with_etcd(async {
         let server = Server::start();
         let endpoint = server.address();
         let node = node();
-        let begun = node.runtime().now();
+        let started_at = node.runtime().now();
         let (one, other) = tokio::join!(report(endpoint.clone()), report(endpoint));
         one.and(other).unwrap();
-        let took = node.runtime().now().since(begun);
-        assert!(took >= Duration::from_secs(4), "{took:?}");
+        let elapsed = node.runtime().now().since(started_at);
+        assert!(elapsed >= Duration::from_secs(4), "{elapsed:?}");
     });
 }

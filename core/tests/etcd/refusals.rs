@@ -11,9 +11,9 @@ use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::store::{KeyRange, Read, Store, TransactError, Unknown};
 
-use super::server::{Server, node, over, serves, with_etcd};
+use super::server::{Server, connect, node, wait_until_serving, with_etcd};
 
-const PATIENCE: Duration = Duration::from_secs(20);
+const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Starts a server with a small storage quota.
 fn small() -> Server {
@@ -28,23 +28,23 @@ async fn fill(store: &Store) -> Vec<String> {
             let put = store.put(key.as_str(), vec![0; 50_000]).await;
             (key, put)
         });
-        let mut refused = Vec::new();
+        let mut rejected = Vec::new();
         for (key, put) in join_all(puts).await {
             match put {
                 Ok(_) => {}
-                Err(TransactError::Unknown(Unknown::Full { .. })) => refused.push(key),
+                Err(TransactError::Unknown(Unknown::Full { .. })) => rejected.push(key),
                 Err(error) => panic!("{key}: {error}"),
             }
         }
-        if !refused.is_empty() {
-            return refused;
+        if !rejected.is_empty() {
+            return rejected;
         }
     }
     panic!("the store is never full")
 }
 
 /// Applies the remedy that the error message recommends.
-async fn make_room(server: &Server, store: &Store) {
+async fn free_space(server: &Server, store: &Store) {
     store.delete(KeyRange::prefix("fill/")).await.unwrap();
     let mut client = server.client().await;
     let present = store.read(Read::new(KeyRange::key("any"))).await.unwrap();
@@ -63,68 +63,68 @@ async fn make_room(server: &Server, store: &Store) {
 }
 
 #[test]
-fn a_full_store_says_what_makes_room_and_that_nobody_knows_what_was_done() {
+fn full_store_reports_an_unknown_outcome_and_the_remedy() {
     with_etcd(async {
         let (server, node) = (small(), node());
-        let store = over(&node, [&server]);
-        serves(&node, &store).await;
-        let refused = fill(&store).await;
-        let granted = store.grant(PATIENCE).await.unwrap_err().to_string();
+        let store = connect(&node, [&server]);
+        wait_until_serving(&node, &store).await;
+        let rejected = fill(&store).await;
+        let granted = store.grant(TIMEOUT).await.unwrap_err().to_string();
         assert!(granted.contains("outcome is unknown"), "{granted}");
         // Deletes still succeed, but do not free space by themselves.
-        for key in &refused {
+        for key in &rejected {
             store.delete(KeyRange::key(key.as_str())).await.unwrap();
         }
         let error = store.put("a", "").await.unwrap_err().to_string();
         for advice in ["compacted", "defragmented", "NOSPACE disarmed"] {
             assert!(error.contains(advice), "{error}");
         }
-        make_room(&server, &store).await;
+        free_space(&server, &store).await;
         store.put("a", "").await.unwrap();
     });
 }
 
 async fn session(server: &Server, node: &Node<TokioRuntime>) -> Session<TokioRuntime> {
     let options = CoordinatorOptions::default();
-    let coordinator = Coordinator::start(node, "coordination", over(node, [server]), options);
+    let coordinator = Coordinator::start(node, "coordination", connect(node, [server]), options);
     let options = SessionOptions::ttl(Duration::from_secs(5));
     coordinator.await.unwrap().session(options).await.unwrap()
 }
 
 #[test]
-fn a_lock_that_a_full_store_refused_is_free_once_there_is_room() {
+fn lock_rejected_by_a_full_store_is_free_once_there_is_space() {
     with_etcd(async {
         let (server, nodes) = (small(), [node(), node()]);
-        let store = over(&nodes[0], [&server]);
-        serves(&nodes[0], &store).await;
+        let store = connect(&nodes[0], [&server]);
+        wait_until_serving(&nodes[0], &store).await;
         let one = session(&server, &nodes[0]).await;
         let two = session(&server, &nodes[1]).await;
-        let held = Mutex::new(&one, "held").lock(PATIENCE).await.unwrap();
+        let held = Mutex::new(&one, "held").lock(TIMEOUT).await.unwrap();
         fill(&store).await;
         let lock = Mutex::new(&one, "refused");
-        let refused = lock.lock(Duration::from_secs(1)).await;
-        assert!(refused.is_err(), "{refused:?}");
+        let rejected = lock.lock(Duration::from_secs(1)).await;
+        assert!(rejected.is_err(), "{rejected:?}");
         held.release().await.unwrap();
-        make_room(&server, &store).await;
+        free_space(&server, &store).await;
         for lock in ["held", "refused"] {
-            let next = Mutex::new(&two, lock).lock(PATIENCE).await.unwrap();
+            let next = Mutex::new(&two, lock).lock(TIMEOUT).await.unwrap();
             next.release().await.unwrap();
         }
-        assert!(one.is_alive(), "the session of the refused one ended");
+        assert!(one.is_alive(), "the rejection ended the session");
         for node in nodes {
-            assert!(node.stop(PATIENCE).await, "killed");
+            assert!(node.stop(TIMEOUT).await, "killed");
         }
     });
 }
 
 #[test]
-fn a_member_that_only_follows_is_passed_over() {
+fn learner_endpoint_is_skipped() {
     with_etcd(async {
         let (server, node) = (Server::start(), node());
-        serves(&node, &over(&node, [&server])).await;
+        wait_until_serving(&node, &connect(&node, [&server])).await;
         let learner = Server::learner_of(&server).await;
         // Until the learner is running, it is skipped for a different reason.
-        let follows = timeout(node.runtime(), PATIENCE, async {
+        let follows = timeout(node.runtime(), TIMEOUT, async {
             let mut client = learner.client().await;
             while let Err(error) = client.get("a", None).await
                 && !error.to_string().contains("learner")
@@ -134,7 +134,7 @@ fn a_member_that_only_follows_is_passed_over() {
         });
         Box::pin(follows).await.unwrap();
         // Each store tries the learner first.
-        let store = || over(&node, [&learner, &server]);
+        let store = || connect(&node, [&learner, &server]);
         let first = store().put("a", "").await.unwrap();
         assert!(store().get("a").await.unwrap().is_some());
         assert_eq!(store().leases().await, Ok(Vec::new()));
@@ -144,10 +144,10 @@ fn a_member_that_only_follows_is_passed_over() {
 }
 
 #[test]
-fn the_longest_times_there_are_end_no_connection() {
+fn maximal_timeouts_do_not_break_connections() {
     with_etcd(async {
         let (server, node) = (Server::start(), node());
-        serves(&node, &over(&node, [&server])).await;
+        wait_until_serving(&node, &connect(&node, [&server])).await;
         let cluster = EtcdCluster::new([server.address()])
             .connect_limit(Duration::MAX)
             .probe(Duration::MAX, Duration::MAX);
@@ -158,12 +158,12 @@ fn the_longest_times_there_are_end_no_connection() {
         let store = EtcdStore::connect(node.runtime().clone(), cluster, options);
         let store = store.within(Duration::MAX);
         // The store itself has no timeout here.
-        let told = timeout(node.runtime(), PATIENCE, async {
+        let events = timeout(node.runtime(), TIMEOUT, async {
             let mut watch = store.watch(KeyRange::all()).await.unwrap();
             let put = store.put("a", "").await.unwrap();
             assert_eq!(watch.next().await.unwrap().revision, put);
         });
-        told.await.unwrap();
+        events.await.unwrap();
         let ttl = EtcdOptions::TTL_MAX;
         let mut limits = store.limits().clone();
         limits.lease_ttl_max = ttl;

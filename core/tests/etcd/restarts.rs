@@ -10,7 +10,7 @@ use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::runtime::{Clock as _, timeout};
 use steadfast::store::{KeyRange, Read, Revision, Store, TransactError, WatchError};
 
-use super::server::{Server, node, over, serves, with_etcd};
+use super::server::{Server, connect, node, wait_until_serving, with_etcd};
 
 /// Number of concurrent writers, enough for every kill to hit in-flight requests.
 const WRITERS: usize = 8;
@@ -50,21 +50,21 @@ async fn follow(store: Store) -> Result<Vec<(String, Revision)>, WatchError> {
     let mut watch = store
         .watch_from(KeyRange::prefix("w/"), Revision(1))
         .await?;
-    let mut told = Vec::new();
+    let mut events = Vec::new();
     loop {
         let changes = watch.next().await?;
         for change in &changes.changes {
             let key = change.key().to_string();
             if key == "w/end" {
-                return Ok(told);
+                return Ok(events);
             }
-            told.push((key, changes.revision));
+            events.push((key, changes.revision));
         }
     }
 }
 
 /// Kills and restarts the servers in turn, then stops the writers.
-async fn disturb(
+async fn restart_servers(
     node: &Node<TokioRuntime>,
     servers: &mut [Server],
     times: usize,
@@ -83,7 +83,7 @@ async fn disturb(
 
 /// Writes, watches and restarts servers concurrently. Returns the acknowledged puts and the
 /// watch events.
-async fn play(
+async fn run_workload(
     node: &Node<TokioRuntime>,
     store: &Store,
     servers: &mut [Server],
@@ -97,22 +97,22 @@ async fn play(
     };
     let followed = async { follow(store.clone()).await.unwrap() };
     let all = Box::pin(join3(
-        disturb(node, servers, times, &end),
+        restart_servers(node, servers, times, &end),
         written,
         followed,
     ));
     let limit = Duration::from_secs(120);
-    let ((), put, told) = timeout(node.runtime(), limit, all).await.unwrap();
-    (put, told)
+    let ((), put, events) = timeout(node.runtime(), limit, all).await.unwrap();
+    (put, events)
 }
 
 /// Compares the watch events with the acknowledged writes and the final contents.
-async fn story(mut servers: Vec<Server>, times: usize) {
+async fn check_restarts(mut servers: Vec<Server>, times: usize) {
     let node = node();
-    let store = over(&node, &servers).within(Duration::from_secs(10));
-    serves(&node, &store).await;
-    let (put, told) = play(&node, &store, &mut servers, times).await;
-    assert!(put.len() > 300, "only {} puts are certain", put.len());
+    let store = connect(&node, &servers).within(Duration::from_secs(10));
+    wait_until_serving(&node, &store).await;
+    let (put, events) = run_workload(&node, &store, &mut servers, times).await;
+    assert!(put.len() > 300, "only {} puts were acknowledged", put.len());
     let read = Read::new(KeyRange::between("w/0", "w/:"));
     let reading = store.read(read).await.unwrap();
     assert!(!reading.more, "too many to compare");
@@ -122,9 +122,16 @@ async fn story(mut servers: Vec<Server>, times: usize) {
         .map(|entry| (entry.key.to_string(), entry.mod_revision))
         .collect();
     present.sort_unstable_by_key(|(_, revision)| *revision);
-    let first = told.iter().zip(&present).find(|(told, is)| told != is);
-    assert_eq!(first, None, "told, and there");
-    assert_eq!(told.len(), present.len(), "told, and there");
+    let first = events
+        .iter()
+        .zip(&present)
+        .find(|(event, stored)| event != stored);
+    assert_eq!(first, None, "the watch differs from the store");
+    assert_eq!(
+        events.len(),
+        present.len(),
+        "the watch differs from the store"
+    );
     let present: BTreeMap<_, _> = present.into_iter().collect();
     for (key, revision) in put {
         assert_eq!(present.get(&key), Some(&revision), "{key}");
@@ -132,21 +139,21 @@ async fn story(mut servers: Vec<Server>, times: usize) {
 }
 
 #[test]
-fn a_watch_misses_nothing_while_etcd_is_killed_and_started_again() {
-    with_etcd(async { story(vec![Server::start()], 3).await });
+fn watch_misses_nothing_across_restarts() {
+    with_etcd(async { check_restarts(vec![Server::start()], 3).await });
 }
 
 #[test]
-fn a_store_goes_on_at_another_member_of_a_real_cluster() {
-    with_etcd(async { story(Server::cluster(3), 4).await });
+fn store_fails_over_to_another_member() {
+    with_etcd(async { check_restarts(Server::cluster(3), 4).await });
 }
 
 #[test]
-fn a_store_without_a_server_says_why() {
+fn store_without_a_server_reports_the_cause() {
     with_etcd(async {
         let (mut server, node) = (Server::start(), node());
-        let store = over(&node, [&server]);
-        serves(&node, &store).await;
+        let store = connect(&node, [&server]);
+        wait_until_serving(&node, &store).await;
         server.kill();
         let store = store.within(Duration::from_millis(500));
         // The first request may be in flight when the connection breaks.
@@ -160,10 +167,10 @@ fn a_store_without_a_server_says_why() {
 }
 
 #[test]
-fn a_lease_is_renewed_while_whoever_uses_the_store_blocks_its_threads() {
+fn lease_is_renewed_while_the_first_executor_is_blocked() {
     with_etcd(async {
         let (server, node, ttl) = (Server::start(), node(), Duration::from_secs(60));
-        let store = over(&node, [&server]);
+        let store = connect(&node, [&server]);
         // The store is first used on an executor that then stops being driven.
         let using = || {
             let blocked = tokio::runtime::Builder::new_current_thread()
@@ -171,7 +178,7 @@ fn a_lease_is_renewed_while_whoever_uses_the_store_blocks_its_threads() {
                 .build()
                 .unwrap();
             let lease = blocked.block_on(async {
-                serves(&node, &store).await;
+                wait_until_serving(&node, &store).await;
                 store.grant(ttl).await.unwrap().lease
             });
             (lease, blocked)

@@ -14,7 +14,7 @@ use steadfast::store::{
     CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, Unavailable,
 };
 
-use super::server::{Server, makes_no_certificates, node, over, serves, with_etcd};
+use super::server::{Server, connect, is_openssl_missing, node, wait_until_serving, with_etcd};
 
 const PASSWORD: &str = "of a test";
 
@@ -52,13 +52,13 @@ fn is_forbidden(error: &TransactError) -> bool {
 }
 
 #[test]
-fn a_user_is_let_in_by_the_password_also_after_a_restart() {
+fn password_authenticates_also_after_a_restart() {
     with_etcd(async {
         let (mut server, node) = (Server::start(), node());
-        let nobody = over(&node, [&server]);
-        serves(&node, &nobody).await;
+        let anonymous = connect(&node, [&server]);
+        wait_until_serving(&node, &anonymous).await;
         enable_users(&server).await;
-        for store in [&nobody, &as_user(&server, "another one")] {
+        for store in [&anonymous, &as_user(&server, "another one")] {
             let error = store.put("a", "1").await.unwrap_err();
             assert!(is_forbidden(&error), "{error:?}");
         }
@@ -70,10 +70,10 @@ fn a_user_is_let_in_by_the_password_also_after_a_restart() {
         server.kill();
         server.run();
         let another = as_user(&server, PASSWORD);
-        serves(&node, &another).await;
+        wait_until_serving(&node, &another).await;
         let second = another.put("a", "2").await.unwrap();
-        let told = timeout(node.runtime(), Duration::from_secs(20), watch.next());
-        assert_eq!(told.await.unwrap().unwrap().revision, second);
+        let events = timeout(node.runtime(), Duration::from_secs(20), watch.next());
+        assert_eq!(events.await.unwrap().unwrap().revision, second);
         let third = store.put("a", "3").await.unwrap();
         assert_eq!(third, second.next());
     });
@@ -92,8 +92,8 @@ fn openssl(directory: &Path, arguments: &str) {
 }
 
 #[test]
-fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
-    if makes_no_certificates() {
+fn tokens_invalidated_by_a_user_change_are_refreshed() {
+    if is_openssl_missing() {
         return;
     }
     with_etcd(async {
@@ -108,7 +108,7 @@ fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
             file("key")
         );
         let (server, node) = (Server::with(["--auth-token", &token]), node());
-        serves(&node, &over(&node, [&server])).await;
+        wait_until_serving(&node, &connect(&node, [&server])).await;
         enable_users(&server).await;
         let store = as_user(&server, PASSWORD);
         let mut last = store.put("a", "").await.unwrap();
@@ -130,11 +130,11 @@ fn a_change_of_users_that_makes_all_tokens_old_ends_nothing() {
 }
 
 #[test]
-fn a_password_is_asked_for_by_servers_that_have_users_only() {
+fn password_is_used_only_while_authentication_is_enabled() {
     with_etcd(async {
         let (server, node) = (Server::start(), node());
         let store = as_user(&server, PASSWORD);
-        serves(&node, &store).await;
+        wait_until_serving(&node, &store).await;
         store.put("a", "before there are users").await.unwrap();
         enable_users(&server).await;
         store.put("a", "with users").await.unwrap();
@@ -149,10 +149,10 @@ fn a_password_is_asked_for_by_servers_that_have_users_only() {
 }
 
 #[test]
-fn a_user_of_a_prefix_needs_no_permission_for_anything_else() {
+fn user_of_a_prefix_needs_no_other_permission() {
     with_etcd(async {
         let (server, node) = (Server::start(), node());
-        serves(&node, &over(&node, [&server])).await;
+        wait_until_serving(&node, &connect(&node, [&server])).await;
         let mut client = server.client().await;
         client.role_add("mine").await.unwrap();
         let mine = Permission::read_write("mine/").with_prefix();
@@ -231,8 +231,8 @@ fn certificates() -> tempfile::TempDir {
 }
 
 #[test]
-fn an_encrypted_connection_is_made_to_members_of_the_authority_only() {
-    if makes_no_certificates() {
+fn tls_rejects_a_server_of_another_ca() {
+    if is_openssl_missing() {
         return;
     }
     with_etcd(async {
@@ -249,24 +249,24 @@ fn an_encrypted_connection_is_made_to_members_of_the_authority_only() {
             EtcdStore::connect(node.runtime().clone(), cluster, EtcdOptions::default())
         };
         let trusting = store(&ours);
-        serves(&node, &trusting).await;
+        wait_until_serving(&node, &trusting).await;
         trusting.put("a", "1").await.unwrap();
         let limit = Duration::from_millis(500);
-        let begun = node.runtime().now();
-        let refused = store(&theirs).within(limit).put("a", "2").await;
-        assert!(refused.is_err(), "{refused:?}");
-        assert!(node.runtime().now().since(begun) < limit * 10);
+        let started_at = node.runtime().now();
+        let rejected = store(&theirs).within(limit).put("a", "2").await;
+        assert!(rejected.is_err(), "{rejected:?}");
+        assert!(node.runtime().now().since(started_at) < limit * 10);
         let found = trusting.get("a").await.unwrap().unwrap();
         assert_eq!(found.version, 1);
     });
 }
 
 #[test]
-fn f22_a_campaign_goes_on_when_the_server_forgets_what_it_gave_for_the_password() {
+fn campaign_continues_when_a_restart_invalidates_the_token() {
     with_etcd(async {
         let (mut server, nodes) = (Server::start(), [node(), node()]);
-        let nobody = over(&nodes[0], [&server]);
-        serves(&nodes[0], &nobody).await;
+        let anonymous = connect(&nodes[0], [&server]);
+        wait_until_serving(&nodes[0], &anonymous).await;
         enable_users(&server).await;
         let mut elections = Vec::new();
         for node in &nodes {
@@ -283,7 +283,7 @@ fn f22_a_campaign_goes_on_when_the_server_forgets_what_it_gave_for_the_password(
         let first = elections[0].campaign("one", limit).await.unwrap();
         let mut second = pin!(elections[1].campaign("two", limit));
         let waits = timeout(nodes[1].runtime(), Duration::from_millis(500), &mut second);
-        assert!(waits.await.is_err(), "two lead");
+        assert!(waits.await.is_err(), "two leaders");
         server.kill();
         server.run();
         let waits = timeout(nodes[1].runtime(), Duration::from_secs(2), &mut second);

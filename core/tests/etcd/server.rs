@@ -15,16 +15,16 @@ use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 
 /// Returns `true` and prints a skip notice if etcd is not installed. Panics instead if etcd
 /// is required.
-pub(crate) fn is_missing() -> bool {
-    misses("etcd", "--version", "etcd-server")
+pub(crate) fn is_etcd_missing() -> bool {
+    is_missing("etcd", "--version", "etcd-server")
 }
 
-/// Like [`is_missing`], for `openssl`.
-pub(crate) fn makes_no_certificates() -> bool {
-    misses("openssl", "version", "openssl")
+/// Like [`is_etcd_missing`], for `openssl`.
+pub(crate) fn is_openssl_missing() -> bool {
+    is_missing("openssl", "version", "openssl")
 }
 
-fn misses(program: &str, argument: &str, package: &str) -> bool {
+fn is_missing(program: &str, argument: &str, package: &str) -> bool {
     let found = Command::new(program)
         .arg(argument)
         .stdout(Stdio::null())
@@ -33,7 +33,7 @@ fn misses(program: &str, argument: &str, package: &str) -> bool {
     if found.is_ok_and(|status| status.success()) {
         return false;
     }
-    let what = format!("there is no {program}; install it with `sudo apt-get install {package}`");
+    let what = format!("{program} was not found; install it with `sudo apt-get install {package}`");
     let required = std::env::var_os("STEADFAST_REQUIRE_ETCD").is_some();
     assert!(!required, "{what}");
     // The test harness names each thread after its test.
@@ -57,7 +57,7 @@ pub(crate) fn run<F: Future>(test: F) -> F::Output {
 
 /// Like [`run`], but skips the test if etcd is not installed.
 pub(crate) fn with_etcd(test: impl Future<Output = ()>) {
-    if !is_missing() {
+    if !is_etcd_missing() {
         run(test);
     }
 }
@@ -68,7 +68,7 @@ pub(crate) fn node() -> Node<TokioRuntime> {
 }
 
 /// A store over the given members.
-pub(crate) fn over<'a>(
+pub(crate) fn connect<'a>(
     node: &Node<TokioRuntime>,
     members: impl IntoIterator<Item = &'a Server>,
 ) -> Store {
@@ -82,16 +82,14 @@ pub(crate) fn over<'a>(
 const PORTS: std::ops::Range<u32> = 20_000..32_000;
 
 /// Number of ports probed so far.
-static LOOKED_AT: AtomicU32 = AtomicU32::new(0);
+static PROBED: AtomicU32 = AtomicU32::new(0);
 
 /// Returns an unused port that has not been returned before.
 fn free_port() -> u16 {
     loop {
         // Each process starts at a different offset.
         let first = std::process::id().wrapping_mul(131);
-        let number = LOOKED_AT
-            .fetch_add(1, Ordering::Relaxed)
-            .wrapping_add(first);
+        let number = PROBED.fetch_add(1, Ordering::Relaxed).wrapping_add(first);
         let port = (PORTS.start + number % (PORTS.end - PORTS.start)) as u16;
         if TcpListener::bind(("127.0.0.1", port)).is_ok() {
             return port;
@@ -247,7 +245,7 @@ impl Drop for Server {
 }
 
 /// Waits until the store serves requests.
-pub(crate) async fn serves(node: &Node<TokioRuntime>, store: &Store) {
+pub(crate) async fn wait_until_serving(node: &Node<TokioRuntime>, store: &Store) {
     let serving = async {
         while store.get("any").await.is_err() {
             node.runtime().sleep(Duration::from_millis(20)).await;

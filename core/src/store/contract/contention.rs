@@ -15,10 +15,10 @@ use crate::store::transaction::{Compare, Operation, Transaction};
 promises! {
     "contention.one_wins" "Exactly one of several concurrent creates of a key succeeds." one_wins;
     "contention.g21_conflict" "A compare-and-swap succeeds only if the key is \
-        unchanged." g21_conflict;
+        unchanged." conflict;
     "contention.g21_aborted" "A transaction whose comparisons fail leaves nothing \
-        behind." g21_aborted;
-    "contention.g21_increments" "No concurrent compare-and-swap increment is lost." g21_increments;
+        behind." aborted;
+    "contention.g21_increments" "No concurrent compare-and-swap increment is lost." increments;
     "contention.order" "An acknowledged write is visible through every handle." order;
 }
 
@@ -39,7 +39,7 @@ async fn one_wins<H: Harness>(harness: Arc<H>) -> Verdict {
     same("the value", value, winner.map(|winner| winner.to_string()))
 }
 
-async fn g21_conflict<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn conflict<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let read = store.put("a", "1").await?;
     let write = |value| {
@@ -57,15 +57,15 @@ async fn g21_conflict<H: Harness>(harness: Arc<H>) -> Verdict {
     succeeds("on the latest", &store, again, true).await
 }
 
-async fn g21_aborted<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn aborted<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
     let steps = [Operation::put("b", "2"), Operation::delete("a")];
     let aborted = Transaction::when([Compare::value("a", "9")]).then(steps);
-    let answer = store.transact(aborted).await?;
+    let response = store.transact(aborted).await?;
     same(
         "the response",
-        (answer.succeeded, answer.revision),
+        (response.succeeded, response.revision),
         (false, before),
     )?;
     has_keys(&store, &["a"]).await
@@ -91,7 +91,7 @@ async fn increment<H: Harness>(harness: &H, store: &Store) -> Verdict {
     Err(broken("an increment never succeeds"))
 }
 
-async fn g21_increments<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn increments<H: Harness>(harness: Arc<H>) -> Verdict {
     harness.store().await.put("counter", "0").await?;
     let mut contenders = Vec::new();
     for _ in 0..CLIENTS {

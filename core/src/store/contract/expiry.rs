@@ -4,7 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use super::Harness;
-use super::verdict::{PATIENCE, Verdict, broken, delivers, ensure, has_keys, put_leased, same};
+use super::verdict::{TIMEOUT, Verdict, broken, delivers, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
 use crate::runtime::{Clock, Timestamp, timeout};
@@ -18,18 +18,18 @@ use crate::sync::join;
 
 promises! {
     "expiry.e20_time" "An unrenewed lease expires after its TTL, neither earlier nor much \
-        later." e20_time;
-    "expiry.e20_renewed" "Each renewal extends a lease by its full TTL." e20_renewed;
-    "expiry.e20_granted" "The granted TTL is at least the requested one." e20_granted;
-    "expiry.e21_gone" "Renewal stops and reports it when the lease is revoked." e21_gone;
-    "expiry.e22_slow_holder" "Renewal continues while the holder is idle." e22_slow_holder;
+        later." expires_on_time;
+    "expiry.e20_renewed" "Each renewal extends a lease by its full TTL." renewal_extends;
+    "expiry.e20_granted" "The granted TTL is at least the requested one." granted_ttl;
+    "expiry.e21_gone" "Renewal stops and reports it when the lease is revoked." revoked_while_renewed;
+    "expiry.e22_slow_holder" "Renewal continues while the holder is idle." idle_holder;
     "expiry.e24_deposed" "A leader change resets a lease to its full TTL, if the old leader \
-        has renewed it." e24_deposed;
-    "expiry.e26_race" "A race between renewal and expiry has a consistent outcome." e26_race;
-    "expiry.e30_closed" "A closed lease is revoked immediately." e30_closed;
-    "expiry.e30_orphaned" "An orphaned lease is no longer renewed and expires." e30_orphaned;
+        has renewed it." leader_change;
+    "expiry.e26_race" "A race between renewal and expiry has a consistent outcome." renewal_races_expiry;
+    "expiry.e30_closed" "A closed lease is revoked immediately." closed;
+    "expiry.e30_orphaned" "An orphaned lease is no longer renewed and expires." orphaned;
     "expiry.e32_retried" "A grant that failed because the store was unavailable can be \
-        retried." e32_retried;
+        retried." retried_grant;
     "expiry.resumed" "A watch that lost its server resumes elsewhere without gaps or \
         duplicates." resumed;
     "expiry.kept" "Acknowledged writes survive a leader change." kept;
@@ -37,19 +37,19 @@ promises! {
 
 /// Waits until the key is deleted. Returns when it was last seen and when it was first
 /// missing.
-async fn gone<H: Harness>(
+async fn wait_for_deletion<H: Harness>(
     harness: &H,
     store: &Store,
     key: &str,
 ) -> Result<(Timestamp, Timestamp), Broken> {
     let clock = harness.clock();
-    let patience = clock.now() + PATIENCE;
+    let deadline = clock.now() + TIMEOUT;
     let mut seen = clock.now();
-    while clock.now() < patience {
-        let asked = clock.now();
+    while clock.now() < deadline {
+        let sent_at = clock.now();
         match store.get(key).await {
             Ok(None) => return Ok((seen, clock.now())),
-            Ok(Some(_)) => seen = asked,
+            Ok(Some(_)) => seen = sent_at,
             Err(ReadError::Unavailable(_)) => {}
             Err(error) => return Err(error.into()),
         }
@@ -58,19 +58,19 @@ async fn gone<H: Harness>(
     Err(broken(format_args!("{key} was not deleted in time")))
 }
 
-async fn e20_time<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn expires_on_time<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
-    let begun = clock.now();
+    let started = clock.now();
     let granted = store.grant(harness.ttl()).await?;
-    let answered = clock.now();
+    let responded_at = clock.now();
     put_leased(&store, "a", granted.lease).await?;
-    let (seen, missed) = gone(&*harness, &store, "a").await?;
+    let (seen, missed) = wait_for_deletion(&*harness, &store, "a").await?;
     let ttl = granted.ttl;
     ensure(
-        missed >= begun + ttl,
-        format_args!("requested at {begun}, gone at {missed}"),
+        missed >= started + ttl,
+        format_args!("requested at {started}, gone at {missed}"),
     )?;
-    let latest = answered + ttl + harness.slack();
+    let latest = responded_at + ttl + harness.slack();
     ensure(
         seen <= latest,
         format_args!("still there at {seen}, after {latest}"),
@@ -83,7 +83,7 @@ async fn e20_time<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e20_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn renewal_extends<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let granted = store.grant(harness.ttl()).await?;
     put_leased(&store, "a", granted.lease).await?;
@@ -98,7 +98,7 @@ async fn e20_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
         )?;
     }
     has_keys(&store, &["a"]).await?;
-    let (_, missed) = gone(&*harness, &store, "a").await?;
+    let (_, missed) = wait_for_deletion(&*harness, &store, "a").await?;
     let earliest = renewed + granted.ttl;
     ensure(
         missed >= earliest,
@@ -106,7 +106,7 @@ async fn e20_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e20_granted<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn granted_ttl<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     for ttl in [Duration::from_millis(1), harness.ttl(), harness.ttl() * 7] {
         let granted = store.grant(ttl).await?;
@@ -119,7 +119,7 @@ async fn e20_granted<H: Harness>(harness: Arc<H>) -> Verdict {
     same("as it is", store.grant(ttl).await?.ttl, ttl)
 }
 
-async fn e21_gone<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn revoked_while_renewed<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
@@ -127,7 +127,7 @@ async fn e21_gone<H: Harness>(harness: Arc<H>) -> Verdict {
         harness.pass(harness.ttl() / 2).await;
         store.revoke(handle.lease()).await
     };
-    let ended = timeout(&clock, PATIENCE, join(renewed.run(), revoked)).await;
+    let ended = timeout(&clock, TIMEOUT, join(renewed.run(), revoked)).await;
     let (end, revoked) = ended.map_err(broken)?;
     revoked?;
     same("the end of the renewals", end, LeaseEnd::Gone)?;
@@ -139,7 +139,7 @@ async fn e21_gone<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e22_slow_holder<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn idle_holder<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
@@ -154,13 +154,16 @@ async fn e22_slow_holder<H: Harness>(harness: Arc<H>) -> Verdict {
 
 /// Polls the lease until the store is available again. Returns the start time of the
 /// successful request.
-async fn served<H: Harness>(harness: &H, lease: LeaseId) -> Result<Timestamp, Broken> {
+async fn wait_until_available<H: Harness>(
+    harness: &H,
+    lease: LeaseId,
+) -> Result<Timestamp, Broken> {
     let clock = harness.clock();
-    let patience = clock.now() + PATIENCE;
-    while clock.now() < patience {
-        let asked = clock.now();
+    let deadline = clock.now() + TIMEOUT;
+    while clock.now() < deadline {
+        let sent_at = clock.now();
         match harness.store().await.lease(lease).await {
-            Ok(_) => return Ok(asked),
+            Ok(_) => return Ok(sent_at),
             Err(LeaseError::Unavailable(_)) => harness.pass(harness.ttl() / 20).await,
             Err(error) => return Err(error.into()),
         }
@@ -168,7 +171,7 @@ async fn served<H: Harness>(harness: &H, lease: LeaseId) -> Result<Timestamp, Br
     Err(broken("the store remained unavailable"))
 }
 
-async fn e24_deposed<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn leader_change<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let granted = store.grant(harness.ttl()).await?;
     put_leased(&store, "a", granted.lease).await?;
@@ -177,9 +180,9 @@ async fn e24_deposed<H: Harness>(harness: Arc<H>) -> Verdict {
     harness.pass(granted.ttl / 2).await;
     let deposed = harness.clock().now();
     harness.depose().await;
-    served(&*harness, granted.lease).await?;
+    wait_until_available(&*harness, granted.lease).await?;
     let store = harness.store().await;
-    let (_, missed) = gone(&*harness, &store, "a").await?;
+    let (_, missed) = wait_for_deletion(&*harness, &store, "a").await?;
     let earliest = deposed + granted.ttl;
     ensure(
         missed >= earliest,
@@ -187,7 +190,7 @@ async fn e24_deposed<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn renewal_races_expiry<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let granted = store.grant(harness.ttl()).await?;
     put_leased(&store, "a", granted.lease).await?;
@@ -196,18 +199,18 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
         .await;
     let mut renewed = None;
     let ended = loop {
-        let asked = clock.now();
+        let sent_at = clock.now();
         match store.keep_alive(granted.lease).await {
             // Wait a full TTL between renewals, so that the lease eventually expires.
             Ok(_) => {
-                renewed = Some(asked);
+                renewed = Some(sent_at);
                 harness.pass(granted.ttl).await;
             }
-            Err(LeaseError::NotFound { .. }) => break asked,
+            Err(LeaseError::NotFound { .. }) => break sent_at,
             Err(error) => return Err(error.into()),
         }
         ensure(
-            clock.now() < asked + granted.ttl * 2 + PATIENCE,
+            clock.now() < sent_at + granted.ttl * 2 + TIMEOUT,
             "the lease never expires",
         )?;
     };
@@ -219,7 +222,7 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
             format_args!("renewed at {renewed}, gone at {ended}"),
         )?;
     }
-    gone(&*harness, &store, "a").await?;
+    wait_for_deletion(&*harness, &store, "a").await?;
     // An expired lease cannot be renewed.
     let lease = granted.lease;
     same(
@@ -229,14 +232,14 @@ async fn e26_race<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e30_closed<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn closed<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl() * 50).await?;
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
     ensure(handle.is_valid_at(clock.now()), "it is not valid at first")?;
     let closing = join(renewed.run(), handle.close());
-    let (end, closed) = timeout(&clock, PATIENCE, closing).await.map_err(broken)?;
+    let (end, closed) = timeout(&clock, TIMEOUT, closing).await.map_err(broken)?;
     closed?;
     same("the end of the renewals", end, LeaseEnd::Closed)?;
     same(
@@ -248,17 +251,17 @@ async fn e30_closed<H: Harness>(harness: Arc<H>) -> Verdict {
     same("once more", handle.close().await, Ok(()))
 }
 
-async fn e30_orphaned<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn orphaned<H: Harness>(harness: Arc<H>) -> Verdict {
     let (store, clock) = (harness.store().await, harness.clock());
     let renewed = KeepAlive::grant(&store, clock.clone(), harness.ttl()).await?;
     let handle = renewed.handle();
     put_leased(&store, "a", handle.lease()).await?;
     let orphaned = clock.now();
     handle.orphan();
-    let end = timeout(&clock, PATIENCE, renewed.run()).await;
+    let end = timeout(&clock, TIMEOUT, renewed.run()).await;
     same("the end", end.map_err(broken)?, LeaseEnd::Orphaned)?;
     has_keys(&store, &["a"]).await?;
-    let (seen, _) = gone(&*harness, &store, "a").await?;
+    let (seen, _) = wait_for_deletion(&*harness, &store, "a").await?;
     let latest = orphaned + harness.ttl() + harness.slack();
     ensure(
         seen <= latest,
@@ -266,12 +269,12 @@ async fn e30_orphaned<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e32_retried<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn retried_grant<H: Harness>(harness: Arc<H>) -> Verdict {
     let clock = harness.clock();
     harness.depose().await;
-    let patience = clock.now() + PATIENCE;
+    let deadline = clock.now() + TIMEOUT;
     let lease = LeaseId(77);
-    while clock.now() < patience {
+    while clock.now() < deadline {
         match harness
             .store()
             .await
@@ -297,16 +300,16 @@ async fn resumed<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut written = vec![store.put("a", "0").await?, store.put("a", "1").await?];
     delivers(&*harness, &mut watch, written[0]).await?;
     harness.depose().await;
-    served(&*harness, lease).await?;
+    wait_until_available(&*harness, lease).await?;
     let store = harness.store().await;
     written.push(store.put("a", "2").await?);
     let mut expected = written.drain(1..).peekable();
-    let patience = harness.clock().now() + PATIENCE;
+    let deadline = harness.clock().now() + TIMEOUT;
     while let Some(revision) = expected.peek().copied() {
-        ensure(harness.clock().now() < patience, "the watch did not resume")?;
-        match timeout(&harness.clock(), PATIENCE, watch.next()).await {
-            Ok(Ok(told)) => {
-                same("the delivered revision", told.revision, revision)?;
+        ensure(harness.clock().now() < deadline, "the watch did not resume")?;
+        match timeout(&harness.clock(), TIMEOUT, watch.next()).await {
+            Ok(Ok(delivered)) => {
+                same("the delivered revision", delivered.revision, revision)?;
                 expected.next();
             }
             Ok(Err(WatchError::Unavailable(_))) => {
@@ -328,7 +331,7 @@ async fn kept<H: Harness>(harness: Arc<H>) -> Verdict {
         written.push(put_leased(&store, &format!("k{round}"), lease).await?);
     }
     harness.depose().await;
-    served(&*harness, lease).await?;
+    wait_until_available(&*harness, lease).await?;
     let store = harness.store().await;
     for (round, revision) in written.iter().enumerate() {
         let entry = store.get(format!("k{round}")).await?;

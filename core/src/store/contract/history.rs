@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use super::Harness;
-use super::verdict::{PATIENCE, Verdict, delivers, has_keys, same, text};
+use super::verdict::{TIMEOUT, Verdict, delivers, has_keys, same, text};
 use crate::runtime::contract::case::promises;
 use crate::runtime::timeout;
 use crate::store::entry::Revision;
@@ -35,11 +35,11 @@ async fn reads<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, 6).await?;
     store.compact(written[3]).await?;
     let read = |revision| store.read(Read::new(KeyRange::key("a")).at(revision));
-    let refused = ReadError::Compacted {
+    let rejected = ReadError::Compacted {
         requested: written[2],
         compacted: written[3],
     };
-    same("before", read(written[2]).await, Err(refused))?;
+    same("before", read(written[2]).await, Err(rejected))?;
     for (round, revision) in written.iter().enumerate().skip(3) {
         let found = read(*revision).await?.into_first();
         same("from it on", text(found.as_ref()), Some(round.to_string()))?;
@@ -65,9 +65,9 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, 6).await?;
     store.compact(written[3]).await?;
     // An engine may report the error when the watch starts or on its first poll.
-    let begun = store.watch_from(KeyRange::all(), written[2]).await;
-    let refused = match begun {
-        Ok(mut watch) => timeout(&harness.clock(), PATIENCE, watch.next())
+    let started = store.watch_from(KeyRange::all(), written[2]).await;
+    let rejected = match started {
+        Ok(mut watch) => timeout(&harness.clock(), TIMEOUT, watch.next())
             .await
             .map(Result::err)
             .ok()
@@ -78,7 +78,7 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
         requested: written[2],
         compacted: written[3],
     };
-    same("before", refused, Some(expected))?;
+    same("before", rejected, Some(expected))?;
     let mut watch = store.watch_from(KeyRange::all(), written[3]).await?;
     for revision in &written[3..] {
         delivers(&*harness, &mut watch, *revision).await?;
@@ -92,16 +92,16 @@ async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
     store.compact(written[2]).await?;
     for requested in [written[1], written[2]] {
         let compacted = written[2];
-        let refused = CompactError::Compacted {
+        let rejected = CompactError::Compacted {
             requested,
             compacted,
         };
-        same("once more", store.compact(requested).await, Err(refused))?;
+        same("once more", store.compact(requested).await, Err(rejected))?;
     }
     let current = written[3];
     let requested = current.next();
-    let refused = CompactError::Future { requested, current };
-    same("the future", store.compact(requested).await, Err(refused))
+    let rejected = CompactError::Future { requested, current };
+    same("the future", store.compact(requested).await, Err(rejected))
 }
 
 async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -114,9 +114,9 @@ async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
     // fails.
     let mut expected = written[1];
     loop {
-        match timeout(&harness.clock(), PATIENCE, watch.next()).await {
-            Ok(Ok(told)) => {
-                same("delivered", told.revision, expected)?;
+        match timeout(&harness.clock(), TIMEOUT, watch.next()).await {
+            Ok(Ok(delivered)) => {
+                same("delivered", delivered.revision, expected)?;
                 if expected == written[5] {
                     return Ok(());
                 }

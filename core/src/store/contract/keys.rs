@@ -112,20 +112,20 @@ async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
     let (key_max, value_max) = (store.limits().key_len_max, store.limits().value_len_max);
-    let refused = store.put("", "1").await;
-    same("an empty key", refused, Err(Invalid::EmptyKey.into()))?;
-    let refused = store.get(vec![b'k'; key_max + 1]).await;
+    let rejected = store.put("", "1").await;
+    same("an empty key", rejected, Err(Invalid::EmptyKey.into()))?;
+    let rejected = store.get(vec![b'k'; key_max + 1]).await;
     let too_long = Invalid::KeyTooLong {
         len: key_max + 1,
         len_max: key_max,
     };
-    same("a long key", refused, Err(ReadError::from(too_long)))?;
-    let refused = store.put("a", vec![0; value_max + 1]).await;
-    let refused = matches!(
-        refused,
+    same("a long key", rejected, Err(ReadError::from(too_long)))?;
+    let rejected = store.put("a", vec![0; value_max + 1]).await;
+    let rejected = matches!(
+        rejected,
         Err(TransactError::Invalid(Invalid::ValueTooLong { .. }))
     );
-    ensure(refused, "an oversized value was not rejected")?;
+    ensure(rejected, "an oversized value was not rejected")?;
     store.put(vec![b'k'; key_max], "1").await?;
     let next_page = KeyRange::since([vec![b'k'; key_max], vec![0]].concat());
     let rest = store.read(Read::new(next_page)).await?;

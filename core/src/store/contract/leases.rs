@@ -13,11 +13,11 @@ use crate::store::range::KeyRange;
 promises! {
     "leases.distinct" "Every grant creates a distinct lease." distinct;
     "leases.e29_identities" "Invalid or duplicate IDs and invalid TTLs are \
-        rejected." e29_identities;
-    "leases.e29_missing" "A put with a nonexistent lease is rejected." e29_missing;
-    "leases.e27_revoked" "Revoking a lease deletes all its keys in one revision." e27_revoked;
-    "leases.e26_over" "A revoked lease cannot be renewed or revived." e26_over;
-    "leases.e21_unknown" "A nonexistent lease cannot be renewed." e21_unknown;
+        rejected." invalid_grants;
+    "leases.e29_missing" "A put with a nonexistent lease is rejected." missing;
+    "leases.e27_revoked" "Revoking a lease deletes all its keys in one revision." revoked;
+    "leases.e26_over" "A revoked lease cannot be renewed or revived." stays_revoked;
+    "leases.e21_unknown" "A nonexistent lease cannot be renewed." unknown;
     "leases.detached" "A key is deleted only with the lease of its last put." detached;
     "leases.info" "A lease lookup returns the TTL and the keys." info;
     "leases.list" "All leases are listed, and no others." list;
@@ -40,38 +40,38 @@ async fn distinct<H: Harness>(harness: Arc<H>) -> Verdict {
     )
 }
 
-async fn e29_identities<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn invalid_grants<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let ttl = harness.ttl() * 50;
     for lease in [LeaseId(0), LeaseId(u64::MAX), LeaseId(LeaseId::MAX.0 + 1)] {
-        let refused = Err(Invalid::LeaseId { lease }.into());
-        same("an invalid ID", store.grant_as(lease, ttl).await, refused)?;
+        let rejected = Err(Invalid::LeaseId { lease }.into());
+        same("an invalid ID", store.grant_as(lease, ttl).await, rejected)?;
     }
     let lease = LeaseId(77);
     store.grant_as(lease, ttl).await?;
-    let refused = Err(LeaseError::Exists { lease });
-    same("a duplicate ID", store.grant_as(lease, ttl).await, refused)?;
+    let rejected = Err(LeaseError::Exists { lease });
+    same("a duplicate ID", store.grant_as(lease, ttl).await, rejected)?;
     for ttl in [Duration::ZERO, Duration::MAX] {
-        let answer = store.grant(ttl).await;
-        let refused = matches!(answer, Err(LeaseError::Invalid(Invalid::Ttl { .. })));
+        let response = store.grant(ttl).await;
+        let rejected = matches!(response, Err(LeaseError::Invalid(Invalid::Ttl { .. })));
         ensure(
-            refused,
-            format_args!("a time to live of {ttl:?}: {answer:?}"),
+            rejected,
+            format_args!("a time to live of {ttl:?}: {response:?}"),
         )?;
     }
     store.revoke(lease).await?;
     same("free again", store.grant_as(lease, ttl).await.is_ok(), true)
 }
 
-async fn e29_missing<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn missing<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let lease = LeaseId(77);
-    let refused = Err(TransactError::LeaseNotFound { lease });
-    same("the put", put_leased(&store, "a", lease).await, refused)?;
+    let rejected = Err(TransactError::LeaseNotFound { lease });
+    same("the put", put_leased(&store, "a", lease).await, rejected)?;
     has_keys(&store, &[]).await
 }
 
-async fn e27_revoked<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn revoked<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let lease = store.grant(harness.ttl() * 50).await?.lease;
     for key in ["a", "b", "c"] {
@@ -83,23 +83,27 @@ async fn e27_revoked<H: Harness>(harness: Arc<H>) -> Verdict {
     has_keys(&store, &["d"]).await
 }
 
-async fn e26_over<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn stays_revoked<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let lease = store.grant(harness.ttl() * 50).await?.lease;
     store.keep_alive(lease).await?;
     store.revoke(lease).await?;
-    let gone = || LeaseError::NotFound { lease };
+    let not_found = || LeaseError::NotFound { lease };
     let other = harness.store().await;
-    same("renewed", other.keep_alive(lease).await, Err(gone()))?;
-    same("revoked again", other.revoke(lease).await, Err(gone()))?;
-    same("looked up", other.lease(lease).await, Err(gone()))?;
+    same("renewed", other.keep_alive(lease).await, Err(not_found()))?;
+    same("revoked again", other.revoke(lease).await, Err(not_found()))?;
+    same("looked up", other.lease(lease).await, Err(not_found()))?;
     same("the list", other.leases().await?, Vec::new())
 }
 
-async fn e21_unknown<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn unknown<H: Harness>(harness: Arc<H>) -> Verdict {
     let lease = LeaseId(77);
-    let answer = harness.store().await.keep_alive(lease).await;
-    same("the response", answer, Err(LeaseError::NotFound { lease }))
+    let response = harness.store().await.keep_alive(lease).await;
+    same(
+        "the response",
+        response,
+        Err(LeaseError::NotFound { lease }),
+    )
 }
 
 async fn detached<H: Harness>(harness: Arc<H>) -> Verdict {

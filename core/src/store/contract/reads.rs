@@ -110,12 +110,12 @@ async fn future<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let current = store.put("a", "1").await?;
     let requested = current.next();
-    let refused = store
+    let rejected = store
         .read(Read::new(KeyRange::key("a")).at(requested))
         .await;
     same(
         "the read",
-        refused,
+        rejected,
         Err(ReadError::Future { requested, current }),
     )
 }

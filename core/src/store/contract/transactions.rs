@@ -22,7 +22,7 @@ promises! {
     "transactions.reads" "A read in a transaction sees the steps before it." reads;
     "transactions.previous" "A put returns the previous entry, a delete the number of deleted \
         keys." previous;
-    "transactions.refused" "A rejected transaction has no effect." refused;
+    "transactions.refused" "A rejected transaction has no effect." rejected;
     "transactions.twice" "A transaction that would change a key twice is rejected." twice;
     "transactions.bounds" "A transaction that exceeds the limits is rejected." bounds;
     "transactions.largest" "A transaction of the maximum size is applied and acknowledged." largest;
@@ -73,8 +73,8 @@ async fn compares<H: Harness>(harness: Arc<H>) -> Verdict {
     ] {
         let what = format!("{key} {relation:?} {operand:?}");
         let compare = Compare::new(KeyRange::key(key), relation, operand);
-        let answer = store.transact(Transaction::when([compare])).await?;
-        same(&what, answer.succeeded, expected)?;
+        let response = store.transact(Transaction::when([compare])).await?;
+        same(&what, response.succeeded, expected)?;
     }
     Ok(())
 }
@@ -171,7 +171,7 @@ async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
     same("deleted", *count, 0)
 }
 
-async fn refused<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn rejected<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
     let lease = LeaseId(4_711);
@@ -180,10 +180,10 @@ async fn refused<H: Harness>(harness: Arc<H>) -> Verdict {
         Operation::put("b", "2"),
         Operation::put_leased("c", "2", lease),
     ];
-    let answer = store.transact(Transaction::of(steps)).await;
+    let response = store.transact(Transaction::of(steps)).await;
     same(
         "the response",
-        answer,
+        response,
         Err(TransactError::LeaseNotFound { lease }),
     )?;
     let a = store.get("a").await?;
@@ -202,12 +202,12 @@ async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
         [Operation::delete("a"), Operation::put("a", "2")],
     ] {
         let what = format!("{steps:?}");
-        let answer = store.transact(Transaction::of(steps)).await;
-        let refused = matches!(
-            answer,
+        let response = store.transact(Transaction::of(steps)).await;
+        let rejected = matches!(
+            response,
             Err(TransactError::Invalid(Invalid::ChangedTwice { .. }))
         );
-        ensure(refused, format_args!("{what}: {answer:?}"))?;
+        ensure(rejected, format_args!("{what}: {response:?}"))?;
     }
     has_keys(&store, &[]).await
 }
@@ -216,26 +216,26 @@ async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let len_max = store.limits().transaction_len_max;
     let puts = |count| (0..count).map(|number: usize| Operation::put(format!("{number:05}"), "x"));
-    let answer = store.transact(Transaction::of(puts(len_max + 1))).await;
+    let response = store.transact(Transaction::of(puts(len_max + 1))).await;
     let len = len_max + 1;
     let too_long = Invalid::TransactionTooLong { len, len_max };
-    same("too many steps", answer, Err(too_long.into()))?;
-    let answer = store.transact(Transaction::of(puts(len_max))).await?;
-    same("as many as allowed", answer.done.len(), len_max)?;
+    same("too many steps", response, Err(too_long.into()))?;
+    let response = store.transact(Transaction::of(puts(len_max))).await?;
+    same("as many as allowed", response.done.len(), len_max)?;
     let (value, bytes) = (
         store.limits().value_len_max,
         store.limits().transaction_bytes_max,
     );
     let large =
         (0..=bytes / value).map(|number| Operation::put(format!("l{number}"), vec![0; value]));
-    let answer = store.transact(Transaction::of(large)).await;
-    let refused = matches!(
-        answer,
+    let response = store.transact(Transaction::of(large)).await;
+    let rejected = matches!(
+        response,
         Err(TransactError::Invalid(
             Invalid::TransactionTooLarge { .. } | Invalid::TransactionTooLong { .. }
         ))
     );
-    ensure(refused, format_args!("a large transaction: {answer:?}"))
+    ensure(rejected, format_args!("a large transaction: {response:?}"))
 }
 
 async fn largest<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -245,12 +245,12 @@ async fn largest<H: Harness>(harness: Arc<H>) -> Verdict {
         store.limits().transaction_bytes_max,
     );
     let put = |number: usize| Operation::put(format!("l{number:02}"), vec![0; value]);
-    let together = bytes / (value + 3);
+    let count = bytes / (value + 3);
     for _ in 0..2 {
         // In the second round, the response includes the previous values.
-        let all = Transaction::of((0..together).map(put));
-        let answer = store.transact(all).await?;
-        same("steps", answer.done.len(), together)?;
+        let all = Transaction::of((0..count).map(put));
+        let response = store.transact(all).await?;
+        same("steps", response.done.len(), count)?;
     }
     Ok(())
 }
@@ -262,8 +262,8 @@ async fn empty<H: Harness>(harness: Arc<H>) -> Verdict {
         Transaction::default(),
         Transaction::of([Operation::read("a"), Operation::delete("b")]),
     ] {
-        let answer = store.transact(transaction).await?;
-        same("the revision", answer.revision, before)?;
+        let response = store.transact(transaction).await?;
+        same("the revision", response.revision, before)?;
     }
     same("the next put", store.put("a", "2").await?, before.next())
 }

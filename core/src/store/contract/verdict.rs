@@ -19,13 +19,13 @@ use crate::store::watch::{Changes, Watch};
 pub(super) type Verdict = Result<(), Broken>;
 
 /// Timeout for an expected event. Far longer than any engine needs.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time to wait when checking that an event does not occur.
-pub(super) const WATCH: Duration = Duration::from_millis(60);
+pub(super) const QUIET_PERIOD: Duration = Duration::from_millis(60);
 
 /// Converts unexpected store errors into case failures.
-macro_rules! breaks {
+macro_rules! unexpected_errors {
     ($($error:ty),+ $(,)?) => {$(
         impl From<$error> for Broken {
             fn from(error: $error) -> Self {
@@ -36,7 +36,7 @@ macro_rules! breaks {
     )+};
 }
 
-breaks!(
+unexpected_errors!(
     ReadError,
     TransactError,
     LeaseError,
@@ -102,7 +102,7 @@ pub(super) fn text(entry: Option<&Entry>) -> Option<String> {
 
 /// Returns the next changes of a watch, or fails on timeout.
 pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<Changes, Broken> {
-    match timeout(&harness.clock(), PATIENCE, watch.next()).await {
+    match timeout(&harness.clock(), TIMEOUT, watch.next()).await {
         Ok(changes) => Ok(changes?),
         Err(elapsed) => Err(broken(format_args!(
             "the watch delivered no change: {elapsed}"
@@ -121,9 +121,9 @@ pub(super) async fn delivers<H: Harness>(
 
 /// Fails if the watch yields a change or an error.
 pub(super) async fn silent<H: Harness>(harness: &H, watch: &mut Watch) -> Verdict {
-    match timeout(&harness.clock(), WATCH, watch.next()).await {
-        Ok(told) => Err(broken(format_args!(
-            "the watch unexpectedly delivered {told:?}"
+    match timeout(&harness.clock(), QUIET_PERIOD, watch.next()).await {
+        Ok(delivered) => Err(broken(format_args!(
+            "the watch unexpectedly delivered {delivered:?}"
         ))),
         Err(_) => Ok(()),
     }

@@ -77,9 +77,9 @@ async fn whole<H: Harness>(harness: Arc<H>) -> Verdict {
         Operation::put("m/a", "1"),
     ];
     let revision = store.transact(Transaction::of(steps)).await?.revision;
-    let told = next(&*harness, &mut watch).await?;
-    same("the revision", told.revision, revision)?;
-    let keys: Vec<_> = told
+    let delivered = next(&*harness, &mut watch).await?;
+    same("the revision", delivered.revision, revision)?;
+    let keys: Vec<_> = delivered
         .changes
         .iter()
         .map(|change| change.key().to_string())
@@ -112,10 +112,10 @@ async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
     store.put("a", "1").await?;
     store.put("a", "2").await?;
     store.delete(KeyRange::key("a")).await?;
-    let mut told = Vec::new();
+    let mut delivered = Vec::new();
     for _ in 0..3 {
         for change in next(&*harness, &mut watch).await?.changes {
-            told.push(match change {
+            delivered.push(match change {
                 Change::Put { entry, previous } => (text(Some(&entry)), text(previous.as_ref())),
                 Change::Deleted { previous, .. } => (None, text(previous.as_ref())),
             });
@@ -123,7 +123,7 @@ async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let some = |value: &str| Some(value.to_owned());
     let expected = vec![(some("1"), None), (some("2"), some("1")), (None, some("2"))];
-    same("the changes", told, expected)
+    same("the changes", delivered, expected)
 }
 
 async fn lease<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -134,11 +134,11 @@ async fn lease<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let mut watch = store.watch(KeyRange::all()).await?;
     let revoked = store.revoke(lease).await?;
-    let told = next(&*harness, &mut watch).await?;
-    same("the revision", told.revision, revoked.revision)?;
+    let delivered = next(&*harness, &mut watch).await?;
+    same("the revision", delivered.revision, revoked.revision)?;
     let deleted = |change: &Change| matches!(change, Change::Deleted { .. });
-    let both = told.changes.len() == 2 && told.changes.iter().all(deleted);
-    ensure(both, format_args!("the watch delivered {told:?}"))
+    let both = delivered.changes.len() == 2 && delivered.changes.iter().all(deleted);
+    ensure(both, format_args!("the watch delivered {delivered:?}"))
 }
 
 async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -204,10 +204,10 @@ async fn reading<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = store.put("a", "2").await?;
     let from = reading.revision.next();
     let mut watch = store.watch_from(KeyRange::all(), from).await?;
-    let told = next(&*harness, &mut watch).await?;
-    same("delivered", told.revision, written)?;
-    let Some(Change::Put { entry, .. }) = told.changes.first() else {
-        return Err(broken(format_args!("the watch delivered {told:?}")));
+    let delivered = next(&*harness, &mut watch).await?;
+    same("delivered", delivered.revision, written)?;
+    let Some(Change::Put { entry, .. }) = delivered.changes.first() else {
+        return Err(broken(format_args!("the watch delivered {delivered:?}")));
     };
     same("the value", text(Some(entry)), Some("2".into()))
 }

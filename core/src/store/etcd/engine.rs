@@ -17,20 +17,20 @@ use crate::store::read::Read;
 
 /// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Failed {
+pub(super) enum RequestFailure {
     Unavailable(Unavailable),
     Unknown(Unknown),
     Refused(WireRefusal),
 }
 
-impl From<Unavailable> for Failed {
+impl From<Unavailable> for RequestFailure {
     fn from(unavailable: Unavailable) -> Self {
         Self::Unavailable(unavailable)
     }
 }
 
 /// Converts a rejection that has no specific error variant.
-pub(super) fn failed(refusal: &WireRefusal) -> Unavailable {
+pub(super) fn refusal_error(refusal: &WireRefusal) -> Unavailable {
     let reason = refusal.to_string();
     Unavailable::Failed { reason }
 }
@@ -38,7 +38,7 @@ pub(super) fn failed(refusal: &WireRefusal) -> Unavailable {
 /// Returns the error for a cluster over its quota. The outcome is unknown because a member
 /// that detects the condition while applying a request applies it and still returns an
 /// error.
-pub(super) fn out_of_room() -> Unknown {
+pub(super) fn quota_exceeded() -> Unknown {
     Unknown::Full {
         reason:
             "etcd is over its quota and rejects all writes except deletes until its history is \
@@ -48,7 +48,7 @@ pub(super) fn out_of_room() -> Unknown {
 }
 
 /// Returns the error for a request that no endpoint accepted in time.
-pub(super) fn given_up(limit: Duration, last: Option<String>) -> Unavailable {
+pub(super) fn timeout_error(limit: Duration, last: Option<String>) -> Unavailable {
     match last {
         Some(reason) => Unavailable::Unreachable { limit, reason },
         None => Unavailable::TimedOut { limit },
@@ -65,12 +65,12 @@ impl Endpoints {
     }
 
     /// Fails over to the next endpoint, unless another request already did.
-    pub(super) fn leave(&self, endpoint: usize, wire: &dyn Wire) {
+    pub(super) fn fail_over(&self, endpoint: usize, wire: &dyn Wire) {
         let next = (endpoint + 1) % wire.endpoints().max(1);
-        let left = self
-            .0
-            .compare_exchange(endpoint, next, Ordering::AcqRel, Ordering::Acquire);
-        match left {
+        let exchanged =
+            self.0
+                .compare_exchange(endpoint, next, Ordering::AcqRel, Ordering::Acquire);
+        match exchanged {
             // An error means that another request has already failed over.
             Ok(_) | Err(_) => {}
         }
@@ -79,11 +79,11 @@ impl Endpoints {
 
 /// The retry policy of a request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Times {
+pub(super) enum Retry {
     /// Safe to retry: the request is read-only or idempotent.
-    Any,
+    Always,
     /// Not safe to retry: if the response is lost, the outcome is unknown.
-    Once,
+    IfUnsent,
 }
 
 /// The engine. Does not cache keys.
@@ -125,31 +125,33 @@ impl EtcdEngine {
 
     /// Sends a request to each endpoint in turn until one responds.
     ///
-    /// With [`Times::Once`], retries only if the endpoint definitely did not accept the
+    /// With [`Retry::IfUnsent`], retries only if the endpoint definitely did not accept the
     /// request.
-    pub(super) async fn ask<'a, T>(
+    pub(super) async fn send<'a, T>(
         &'a self,
-        times: Times,
+        retry: Retry,
         deadline: Timestamp,
         limit: Duration,
         call: impl Fn(&'a dyn Wire, usize) -> Call<'a, T> + Send + Sync,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, RequestFailure> {
         let _permit = self.permit()?;
         let mut last = None;
         loop {
-            let rest = deadline.since(self.clock.now());
-            if rest.is_zero() {
-                return Err(given_up(limit, last).into());
+            let remaining = deadline.since(self.clock.now());
+            if remaining.is_zero() {
+                return Err(timeout_error(limit, last).into());
             }
             let endpoint = self.endpoints.current(&*self.wire);
-            let wait = match times {
-                Times::Any => rest.min(self.options.attempt),
-                Times::Once => rest,
+            let wait = match retry {
+                Retry::Always => remaining.min(self.options.attempt),
+                Retry::IfUnsent => remaining,
             };
-            let answer = timeout(&self.clock, wait, call(&*self.wire, endpoint)).await;
-            let (unknown, reason) = match answer {
-                Ok(Ok(answer)) => return Ok(answer),
-                Ok(Err(WireError::Refused(refusal))) => return Err(Failed::Refused(refusal)),
+            let response = timeout(&self.clock, wait, call(&*self.wire, endpoint)).await;
+            let (unknown, reason) = match response {
+                Ok(Ok(response)) => return Ok(response),
+                Ok(Err(WireError::Refused(refusal))) => {
+                    return Err(RequestFailure::Refused(refusal));
+                }
                 Ok(Err(WireError::NotTaken { reason })) => (None, reason),
                 Ok(Err(WireError::Lost { reason })) => {
                     let unknown = Unknown::ConnectionLost {
@@ -159,13 +161,13 @@ impl EtcdEngine {
                 }
                 Err(elapsed) => (Some(Unknown::TimedOut { limit }), elapsed.to_string()),
             };
-            self.endpoints.leave(endpoint, &*self.wire);
-            if let (Times::Once, Some(unknown)) = (times, unknown) {
-                return Err(Failed::Unknown(unknown));
+            self.endpoints.fail_over(endpoint, &*self.wire);
+            if let (Retry::IfUnsent, Some(unknown)) = (retry, unknown) {
+                return Err(RequestFailure::Unknown(unknown));
             }
             last = Some(reason);
-            let rest = deadline.since(self.clock.now());
-            self.clock.sleep(rest.min(self.options.pause)).await;
+            let remaining = deadline.since(self.clock.now());
+            self.clock.sleep(remaining.min(self.options.pause)).await;
         }
     }
 
@@ -176,9 +178,9 @@ impl EtcdEngine {
         range: &KeyRange,
         deadline: Timestamp,
         limit: Duration,
-    ) -> Result<Revision, Failed> {
+    ) -> Result<Revision, RequestFailure> {
         let read = Read::new(first_of(range));
-        let reading = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+        let reading = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
             wire.range(endpoint, read.clone())
         });
         Ok(reading.await?.revision)

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::engine::{EtcdEngine, Failed, Times, failed, first_of, out_of_room};
+use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded, refusal_error};
 use super::watch::EtcdWatch;
 use super::wire::{WireError, WireEvent, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
@@ -20,13 +20,13 @@ use crate::store::watch::{Watch, WatchFrom};
 
 macro_rules! failures {
     ($($error:ty),+) => {$(
-        impl From<Failed> for $error {
-            fn from(found: Failed) -> Self {
-                match found {
-                    Failed::Unavailable(unavailable) => unavailable.into(),
-                    Failed::Unknown(unknown) => unknown.into(),
-                    Failed::Refused(WireRefusal::Full) => out_of_room().into(),
-                    Failed::Refused(refusal) => failed(&refusal).into(),
+        impl From<RequestFailure> for $error {
+            fn from(failure: RequestFailure) -> Self {
+                match failure {
+                    RequestFailure::Unavailable(unavailable) => unavailable.into(),
+                    RequestFailure::Unknown(unknown) => unknown.into(),
+                    RequestFailure::Refused(WireRefusal::Full) => quota_exceeded().into(),
+                    RequestFailure::Refused(refusal) => refusal_error(&refusal).into(),
                 }
             }
         }
@@ -36,25 +36,25 @@ macro_rules! failures {
 failures!(TransactError, LeaseError, CompactError);
 
 /// Converts the failure of a read-only request, whose outcome is never unknown.
-fn unanswered(found: Failed, limit: Duration) -> Unavailable {
-    match found {
-        Failed::Unavailable(unavailable) => unavailable,
-        Failed::Unknown(unknown) => Unavailable::Unreachable {
+fn to_unavailable(failure: RequestFailure, limit: Duration) -> Unavailable {
+    match failure {
+        RequestFailure::Unavailable(unavailable) => unavailable,
+        RequestFailure::Unknown(unknown) => Unavailable::Unreachable {
             limit,
             reason: unknown.to_string(),
         },
-        Failed::Refused(refusal) => failed(&refusal),
+        RequestFailure::Refused(refusal) => refusal_error(&refusal),
     }
 }
 
 /// Converts the failure of a lease operation.
-fn of_lease(found: Failed, lease: LeaseId) -> LeaseError {
-    match found {
-        Failed::Refused(WireRefusal::LeaseNotFound) => LeaseError::NotFound { lease },
-        Failed::Refused(WireRefusal::LeaseExists) => LeaseError::Exists { lease },
-        failed @ (Failed::Unavailable(_) | Failed::Unknown(_) | Failed::Refused(_)) => {
-            failed.into()
-        }
+fn to_lease_error(failure: RequestFailure, lease: LeaseId) -> LeaseError {
+    match failure {
+        RequestFailure::Refused(WireRefusal::LeaseNotFound) => LeaseError::NotFound { lease },
+        RequestFailure::Refused(WireRefusal::LeaseExists) => LeaseError::Exists { lease },
+        other @ (RequestFailure::Unavailable(_)
+        | RequestFailure::Unknown(_)
+        | RequestFailure::Refused(_)) => other.into(),
     }
 }
 
@@ -66,15 +66,15 @@ impl EtcdEngine {
         range: &KeyRange,
         deadline: Timestamp,
         limit: Duration,
-    ) -> Result<Revision, Failed> {
+    ) -> Result<Revision, RequestFailure> {
         let range = first_of(range);
-        let begun = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+        let started = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
             wire.watch(endpoint, range.clone(), Revision::FIRST)
         });
-        let mut watch = begun.await?;
-        let told = std::future::poll_fn(|context| watch.poll_next(context));
-        let rest = deadline.since(self.clock.now());
-        match timeout(&self.clock, rest, told).await {
+        let mut watch = started.await?;
+        let event = std::future::poll_fn(|context| watch.poll_next(context));
+        let remaining = deadline.since(self.clock.now());
+        match timeout(&self.clock, remaining, event).await {
             Ok(Ok(WireEvent::Compacted(compacted))) => Ok(compacted),
             Ok(_) | Err(_) => Err(Unavailable::TimedOut { limit }.into()),
         }
@@ -100,10 +100,10 @@ impl EtcdEngine {
         leases.dedup();
         if leases.len() > 1 {
             for lease in &leases {
-                let known = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+                let info = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                     wire.lease_time_to_live(endpoint, *lease)
                 });
-                if known.await == Err(Failed::Refused(WireRefusal::LeaseNotFound)) {
+                if info.await == Err(RequestFailure::Refused(WireRefusal::LeaseNotFound)) {
                     return Some(*lease);
                 }
             }
@@ -111,31 +111,31 @@ impl EtcdEngine {
         leases.first().copied()
     }
 
-    async fn find(&self, mut read: Read, limit: Duration) -> Result<Reading, ReadError> {
+    async fn range(&self, mut read: Read, limit: Duration) -> Result<Reading, ReadError> {
         let deadline = self.deadline(limit);
         let wanted = read.limit.unwrap_or(usize::MAX);
         // In etcd, zero means no limit.
         read.limit = Some(wanted.clamp(1, self.options.limits.read_len_max));
         let requested = read.revision.unwrap_or_default();
-        let found = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+        let found = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
             wire.range(endpoint, read.clone())
         });
         let mut reading = match found.await {
             Ok(reading) => reading,
-            Err(Failed::Refused(WireRefusal::Compacted)) => {
+            Err(RequestFailure::Refused(WireRefusal::Compacted)) => {
                 let compacted = self.compacted(&read.range, deadline, limit).await;
-                let compacted = compacted.map_err(|found| unanswered(found, limit))?;
+                let compacted = compacted.map_err(|error| to_unavailable(error, limit))?;
                 return Err(ReadError::Compacted {
                     requested,
                     compacted,
                 });
             }
-            Err(Failed::Refused(WireRefusal::Future)) => {
+            Err(RequestFailure::Refused(WireRefusal::Future)) => {
                 let current = self.current(&read.range, deadline, limit).await;
-                let current = current.map_err(|found| unanswered(found, limit))?;
+                let current = current.map_err(|error| to_unavailable(error, limit))?;
                 return Err(ReadError::Future { requested, current });
             }
-            Err(other) => return Err(unanswered(other, limit).into()),
+            Err(other) => return Err(to_unavailable(other, limit).into()),
         };
         if wanted == 0 {
             reading.more = !reading.entries.is_empty();
@@ -144,46 +144,46 @@ impl EtcdEngine {
         Ok(reading)
     }
 
-    async fn run(
+    async fn txn(
         &self,
         transaction: Transaction,
         limit: Duration,
     ) -> Result<Transacted, TransactError> {
         let deadline = self.deadline(limit);
-        let done = self.ask(Times::Once, deadline, limit, |wire, endpoint| {
+        let done = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
             wire.txn(endpoint, transaction.clone())
         });
         match done.await {
             Ok(transacted) => Ok(transacted),
-            Err(Failed::Refused(WireRefusal::LeaseNotFound)) => {
+            Err(RequestFailure::Refused(WireRefusal::LeaseNotFound)) => {
                 let missing = self.missing_lease(&transaction, deadline, limit).await;
                 Err(match missing {
                     Some(lease) => TransactError::LeaseNotFound { lease },
-                    None => failed(&WireRefusal::LeaseNotFound).into(),
+                    None => refusal_error(&WireRefusal::LeaseNotFound).into(),
                 })
             }
             Err(other) => Err(other.into()),
         }
     }
 
-    async fn begin(&self, from: WatchFrom, limit: Duration) -> Result<Watch, WatchError> {
+    async fn start_watch(&self, from: WatchFrom, limit: Duration) -> Result<Watch, WatchError> {
         let deadline = self.deadline(limit);
         let watches_max = self.options.watches_max;
         let permit = self.watches.try_acquire(watches_max);
         let permit = permit.ok_or(WatchError::TooMany { limit: watches_max })?;
-        let late = |found| unanswered(found, limit);
+        let unavailable = |error| to_unavailable(error, limit);
         let next = match from.revision {
             Some(revision) => revision.max(Revision::FIRST),
             None => {
                 let current = self.current(&from.range, deadline, limit).await;
-                current.map_err(late)?.next()
+                current.map_err(unavailable)?.next()
             }
         };
-        let begun = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
-            let begun = wire.watch(endpoint, from.range.clone(), next);
-            Box::pin(async move { Ok((endpoint, begun.await?)) })
+        let started = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
+            let started = wire.watch(endpoint, from.range.clone(), next);
+            Box::pin(async move { Ok((endpoint, started.await?)) })
         });
-        let (endpoint, first) = begun.await.map_err(late)?;
+        let (endpoint, first) = started.await.map_err(unavailable)?;
         Ok(Watch::new(EtcdWatch::new(
             self,
             from.range,
@@ -193,40 +193,46 @@ impl EtcdEngine {
         )))
     }
 
-    async fn end(&self, lease: LeaseId, limit: Duration) -> Result<Revoked, LeaseError> {
+    async fn revoke_lease(&self, lease: LeaseId, limit: Duration) -> Result<Revoked, LeaseError> {
         let deadline = self.deadline(limit);
-        let ended = self.ask(Times::Once, deadline, limit, |wire, endpoint| {
+        let ended = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
             wire.lease_revoke(endpoint, lease)
         });
-        let revision = ended.await.map_err(|found| of_lease(found, lease))?;
+        let revision = ended.await.map_err(|error| to_lease_error(error, lease))?;
         Ok(Revoked { revision })
     }
 
-    async fn forget(&self, requested: Revision, limit: Duration) -> Result<(), CompactError> {
+    async fn compact_history(
+        &self,
+        requested: Revision,
+        limit: Duration,
+    ) -> Result<(), CompactError> {
         let deadline = self.deadline(limit);
-        let done = self.ask(Times::Once, deadline, limit, |wire, endpoint| {
+        let done = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
             wire.compact(endpoint, requested)
         });
         match done.await {
-            Err(Failed::Refused(WireRefusal::Compacted)) => {
+            Err(RequestFailure::Refused(WireRefusal::Compacted)) => {
                 let compacted = match self.compacted(&KeyRange::all(), deadline, limit).await {
                     Ok(compacted) => compacted,
                     // The user may compact but not read. `requested` is a known lower
                     // bound.
-                    Err(Failed::Refused(_)) => requested,
-                    Err(found) => return Err(unanswered(found, limit).into()),
+                    Err(RequestFailure::Refused(_)) => requested,
+                    Err(error) => return Err(to_unavailable(error, limit).into()),
                 };
                 Err(CompactError::Compacted {
                     requested,
                     compacted,
                 })
             }
-            Err(Failed::Refused(WireRefusal::Future)) => {
+            Err(RequestFailure::Refused(WireRefusal::Future)) => {
                 // An empty transaction returns the revision and needs no permission.
-                let nothing = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+                let nothing = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                     wire.txn(endpoint, Transaction::default())
                 });
-                let current = nothing.await.map_err(|found| unanswered(found, limit))?;
+                let current = nothing
+                    .await
+                    .map_err(|error| to_unavailable(error, limit))?;
                 let current = current.revision;
                 Err(CompactError::Future { requested, current })
             }
@@ -245,7 +251,7 @@ impl Engine for EtcdEngine {
     }
 
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
-        Box::pin(self.find(read, limit))
+        Box::pin(self.range(read, limit))
     }
 
     fn transact(
@@ -253,7 +259,7 @@ impl Engine for EtcdEngine {
         transaction: Transaction,
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
-        Box::pin(self.run(transaction, limit))
+        Box::pin(self.txn(transaction, limit))
     }
 
     fn grant(
@@ -264,37 +270,37 @@ impl Engine for EtcdEngine {
     ) -> Pending<'_, Granted, LeaseError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            let granted = self.ask(Times::Once, deadline, limit, |wire, endpoint| {
+            let granted = self.send(Retry::IfUnsent, deadline, limit, |wire, endpoint| {
                 wire.lease_grant(endpoint, lease, ttl)
             });
             let named = lease.unwrap_or(LeaseId(0));
-            granted.await.map_err(|found| of_lease(found, named))
+            granted.await.map_err(|error| to_lease_error(error, named))
         })
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            let renewed = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+            let renewed = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                 wire.lease_keep_alive(endpoint, lease)
             });
-            renewed.await.map_err(|found| of_lease(found, lease))
+            renewed.await.map_err(|error| to_lease_error(error, lease))
         })
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
-        Box::pin(self.end(lease, limit))
+        Box::pin(self.revoke_lease(lease, limit))
     }
 
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
         Box::pin(async move {
             let deadline = self.deadline(limit);
-            let known = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+            let info = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                 wire.lease_time_to_live(endpoint, lease)
             });
-            let mut known = known.await.map_err(|found| of_lease(found, lease))?;
-            known.keys.sort_unstable();
-            Ok(known)
+            let mut info = info.await.map_err(|error| to_lease_error(error, lease))?;
+            info.keys.sort_unstable();
+            Ok(info)
         })
     }
 
@@ -304,7 +310,7 @@ impl Engine for EtcdEngine {
             // A member lists leases from its local state, which may be stale. Revoking an
             // invalid lease goes through the log, which brings the member up to date. A
             // linearizable read would need a key that the user is permitted to read.
-            let listed = self.ask(Times::Any, deadline, limit, |wire, endpoint| {
+            let listed = self.send(Retry::Always, deadline, limit, |wire, endpoint| {
                 Box::pin(async move {
                     match wire.lease_revoke(endpoint, LeaseId(0)).await {
                         Ok(_) | Err(WireError::Refused(WireRefusal::LeaseNotFound)) => {}
@@ -313,17 +319,17 @@ impl Engine for EtcdEngine {
                     wire.lease_leases(endpoint).await
                 })
             });
-            let mut leases = listed.await.map_err(|found| unanswered(found, limit))?;
+            let mut leases = listed.await.map_err(|error| to_unavailable(error, limit))?;
             leases.sort_unstable();
             Ok(leases)
         })
     }
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
-        Box::pin(self.begin(from, limit))
+        Box::pin(self.start_watch(from, limit))
     }
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
-        Box::pin(self.forget(revision, limit))
+        Box::pin(self.compact_history(revision, limit))
     }
 }

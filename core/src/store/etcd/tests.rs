@@ -18,7 +18,7 @@ use crate::testing::{TestRuntime, run};
 
 /// A member's reaction to the next request.
 #[derive(Debug, Clone)]
-enum Act {
+enum Reaction {
     Serve,
     Fail(WireError),
     /// Never responds.
@@ -27,11 +27,11 @@ enum Act {
 
 #[derive(Debug, Default)]
 struct Script {
-    acts: VecDeque<Act>,
+    reactions: VecDeque<Reaction>,
     /// The events and final error of each watch.
     watches: VecDeque<VecDeque<Result<WireEvent, WireError>>>,
     /// The endpoint and description of each request.
-    asked: Vec<(usize, String)>,
+    requests: Vec<(usize, String)>,
 }
 
 /// Two endpoints that follow a script and then serve normally.
@@ -39,30 +39,35 @@ struct Script {
 struct Scripted(Arc<Mutex<Script>>);
 
 impl Scripted {
-    fn new(acts: impl IntoIterator<Item = Act>) -> Self {
+    fn new(reactions: impl IntoIterator<Item = Reaction>) -> Self {
         let scripted = Self::default();
-        scripted.0.lock().unwrap().acts.extend(acts);
+        scripted.0.lock().unwrap().reactions.extend(reactions);
         scripted
     }
 
-    fn tells(self, told: impl IntoIterator<Item = Result<WireEvent, WireError>>) -> Self {
-        let told = told.into_iter().collect();
-        self.0.lock().unwrap().watches.push_back(told);
+    fn with_watch(self, events: impl IntoIterator<Item = Result<WireEvent, WireError>>) -> Self {
+        let events = events.into_iter().collect();
+        self.0.lock().unwrap().watches.push_back(events);
         self
     }
 
-    fn act<T: Send + 'static>(&self, endpoint: usize, what: String, answer: T) -> Call<'_, T> {
+    fn react<T: Send + 'static>(
+        &self,
+        endpoint: usize,
+        description: String,
+        response: T,
+    ) -> Call<'_, T> {
         let mut script = self.0.lock().unwrap();
-        script.asked.push((endpoint, what));
-        match script.acts.pop_front().unwrap_or(Act::Serve) {
-            Act::Serve => Box::pin(ready(Ok(answer))),
-            Act::Fail(error) => Box::pin(ready(Err(error))),
-            Act::Hang => Box::pin(std::future::pending()),
+        script.requests.push((endpoint, description));
+        match script.reactions.pop_front().unwrap_or(Reaction::Serve) {
+            Reaction::Serve => Box::pin(ready(Ok(response))),
+            Reaction::Fail(error) => Box::pin(ready(Err(error))),
+            Reaction::Hang => Box::pin(std::future::pending()),
         }
     }
 
-    fn asked(&self) -> Vec<(usize, String)> {
-        self.0.lock().unwrap().asked.clone()
+    fn requests(&self) -> Vec<(usize, String)> {
+        self.0.lock().unwrap().requests.clone()
     }
 
     fn store(&self, node: &Node<TestRuntime>) -> Store {
@@ -91,7 +96,7 @@ impl Wire for Scripted {
     }
 
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
-        self.act(endpoint, format!("range {}", read.range), reading())
+        self.react(endpoint, format!("range {}", read.range), reading())
     }
 
     fn txn(&self, endpoint: usize, _transaction: Transaction) -> Call<'_, Transacted> {
@@ -100,7 +105,7 @@ impl Wire for Scripted {
             revision: Revision(8),
             done: Vec::new(),
         };
-        self.act(endpoint, "txn".into(), done)
+        self.react(endpoint, "txn".into(), done)
     }
 
     fn lease_grant(
@@ -114,15 +119,15 @@ impl Wire for Scripted {
             ttl,
             revision: Revision(7),
         };
-        self.act(endpoint, "grant".into(), granted)
+        self.react(endpoint, "grant".into(), granted)
     }
 
     fn lease_keep_alive(&self, endpoint: usize, _lease: LeaseId) -> Call<'_, Duration> {
-        self.act(endpoint, "keep_alive".into(), Duration::from_secs(1))
+        self.react(endpoint, "keep_alive".into(), Duration::from_secs(1))
     }
 
     fn lease_revoke(&self, endpoint: usize, _lease: LeaseId) -> Call<'_, Revision> {
-        self.act(endpoint, "revoke".into(), Revision(8))
+        self.react(endpoint, "revoke".into(), Revision(8))
     }
 
     fn lease_time_to_live(&self, endpoint: usize, lease: LeaseId) -> Call<'_, LeaseInfo> {
@@ -132,11 +137,11 @@ impl Wire for Scripted {
             remaining: Duration::from_secs(1),
             keys: Vec::new(),
         };
-        self.act(endpoint, format!("time_to_live {}", lease.0), info)
+        self.react(endpoint, format!("time_to_live {}", lease.0), info)
     }
 
     fn lease_leases(&self, endpoint: usize) -> Call<'_, Vec<LeaseId>> {
-        self.act(endpoint, "leases".into(), Vec::new())
+        self.react(endpoint, "leases".into(), Vec::new())
     }
 
     fn watch(
@@ -145,20 +150,20 @@ impl Wire for Scripted {
         range: KeyRange,
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>> {
-        let told = self.0.lock().unwrap().watches.pop_front();
-        let watch: Box<dyn WireWatch> = Box::new(Told(told.unwrap_or_default()));
-        self.act(endpoint, format!("watch {range} {from}"), watch)
+        let events = self.0.lock().unwrap().watches.pop_front();
+        let watch: Box<dyn WireWatch> = Box::new(ScriptedWatch(events.unwrap_or_default()));
+        self.react(endpoint, format!("watch {range} {from}"), watch)
     }
 
     fn compact(&self, endpoint: usize, _revision: Revision) -> Call<'_, ()> {
-        self.act(endpoint, "compact".into(), ())
+        self.react(endpoint, "compact".into(), ())
     }
 }
 
 /// A watch that yields its scripted events and then stays pending.
-struct Told(VecDeque<Result<WireEvent, WireError>>);
+struct ScriptedWatch(VecDeque<Result<WireEvent, WireError>>);
 
-impl WireWatch for Told {
+impl WireWatch for ScriptedWatch {
     fn poll_next(&mut self, _context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
         self.0.pop_front().map_or(Poll::Pending, Poll::Ready)
     }
@@ -185,90 +190,90 @@ fn changes(revision: u64) -> Changes {
     }
 }
 
-fn asked(what: &str, endpoints: &[usize]) -> Vec<(usize, String)> {
-    let what = |endpoint: &usize| (*endpoint, what.to_owned());
-    endpoints.iter().map(what).collect()
+fn requests(description: &str, endpoints: &[usize]) -> Vec<(usize, String)> {
+    let description = |endpoint: &usize| (*endpoint, description.to_owned());
+    endpoints.iter().map(description).collect()
 }
 
 #[test]
-fn a_transaction_whose_answer_is_lost_is_not_sent_again() {
+fn transaction_with_a_lost_response_is_not_retried() {
     run(1, |node| async move {
-        let wire = Scripted::new([Act::Fail(lost())]);
+        let wire = Scripted::new([Reaction::Fail(lost())]);
         let put = wire.store(&node).put("a", "1").await;
         let unknown = matches!(
             put,
             Err(TransactError::Unknown(Unknown::ConnectionLost { .. }))
         );
         assert!(unknown, "{put:?}");
-        assert_eq!(wire.asked(), asked("txn", &[0]));
+        assert_eq!(wire.requests(), requests("txn", &[0]));
     });
 }
 
 #[test]
-fn a_transaction_that_is_not_answered_in_time_is_unknown() {
+fn transaction_that_times_out_has_an_unknown_outcome() {
     run(1, |node| async move {
-        let wire = Scripted::new([Act::Hang]);
-        let begun = node.runtime().now();
+        let wire = Scripted::new([Reaction::Hang]);
+        let started_at = node.runtime().now();
         let put = wire.store(&node).put("a", "1").await;
         let limit = Duration::from_secs(5);
         assert_eq!(put, Err(Unknown::TimedOut { limit }.into()));
-        assert_eq!(node.runtime().now().since(begun), limit);
-        assert_eq!(wire.asked(), asked("txn", &[0]));
+        assert_eq!(node.runtime().now().since(started_at), limit);
+        assert_eq!(wire.requests(), requests("txn", &[0]));
     });
 }
 
 #[test]
-fn what_was_not_taken_is_asked_of_the_next_endpoint_and_the_others_follow() {
+fn unaccepted_request_fails_over_and_later_requests_follow() {
     run(1, |node| async move {
-        let wire = Scripted::new([Act::Fail(not_taken())]);
+        let wire = Scripted::new([Reaction::Fail(not_taken())]);
         let store = wire.store(&node);
         assert_eq!(store.put("a", "1").await, Ok(Revision(8)));
         assert_eq!(store.put("a", "1").await, Ok(Revision(8)));
-        assert_eq!(wire.asked(), asked("txn", &[0, 1, 1]));
+        assert_eq!(wire.requests(), requests("txn", &[0, 1, 1]));
     });
 }
 
 #[test]
-fn a_read_goes_on_at_another_endpoint_when_one_hangs() {
+fn read_fails_over_when_an_endpoint_hangs() {
     run(1, |node| async move {
-        let wire = Scripted::new([Act::Hang, Act::Fail(lost())]);
+        let wire = Scripted::new([Reaction::Hang, Reaction::Fail(lost())]);
         assert_eq!(wire.store(&node).get("a").await, Ok(None));
-        assert_eq!(wire.asked(), asked("range a", &[0, 1, 0]));
+        assert_eq!(wire.requests(), requests("range a", &[0, 1, 0]));
     });
 }
 
 #[test]
-fn a_request_that_nobody_takes_ends_in_time_and_says_why() {
+fn unaccepted_request_times_out_with_the_last_error() {
     run(1, |node| async move {
-        let wire = Scripted::new(std::iter::repeat_n(Act::Fail(not_taken()), 1_000));
-        let begun = node.runtime().now();
+        let wire = Scripted::new(std::iter::repeat_n(Reaction::Fail(not_taken()), 1_000));
+        let started_at = node.runtime().now();
         let put = wire.store(&node).put("a", "1").await;
         let limit = Duration::from_secs(5);
         let reason = "connection refused".to_owned();
         assert_eq!(put, Err(Unavailable::Unreachable { limit, reason }.into()));
-        assert_eq!(node.runtime().now().since(begun), limit);
+        assert_eq!(node.runtime().now().since(started_at), limit);
     });
 }
 
 #[test]
-fn what_the_cluster_forbids_is_not_asked_again() {
+fn denied_request_is_not_retried() {
     run(1, |node| async move {
         let reason = "permission denied".to_owned();
         let refusal = WireRefusal::Other {
             reason: reason.clone(),
         };
-        let wire = Scripted::new([Act::Fail(refusal.into())]);
+        let wire = Scripted::new([Reaction::Fail(refusal.into())]);
         let get = wire.store(&node).get("a").await;
         assert_eq!(get, Err(ReadError::from(Unavailable::Failed { reason })));
-        assert_eq!(wire.asked(), asked("range a", &[0]));
+        assert_eq!(wire.requests(), requests("range a", &[0]));
     });
 }
 
 #[test]
-fn the_lease_that_a_transaction_missed_is_found() {
+fn missing_lease_of_a_transaction_is_identified() {
     run(1, |node| async move {
-        let refused = || Act::Fail(WireRefusal::LeaseNotFound.into());
-        let wire = Scripted::new([refused(), Act::Serve, refused()]);
+        let rejected = || Reaction::Fail(WireRefusal::LeaseNotFound.into());
+        let wire = Scripted::new([rejected(), Reaction::Serve, rejected()]);
         let steps = [
             Operation::put_leased("a", "1", LeaseId(9)),
             Operation::put_leased("b", "1", LeaseId(4)),
@@ -277,47 +282,47 @@ fn the_lease_that_a_transaction_missed_is_found() {
         let done = wire.store(&node).transact(Transaction::of(steps)).await;
         let lease = LeaseId(9);
         assert_eq!(done, Err(TransactError::LeaseNotFound { lease }));
-        let mut asked = asked("txn", &[0]);
-        asked.extend([(0, "time_to_live 4".into()), (0, "time_to_live 9".into())]);
-        assert_eq!(wire.asked(), asked);
+        let mut requests = requests("txn", &[0]);
+        requests.extend([(0, "time_to_live 4".into()), (0, "time_to_live 9".into())]);
+        assert_eq!(wire.requests(), requests);
     });
 }
 
 #[test]
-fn a_watch_that_breaks_begins_anew_with_what_was_not_told() {
+fn broken_watch_resumes_after_the_last_delivered_revision() {
     run(1, |node| async move {
         let wire = Scripted::new([])
-            .tells([
+            .with_watch([
                 Ok(WireEvent::Changes(vec![changes(3), changes(5)])),
                 Err(lost()),
             ])
-            .tells([
+            .with_watch([
                 Ok(WireEvent::Changes(vec![changes(5), changes(6)])),
                 Ok(WireEvent::Progress(Revision(11))),
                 Err(lost()),
             ])
-            .tells([Ok(WireEvent::Changes(vec![changes(12)]))]);
+            .with_watch([Ok(WireEvent::Changes(vec![changes(12)]))]);
         let store = wire.store(&node);
         let mut watch = store
             .watch_from(KeyRange::all(), Revision(2))
             .await
             .unwrap();
-        let mut told = Vec::new();
+        let mut events = Vec::new();
         for _ in 0..4 {
-            told.push(watch.next().await.unwrap().revision.0);
+            events.push(watch.next().await.unwrap().revision.0);
         }
-        assert_eq!(told, [3, 5, 6, 12]);
+        assert_eq!(events, [3, 5, 6, 12]);
         assert_eq!(watch.position(), Revision(13));
-        let begun = [(0, "watch .. r2"), (1, "watch .. r6"), (0, "watch .. r12")];
-        let begun = begun.map(|(endpoint, what)| (endpoint, what.to_owned()));
-        assert_eq!(wire.asked(), begun);
+        let expected = [(0, "watch .. r2"), (1, "watch .. r6"), (0, "watch .. r12")];
+        let expected = expected.map(|(endpoint, description)| (endpoint, description.to_owned()));
+        assert_eq!(wire.requests(), expected);
     });
 }
 
 #[test]
-fn a_watch_that_missed_a_compaction_says_so_where_it_is() {
+fn compacted_watch_fails_at_its_position() {
     run(1, |node| async move {
-        let wire = Scripted::new([]).tells([
+        let wire = Scripted::new([]).with_watch([
             Ok(WireEvent::Changes(vec![changes(3)])),
             Ok(WireEvent::Compacted(Revision(9))),
         ]);
@@ -327,19 +332,19 @@ fn a_watch_that_missed_a_compaction_says_so_where_it_is() {
             .await
             .unwrap();
         assert_eq!(watch.next().await.unwrap().revision, Revision(3));
-        let over = WatchError::Compacted {
+        let error = WatchError::Compacted {
             requested: Revision(4),
             compacted: Revision(9),
         };
-        assert_eq!(watch.next().await, Err(over));
+        assert_eq!(watch.next().await, Err(error));
         assert_eq!(watch.position(), Revision(4));
     });
 }
 
 #[test]
-fn what_a_cluster_without_room_refuses_may_have_happened() {
+fn write_rejected_over_quota_has_an_unknown_outcome() {
     run(1, |node| async move {
-        let full = || Act::Fail(WireRefusal::Full.into());
+        let full = || Reaction::Fail(WireRefusal::Full.into());
         let wire = Scripted::new([full(), full()]);
         let store = wire.store(&node);
         let put = store.put("a", "1").await.unwrap_err();
@@ -355,23 +360,23 @@ fn what_a_cluster_without_room_refuses_may_have_happened() {
             matches!(granted, Err(LeaseError::Unknown(Unknown::Full { .. }))),
             "{granted:?}"
         );
-        assert_eq!(wire.asked(), [(0, "txn".into()), (0, "grant".into())]);
+        assert_eq!(wire.requests(), [(0, "txn".into()), (0, "grant".into())]);
     });
 }
 
 #[test]
-fn what_else_has_to_be_known_is_asked_of_the_same_keys() {
+fn auxiliary_requests_stay_within_the_requested_range() {
     run(1, |node| async move {
-        let refused = |refusal: WireRefusal| Act::Fail(refusal.into());
+        let rejected = |refusal: WireRefusal| Reaction::Fail(refusal.into());
         let wire = Scripted::new([
-            Act::Serve,
-            Act::Serve,
-            refused(WireRefusal::Compacted),
-            Act::Serve,
-            refused(WireRefusal::Future),
+            Reaction::Serve,
+            Reaction::Serve,
+            rejected(WireRefusal::Compacted),
+            Reaction::Serve,
+            rejected(WireRefusal::Future),
         ])
-        .tells([])
-        .tells([Ok(WireEvent::Compacted(Revision(5)))]);
+        .with_watch([])
+        .with_watch([Ok(WireEvent::Compacted(Revision(5)))]);
         let store = wire.store(&node);
         let mine = KeyRange::prefix("mine/");
         store.watch(mine.clone()).await.unwrap();
@@ -387,8 +392,11 @@ fn what_else_has_to_be_known_is_asked_of_the_same_keys() {
         };
         assert_eq!(store.read(read(99)).await, Err(future));
         assert_eq!(store.leases().await, Ok(Vec::new()));
-        let asked = wire.asked().into_iter().map(|(_, what)| what);
-        let asked: Vec<_> = asked.collect();
+        let requests = wire
+            .requests()
+            .into_iter()
+            .map(|(_, description)| description);
+        let requests: Vec<_> = requests.collect();
         let expected = [
             "range mine/",
             "watch mine/..mine0 r8",
@@ -399,19 +407,19 @@ fn what_else_has_to_be_known_is_asked_of_the_same_keys() {
             "revoke",
             "leases",
         ];
-        assert_eq!(asked, expected);
+        assert_eq!(requests, expected);
     });
 }
 
 #[test]
-fn a_compaction_says_what_it_met_to_whoever_may_not_watch() {
+fn compaction_errors_need_no_read_permission() {
     run(1, |node| async move {
         let reason = "permission denied".to_owned();
         let denied = WireRefusal::Other { reason };
         let wire = Scripted::new([
-            Act::Fail(WireRefusal::Compacted.into()),
-            Act::Fail(denied.into()),
-            Act::Fail(WireRefusal::Future.into()),
+            Reaction::Fail(WireRefusal::Compacted.into()),
+            Reaction::Fail(denied.into()),
+            Reaction::Fail(WireRefusal::Future.into()),
         ]);
         let store = wire.store(&node);
         let requested = Revision(3);
@@ -430,7 +438,7 @@ fn a_compaction_says_what_it_met_to_whoever_may_not_watch() {
 }
 
 #[test]
-fn a_time_to_live_is_at_most_what_etcd_gives() {
+fn ttl_is_limited_to_the_maximum_of_etcd() {
     run(1, |node| async move {
         let limits = Limits {
             lease_ttl_max: Duration::MAX,
@@ -441,35 +449,35 @@ fn a_time_to_live_is_at_most_what_etcd_gives() {
         let ttl_max = EtcdOptions::TTL_MAX;
         assert!(store.grant(ttl_max).await.is_ok());
         let ttl = ttl_max + Duration::from_secs(1);
-        let refused = store.grant(ttl).await;
-        assert_eq!(refused, Err(Invalid::Ttl { ttl, ttl_max }.into()));
+        let rejected = store.grant(ttl).await;
+        assert_eq!(rejected, Err(Invalid::Ttl { ttl, ttl_max }.into()));
     });
 }
 
 #[test]
-fn a_watch_gives_up_in_time_however_long_the_other_times_are() {
+fn reconnection_times_out_even_with_maximal_delays() {
     run(1, |node| async move {
-        let patience = Duration::from_secs(30);
+        let limit = Duration::from_secs(30);
         let options = EtcdOptions::default()
             .attempt(Duration::MAX)
             .pause(Duration::MAX);
-        for served in [Act::Hang, Act::Fail(not_taken())] {
-            let wire = Scripted::new([Act::Serve, served]).tells([Err(lost())]);
+        for served in [Reaction::Hang, Reaction::Fail(not_taken())] {
+            let wire = Scripted::new([Reaction::Serve, served]).with_watch([Err(lost())]);
             let store = wire.store_with(&node, options.clone());
             let mut watch = store
                 .watch_from(KeyRange::all(), Revision(2))
                 .await
                 .unwrap();
-            let begun = node.runtime().now();
-            let over = watch.next().await;
+            let started_at = node.runtime().now();
+            let error = watch.next().await;
             assert!(
                 matches!(
-                    over,
+                    error,
                     Err(WatchError::Unavailable(Unavailable::Unreachable { .. }))
                 ),
-                "{over:?}"
+                "{error:?}"
             );
-            assert!(node.runtime().now().since(begun) <= patience);
+            assert!(node.runtime().now().since(started_at) <= limit);
         }
     });
 }

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll, ready};
 
 use super::clock::AnyClock;
-use super::engine::{Endpoints, EtcdEngine, failed, given_up};
+use super::engine::{Endpoints, EtcdEngine, refusal_error, timeout_error};
 use super::store::EtcdOptions;
 use super::wire::{Wire, WireError, WireEvent, WireWatch};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
@@ -62,29 +62,29 @@ impl EtcdWatch {
         }
     }
 
-    /// Reconnects after a delay, with `patience` as the deadline. The delay is at most half
+    /// Reconnects after a delay, with `deadline` as the deadline. The delay is at most half
     /// of the remaining time.
-    fn reconnect(&mut self, patience: Timestamp) {
+    fn reconnect(&mut self, deadline: Timestamp) {
         let (clock, wire) = (self.clock.clone(), self.wire.clone());
         let (endpoints, range) = (self.endpoints.clone(), self.range.clone());
         let (next, attempt, pause) = (self.next, self.options.attempt, self.options.pause);
         let connecting = async move {
-            let rest = patience.since(clock.now());
-            clock.sleep(pause.min(rest / 2)).await;
+            let remaining = deadline.since(clock.now());
+            clock.sleep(pause.min(remaining / 2)).await;
             let endpoint = endpoints.current(&*wire);
-            let begun = wire.watch(endpoint, range, next);
-            let attempt = attempt.min(patience.since(clock.now()));
-            let begun = timeout(&clock, attempt, begun).await;
-            let begun = begun.unwrap_or_else(|elapsed| {
+            let connected = wire.watch(endpoint, range, next);
+            let attempt = attempt.min(deadline.since(clock.now()));
+            let connected = timeout(&clock, attempt, connected).await;
+            let connected = connected.unwrap_or_else(|elapsed| {
                 let reason = elapsed.to_string();
                 Err(WireError::Lost { reason })
             });
-            if begun.is_err() {
-                endpoints.leave(endpoint, &*wire);
+            if connected.is_err() {
+                endpoints.fail_over(endpoint, &*wire);
             }
-            (endpoint, begun)
+            (endpoint, connected)
         };
-        self.stage = Stage::Connecting(Box::pin(connecting), patience);
+        self.stage = Stage::Connecting(Box::pin(connecting), deadline);
     }
 
     /// Handles an event.
@@ -114,13 +114,13 @@ impl EtcdWatch {
     fn handle_event(
         &mut self,
         endpoint: usize,
-        heard: Result<WireEvent, WireError>,
+        event: Result<WireEvent, WireError>,
     ) -> Result<(), WatchError> {
-        match heard {
+        match event {
             Ok(event) => self.apply(event),
-            Err(WireError::Refused(refusal)) => Err(failed(&refusal).into()),
+            Err(WireError::Refused(refusal)) => Err(refusal_error(&refusal).into()),
             Err(WireError::NotTaken { .. } | WireError::Lost { .. }) => {
-                self.endpoints.leave(endpoint, &*self.wire);
+                self.endpoints.fail_over(endpoint, &*self.wire);
                 self.reconnect(self.clock.now() + self.options.watch_patience);
                 Ok(())
             }
@@ -131,21 +131,21 @@ impl EtcdWatch {
     fn handle_connection(
         &mut self,
         endpoint: usize,
-        begun: Result<Box<dyn WireWatch>, WireError>,
-        patience: Timestamp,
+        connected: Result<Box<dyn WireWatch>, WireError>,
+        deadline: Timestamp,
     ) -> Result<(), WatchError> {
-        match begun {
+        match connected {
             Ok(watch) => {
                 self.stage = Stage::Connected(endpoint, watch);
                 Ok(())
             }
-            Err(WireError::Refused(refusal)) => Err(failed(&refusal).into()),
+            Err(WireError::Refused(refusal)) => Err(refusal_error(&refusal).into()),
             Err(WireError::NotTaken { reason } | WireError::Lost { reason }) => {
-                if self.clock.now() + self.options.pause < patience {
-                    self.reconnect(patience);
+                if self.clock.now() + self.options.pause < deadline {
+                    self.reconnect(deadline);
                     return Ok(());
                 }
-                Err(given_up(self.options.watch_patience, Some(reason)).into())
+                Err(timeout_error(self.options.watch_patience, Some(reason)).into())
             }
         }
     }
@@ -158,19 +158,19 @@ impl WatchSource for EtcdWatch {
                 self.next = changes.revision.next();
                 return Poll::Ready(Ok(changes));
             }
-            let went_on = match &mut self.stage {
+            let handled = match &mut self.stage {
                 Stage::Connected(endpoint, watch) => {
                     let endpoint = *endpoint;
-                    let heard = ready!(watch.poll_next(context));
-                    self.handle_event(endpoint, heard)
+                    let event = ready!(watch.poll_next(context));
+                    self.handle_event(endpoint, event)
                 }
-                Stage::Connecting(connecting, patience) => {
-                    let patience = *patience;
-                    let (endpoint, begun) = ready!(connecting.as_mut().poll(context));
-                    self.handle_connection(endpoint, begun, patience)
+                Stage::Connecting(connecting, deadline) => {
+                    let deadline = *deadline;
+                    let (endpoint, connected) = ready!(connecting.as_mut().poll(context));
+                    self.handle_connection(endpoint, connected, deadline)
                 }
             };
-            if let Err(error) = went_on {
+            if let Err(error) = handled {
                 return Poll::Ready(Err(error));
             }
         }

@@ -4,34 +4,34 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use super::engine::{Duty, LocalEngine};
+use super::engine::{LocalEngine, NextAction};
 use crate::process::{Context, ExitReason, Signal};
 use crate::runtime::Clock;
 
 /// A guard that closes the engine when the process exits for any reason.
-pub(super) struct Closing(pub(super) Arc<LocalEngine>);
+pub(super) struct CloseOnDrop(pub(super) Arc<LocalEngine>);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
 /// Expires leases until the process receives an exit signal.
-pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
+pub(super) async fn run(context: Context, guard: CloseOnDrop) -> ExitReason {
     context.ready();
-    let engine = &*closing.0;
+    let engine = &*guard.0;
     loop {
         let mut signal = pin!(context.signal());
         let mut timer = None;
-        let asked = std::future::poll_fn(|task| {
+        let wake = std::future::poll_fn(|task| {
             if let Poll::Ready(signal) = signal.as_mut().poll(task) {
                 return Poll::Ready(Some(signal));
             }
-            match engine.duty(task.waker()) {
-                Duty::Due => return Poll::Ready(None),
-                Duty::Idle => timer = None,
-                Duty::Until(deadline) => {
+            match engine.next_action(task.waker()) {
+                NextAction::Due => return Poll::Ready(None),
+                NextAction::Idle => timer = None,
+                NextAction::Until(deadline) => {
                     let known = timer.take().filter(|(until, _)| *until == deadline);
                     let (_, sleep) = timer.insert(known.unwrap_or_else(|| {
                         let sleep = context.runtime().sleep_until(deadline);
@@ -42,13 +42,13 @@ pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
             }
             Poll::Pending
         });
-        match asked.await {
+        match wake.await {
             Some(Signal::Exit {
                 reason,
                 linked: false,
                 ..
             }) => {
-                engine.service.retire(context.runtime().now());
+                engine.readiness.stopping(context.runtime().now());
                 return reason;
             }
             // The exit of a linked process does not stop the store.

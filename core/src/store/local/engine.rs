@@ -18,8 +18,8 @@ use crate::store::lease_clock::LeaseClock;
 use crate::store::limits::Limits;
 use crate::store::machine::{Applied, Command, Machine, Refusal, Response};
 use crate::store::read::{Read, Reading};
-use crate::store::service::Service;
-use crate::store::settle;
+use crate::store::readiness::Readiness;
+use crate::store::response;
 use crate::store::transaction::{Transacted, Transaction};
 use crate::store::watch::{Changes, Watch, WatchFrom, WatchSource};
 use crate::store::watchers::Watchers;
@@ -38,7 +38,7 @@ struct State {
 }
 
 /// The driver's next action.
-pub(super) enum Duty {
+pub(super) enum NextAction {
     /// Expire the leases that are due.
     Due,
     /// Sleep until this deadline.
@@ -53,7 +53,7 @@ pub(super) struct LocalEngine {
     id: u64,
     clock: AnyRuntime,
     options: LocalOptions,
-    pub(super) service: Service,
+    pub(super) readiness: Readiness,
     state: Arc<Mutex<State>>,
 }
 
@@ -65,7 +65,7 @@ impl LocalEngine {
             id: CREATED.fetch_add(1, Ordering::Relaxed),
             clock,
             options,
-            service: Service::default(),
+            readiness: Readiness::default(),
             state: Arc::new(Mutex::new(State {
                 machine,
                 clock: LeaseClock::default(),
@@ -87,12 +87,12 @@ impl LocalEngine {
                 state.clock = LeaseClock::restarted(&state.machine, now);
             }
         }
-        self.service.open();
+        self.readiness.open();
     }
 
     /// Stops serving.
     pub(super) fn close(&self) {
-        self.service.end();
+        self.readiness.end();
         let woken = {
             let mut state = self.state.lock();
             state.open = false;
@@ -102,14 +102,14 @@ impl LocalEngine {
     }
 
     /// Returns the driver's next action and registers `waker` to be woken when it changes.
-    pub(super) fn duty(&self, waker: &Waker) -> Duty {
+    pub(super) fn next_action(&self, waker: &Waker) -> NextAction {
         let now = self.clock.now();
         let mut state = self.state.lock();
         state.driver = Some(waker.clone());
         match state.clock.next_deadline() {
-            Some(deadline) if deadline <= now => Duty::Due,
-            Some(deadline) => Duty::Until(deadline),
-            None => Duty::Idle,
+            Some(deadline) if deadline <= now => NextAction::Due,
+            Some(deadline) => NextAction::Until(deadline),
+            None => NextAction::Idle,
         }
     }
 
@@ -137,24 +137,24 @@ impl LocalEngine {
     /// Applies a command and wakes the affected watchers and the driver.
     fn apply(&self, command: Command) -> Result<Result<Response, Refusal>, Unavailable> {
         let now = self.clock.now();
-        let (answer, woken) = {
+        let (response, woken) = {
             let mut state = self.serving()?;
             let state = &mut *state;
             let deadline = state.clock.next_deadline();
             let Applied {
-                answer,
+                answer: response,
                 before,
                 leases,
             } = state.machine.apply(command.into());
-            state.clock.follow(&leases, now);
+            state.clock.apply_changes(&leases, now);
             let mut woken = state.watchers.advance(&state.machine, before);
             if state.clock.next_deadline() != deadline {
                 woken.extend(state.driver.take());
             }
-            (answer, woken)
+            (response, woken)
         };
         woken.into_iter().for_each(Waker::wake);
-        Ok(answer)
+        Ok(response)
     }
 
     fn begin_watch(&self, from: WatchFrom) -> Result<Watch, WatchError> {
@@ -185,7 +185,7 @@ impl LocalEngine {
         renewed.ok_or(LeaseError::NotFound { lease })
     }
 
-    fn inform(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
+    fn lease_info(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
         let now = self.clock.now();
         let state = self.serving()?;
         let ttl = state.machine.lease_ttl(lease);
@@ -219,7 +219,7 @@ impl Engine for LocalEngine {
 
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             self.serving()?.machine.read(&read)
         })
     }
@@ -230,8 +230,8 @@ impl Engine for LocalEngine {
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::transacted(self.apply(Command::Transact(transaction))?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::transacted(self.apply(Command::Transact(transaction))?)
         })
     }
 
@@ -242,35 +242,35 @@ impl Engine for LocalEngine {
         limit: Duration,
     ) -> Pending<'_, Granted, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::granted(self.apply(Command::Grant { lease, ttl })?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::granted(self.apply(Command::Grant { lease, ttl })?)
         })
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             self.renew(lease)
         })
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::revoked(self.apply(Command::Revoke(lease))?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::revoked(self.apply(Command::Revoke(lease))?)
         })
     }
 
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            self.inform(lease)
+            self.readiness.opened(&self.clock, limit).await?;
+            self.lease_info(lease)
         })
     }
 
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             let state = self.serving()?;
             Ok(state.machine.leases().map(|(lease, _)| lease).collect())
         })
@@ -278,15 +278,15 @@ impl Engine for LocalEngine {
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             self.begin_watch(from)
         })
     }
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::compacted(self.apply(Command::Compact(revision))?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::compacted(self.apply(Command::Compact(revision))?)
         })
     }
 }

@@ -10,7 +10,7 @@ use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::handle::Store;
 use crate::store::limits::Limits;
-use crate::store::service::{Body, Restarts};
+use crate::store::readiness::{Body, Restartable};
 use crate::supervision::ChildSpec;
 
 /// Options for an in-memory store.
@@ -94,13 +94,13 @@ impl LocalStore {
 
 fn start(node: &Node, name: Label, options: LocalOptions) -> Result<Store, SpawnError> {
     let engine = Arc::new(LocalEngine::new(node.runtime().clone(), options));
-    let served = engine.clone();
-    served.service.begin();
+    let inner = engine.clone();
+    inner.readiness.begin();
     // The caller may use the store before its process runs.
-    served.open();
+    inner.open();
     let spec = ProcessSpec::new(name).trap_exit(true).system(true);
     node.start(spec, |context| {
-        driver::run(context, driver::Closing(served))
+        driver::run(context, driver::CloseOnDrop(inner))
     })?;
     Ok(Store::new(engine))
 }
@@ -108,12 +108,12 @@ fn start(node: &Node, name: Label, options: LocalOptions) -> Result<Store, Spawn
 /// Returns a store and a factory that creates its process body on each start.
 fn restartable(runtime: AnyRuntime, options: LocalOptions) -> (Store, Body) {
     let engine = Arc::new(LocalEngine::new(runtime, options));
-    let served = engine.clone();
-    let restarts = Restarts::of(&engine.service);
+    let inner = engine.clone();
+    let restarts = Restartable::of(&engine.readiness);
     let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
         restarts.begin();
-        served.open();
-        Box::pin(driver::run(context, driver::Closing(served.clone())))
+        inner.open();
+        Box::pin(driver::run(context, driver::CloseOnDrop(inner.clone())))
     };
     (Store::new(engine), Box::new(body))
 }

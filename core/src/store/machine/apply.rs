@@ -8,7 +8,7 @@ use super::command::{Applied, Command, LeaseChange, Proposal, Refusal, Response,
 use super::evaluate;
 use super::key_space::KeySpace;
 use super::leases::Leases;
-use super::sessions::{Known, Sessions};
+use super::sessions::{Lookup, Sessions};
 use super::snapshot::{self, SnapshotError};
 use crate::store::bytes::Key;
 use crate::store::entry::Revision;
@@ -91,16 +91,16 @@ impl Machine {
     pub fn apply(&mut self, proposal: Proposal) -> Applied {
         let before = self.revision();
         let mut leases = Vec::new();
-        let known = match proposal.stamp {
-            Some(stamp) => self.sessions.known(stamp),
-            None => Known::Fresh,
+        let lookup = match proposal.stamp {
+            Some(stamp) => self.sessions.lookup(stamp),
+            None => Lookup::Fresh,
         };
-        let answer = match known {
-            Known::Answered(answer) => answer,
-            Known::Fresh => {
-                let answer = self.act(proposal.command, &mut leases);
+        let answer = match lookup {
+            Lookup::Cached(answer) => answer,
+            Lookup::Fresh => {
+                let answer = self.execute(proposal.command, &mut leases);
                 if let Some(stamp) = proposal.stamp {
-                    self.sessions.remember(stamp, answer.clone(), &self.limits);
+                    self.sessions.cache(stamp, answer.clone(), &self.limits);
                 }
                 answer
             }
@@ -174,7 +174,7 @@ impl Machine {
         self.leases.keys(lease)
     }
 
-    fn act(
+    fn execute(
         &mut self,
         command: Command,
         changes: &mut Vec<LeaseChange>,

@@ -244,9 +244,9 @@ impl KeySpace {
                 self.trim(&key);
             }
         }
-        let at_the_cut = self.changes.get(&revision).cloned().unwrap_or_default();
+        let first_kept = self.changes.get(&revision).cloned().unwrap_or_default();
         // Versions that the first kept revision replaced may be older than any removed one.
-        at_the_cut.iter().for_each(|key| self.trim(key));
+        first_kept.iter().for_each(|key| self.trim(key));
     }
 
     /// Raises the revision without a change, and compacts the history before it.
@@ -296,22 +296,22 @@ impl KeySpace {
         let Some(versions) = self.versions.get(key) else {
             return;
         };
-        let shown = versions.partition_point(|version| version.revision <= self.compacted);
-        let mut gone = shown.saturating_sub(1);
-        if let Some(version) = versions.get(gone)
+        let visible = versions.partition_point(|version| version.revision <= self.compacted);
+        let mut removed = visible.saturating_sub(1);
+        if let Some(version) = versions.get(removed)
             && version.live.is_none()
             && version.revision < self.compacted
         {
-            gone += 1;
+            removed += 1;
         }
-        let freed = versions[..gone].iter().map(|version| version.bytes(key));
+        let freed = versions[..removed].iter().map(|version| version.bytes(key));
         self.history_bytes -= freed.sum::<usize>();
-        if gone == versions.len() {
+        if removed == versions.len() {
             self.versions.remove(key);
-        } else if gone > 0
+        } else if removed > 0
             && let Some(row) = self.versions.get_mut(key)
         {
-            row.edit(|versions| drop(versions.drain(..gone)));
+            row.edit(|versions| drop(versions.drain(..removed)));
         }
     }
 

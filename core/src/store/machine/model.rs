@@ -15,11 +15,11 @@ use crate::store::transaction::{
 };
 use crate::store::watch::{Change, Changes};
 
-type Copy = BTreeMap<Key, Entry>;
+type Keys = BTreeMap<Key, Entry>;
 
 pub(super) struct Model {
     /// The state at every revision, starting with the empty one.
-    copies: BTreeMap<Revision, Copy>,
+    states: BTreeMap<Revision, Keys>,
     /// The order in which a revision changed its keys.
     changed: BTreeMap<Revision, Vec<Key>>,
     leases: BTreeMap<LeaseId, Duration>,
@@ -32,7 +32,7 @@ pub(super) struct Model {
 impl Model {
     pub(super) fn new() -> Self {
         Self {
-            copies: BTreeMap::from([(Revision::FIRST, Copy::new())]),
+            states: BTreeMap::from([(Revision::FIRST, Keys::new())]),
             changed: BTreeMap::new(),
             leases: BTreeMap::new(),
             grants: Vec::new(),
@@ -42,7 +42,7 @@ impl Model {
     }
 
     pub(super) fn revision(&self) -> Revision {
-        *self.copies.keys().next_back().unwrap()
+        *self.states.keys().next_back().unwrap()
     }
 
     pub(super) const fn compacted(&self) -> Revision {
@@ -60,7 +60,7 @@ impl Model {
     }
 
     pub(super) fn entries_at(&self, range: &KeyRange, revision: Revision) -> Vec<Entry> {
-        let entries = self.copies[&revision].values();
+        let entries = self.states[&revision].values();
         let inside = entries.filter(|entry| range.contains(&entry.key));
         inside.cloned().collect()
     }
@@ -69,10 +69,10 @@ impl Model {
     pub(super) fn changes(&self, range: &KeyRange, from: Revision) -> Vec<Changes> {
         let mut all = Vec::new();
         for (revision, keys) in self.changed.range(from..) {
-            let copy = &self.copies[revision];
+            let state = &self.states[revision];
             let keys = keys.iter().filter(|key| range.contains(key));
             let changes: Vec<_> = keys
-                .map(|key| match copy.get(key) {
+                .map(|key| match state.get(key) {
                     Some(entry) => Change::Put {
                         entry: entry.clone(),
                         previous: None,
@@ -142,18 +142,18 @@ impl Model {
                 self.compacted = requested;
                 Ok(Response::Compacted)
             }
-            Command::OpenSession => panic!("the model knows no sessions"),
+            Command::OpenSession => panic!("the model has no sessions"),
         }
     }
 
-    fn now(&self) -> &Copy {
-        &self.copies[&self.revision()]
+    fn now(&self) -> &Keys {
+        &self.states[&self.revision()]
     }
 
-    fn commit(&mut self, copy: Copy, changed: Vec<Key>) -> Revision {
+    fn commit(&mut self, state: Keys, changed: Vec<Key>) -> Revision {
         if !changed.is_empty() {
             let revision = self.revision().next();
-            self.copies.insert(revision, copy);
+            self.states.insert(revision, state);
             self.changed.insert(revision, changed);
         }
         self.revision()
@@ -161,12 +161,12 @@ impl Model {
 
     fn end(&mut self, lease: LeaseId) -> Option<Revoked> {
         self.leases.remove(&lease)?;
-        let mut copy = self.now().clone();
-        let keys: Vec<_> = copy
+        let mut state = self.now().clone();
+        let keys: Vec<_> = state
             .extract_if(.., |_, entry| entry.lease == Some(lease))
             .map(|(key, _)| key)
             .collect();
-        let revision = self.commit(copy, keys);
+        let revision = self.commit(state, keys);
         Some(Revoked { revision })
     }
 
@@ -179,7 +179,7 @@ impl Model {
             transaction.failure
         };
         let next = self.revision().next();
-        let mut copy = self.now().clone();
+        let mut state = self.now().clone();
         let (mut changed, mut done) = (Vec::new(), Vec::new());
         for operation in operations {
             done.push(match operation {
@@ -187,7 +187,7 @@ impl Model {
                     if let Some(lease) = lease.filter(|lease| !self.leases.contains_key(lease)) {
                         return Err(Refusal::LeaseNotFound(lease));
                     }
-                    let previous = copy.get(&key).cloned();
+                    let previous = state.get(&key).cloned();
                     let entry = Entry {
                         key: key.clone(),
                         value,
@@ -196,19 +196,19 @@ impl Model {
                         version: previous.as_ref().map_or(0, |e| e.version) + 1,
                         lease,
                     };
-                    copy.insert(key.clone(), entry);
+                    state.insert(key.clone(), entry);
                     changed.push(key);
                     Done::Put { previous }
                 }
                 Operation::Delete(range) => {
-                    let gone = copy.extract_if(.., |key, _| range.contains(key));
-                    let gone: Vec<_> = gone.map(|(key, _)| key).collect();
-                    let count = gone.len();
-                    changed.extend(gone);
+                    let deleted = state.extract_if(.., |key, _| range.contains(key));
+                    let deleted: Vec<_> = deleted.map(|(key, _)| key).collect();
+                    let count = deleted.len();
+                    changed.extend(deleted);
                     Done::Deleted { count }
                 }
                 Operation::Read(read) => {
-                    let inside = copy.values().filter(|e| read.range.contains(&e.key));
+                    let inside = state.values().filter(|e| read.range.contains(&e.key));
                     let entries: Vec<_> = inside.cloned().collect();
                     Done::Read(Reading {
                         revision: Revision::NONE,
@@ -219,7 +219,7 @@ impl Model {
                 }
             });
         }
-        let revision = self.commit(copy, changed);
+        let revision = self.commit(state, changed);
         for done in &mut done {
             if let Done::Read(reading) = done {
                 reading.revision = revision;
@@ -233,8 +233,8 @@ impl Model {
     }
 }
 
-fn holds(copy: &Copy, compare: &Compare) -> bool {
-    let inside: Vec<_> = copy
+fn holds(state: &Keys, compare: &Compare) -> bool {
+    let inside: Vec<_> = state
         .values()
         .filter(|entry| compare.range.contains(&entry.key))
         .collect();

@@ -76,7 +76,7 @@ fn transaction() -> impl Strategy<Value = Transaction> {
         .prop_map(|(compares, success, failure)| {
             Transaction::when(compares).then(success).otherwise(failure)
         })
-        .prop_filter("rules of requests", |transaction| {
+        .prop_filter("within the limits", |transaction| {
             check::transaction(&Limits::default(), transaction).is_ok()
         })
 }
@@ -94,7 +94,7 @@ fn command() -> impl Strategy<Value = Command> {
 }
 
 /// Strips previous values, which compaction may remove.
-fn bare(mut changes: Changes) -> Changes {
+fn without_previous(mut changes: Changes) -> Changes {
     for change in &mut changes.changes {
         match change {
             Change::Put { previous, .. } | Change::Deleted { previous, .. } => *previous = None,
@@ -107,12 +107,16 @@ fn replay(machine: &Machine, range: &KeyRange, mut from: Revision) -> Vec<Change
     let mut all = Vec::new();
     while let Some(changes) = machine.next_changes(range, from) {
         from = changes.revision.next();
-        all.push(bare(changes));
+        all.push(without_previous(changes));
     }
     all
 }
 
-fn agree(machine: &Machine, model: &Model, range: &KeyRange) -> Result<(), TestCaseError> {
+fn check_agreement(
+    machine: &Machine,
+    model: &Model,
+    range: &KeyRange,
+) -> Result<(), TestCaseError> {
     prop_assert_eq!(machine.revision(), model.revision());
     prop_assert_eq!(machine.compacted(), model.compacted());
     let leases: Vec<_> = machine.leases().map(|(lease, _)| lease).collect();
@@ -144,22 +148,22 @@ fn agree(machine: &Machine, model: &Model, range: &KeyRange) -> Result<(), TestC
 
 proptest! {
     #[test]
-    fn whatever_is_asked_the_machine_answers_as_the_model(
+    fn responses_and_state_match_the_model(
         commands in vec(command(), 1..24),
         seen in range(),
     ) {
         let mut machine = Machine::new(Limits::default());
         let mut model = Model::new();
         for command in commands {
-            let answer = machine.apply(command.clone().into()).answer;
-            prop_assert_eq!(answer, model.apply(command.clone()), "{:?}", command);
-            agree(&machine, &model, &seen)?;
-            agree(&machine, &model, &KeyRange::all())?;
+            let response = machine.apply(command.clone().into()).answer;
+            prop_assert_eq!(response, model.apply(command.clone()), "{:?}", command);
+            check_agreement(&machine, &model, &seen)?;
+            check_agreement(&machine, &model, &KeyRange::all())?;
         }
     }
 
     #[test]
-    fn a_snapshot_brings_back_the_same_machine(
+    fn snapshot_restores_an_equal_machine(
         before in vec(command(), 0..16),
         after in vec(command(), 1..8),
     ) {
@@ -178,7 +182,7 @@ proptest! {
     }
 
     #[test]
-    fn a_bounded_history_forgets_from_its_old_end_and_shows_the_rest_unchanged(
+    fn bounded_history_compacts_only_its_oldest_revisions(
         commands in vec(command(), 1..32),
         history_len_max in 1..6_usize,
     ) {
@@ -189,8 +193,8 @@ proptest! {
             if matches!(command, Command::Compact(_)) {
                 continue;
             }
-            let answer = bounded.apply(command.clone().into()).answer;
-            prop_assert_eq!(answer, full.apply(command.into()).answer);
+            let response = bounded.apply(command.clone().into()).answer;
+            prop_assert_eq!(response, full.apply(command.into()).answer);
             let from = bounded.compacted().max(Revision::FIRST);
             prop_assert_eq!(replay(&bounded, &all, from), replay(&full, &all, from));
             for revision in from.0..=full.revision().0 {
@@ -205,9 +209,9 @@ proptest! {
     }
 
     #[test]
-    fn altered_bytes_are_no_snapshot(
+    fn altered_or_truncated_snapshot_is_rejected(
         commands in vec(command(), 0..8),
-        place: prop::sample::Index,
+        offset: prop::sample::Index,
         flip in 1..=255_u8,
         cut: prop::sample::Index,
     ) {
@@ -217,7 +221,7 @@ proptest! {
         }
         let bytes = machine.snapshot();
         let mut altered = bytes.clone();
-        altered[place.index(bytes.len())] ^= flip;
+        altered[offset.index(bytes.len())] ^= flip;
         prop_assert!(Machine::from_snapshot(&altered).is_err());
         prop_assert!(Machine::from_snapshot(&bytes[..cut.index(bytes.len())]).is_err());
     }

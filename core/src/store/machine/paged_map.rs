@@ -110,11 +110,11 @@ impl<K: Ord + Clone, V: Clone> PagedMap<K, V> {
                 Arc::make_mut(&mut self.pages[page])[offset].1 = value;
                 return;
             }
-            Err(place) => place,
+            Err(position) => position,
         };
         self.len += 1;
         if offset == 0 {
-            // Between two pages. Filling the earlier one keeps ascending insertions dense.
+            // At a page boundary. Filling the earlier one keeps ascending insertions dense.
             match page.checked_sub(1) {
                 Some(before) if self.pages[before].len() < PAGE_LEN => {
                     (page, offset) = (before, self.pages[before].len());

@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::apply::Machine;
 use super::command::SessionId;
 use super::key_space::Version;
-use super::sessions::Answer;
+use super::sessions::CachedResponse;
 use super::snapshot::SnapshotError;
 use crate::store::bytes::Key;
 use crate::store::entry::Revision;
@@ -53,7 +53,7 @@ pub(super) enum Item {
         forgotten: u64,
         used: u64,
     },
-    Answer(SessionId, u64, Answer),
+    Answer(SessionId, u64, CachedResponse),
     End {
         hash: u64,
     },

@@ -13,7 +13,7 @@ use crate::store::transaction::Operation;
 
 /// The number of keys above which an operation takes too long for the thread that sends
 /// heartbeats.
-const KEYS_PER_TURN: usize = 20_000;
+const INLINE_KEYS_MAX: usize = 20_000;
 
 /// A command from the leader itself. Replicas of the first log format cannot decode these.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -80,16 +80,16 @@ impl Machine {
 
     /// Returns `true` if reading the range visits many keys.
     pub(crate) fn is_wide(&self, range: &KeyRange) -> bool {
-        self.keys.span(range) > KEYS_PER_TURN
+        self.keys.span(range) > INLINE_KEYS_MAX
     }
 
     /// Returns `true` if applying the commands visits many keys.
     pub(crate) fn is_slow<'a>(&self, commands: impl Iterator<Item = &'a Command>) -> bool {
-        if self.keys.item_count() <= KEYS_PER_TURN {
+        if self.keys.item_count() <= INLINE_KEYS_MAX {
             return false;
         }
         let cost: usize = commands.map(|command| self.cost(command)).sum();
-        cost + self.keys.compaction_cost(&self.limits) > KEYS_PER_TURN
+        cost + self.keys.compaction_cost(&self.limits) > INLINE_KEYS_MAX
     }
 
     fn cost(&self, command: &Command) -> usize {

@@ -13,11 +13,11 @@ use super::command::{Refusal, Response, SessionId, Stamp};
 use super::pieces::Item;
 use crate::store::limits::Limits;
 
-pub(super) type Answer = Result<Response, Refusal>;
+pub(super) type CachedResponse = Result<Response, Refusal>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Session {
-    answers: BTreeMap<u64, Answer>,
+    answers: BTreeMap<u64, CachedResponse>,
     /// Responses up to this serial number have been discarded.
     forgotten: u64,
     /// The logical time of the last use, for LRU eviction.
@@ -34,11 +34,11 @@ pub(super) struct Sessions {
 
 /// The result of the duplicate check for a stamped command.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) enum Known {
+pub(super) enum Lookup {
     /// The command has not been applied.
     Fresh,
     /// The command was applied with this response, or its session was evicted.
-    Answered(Answer),
+    Cached(CachedResponse),
 }
 
 impl Sessions {
@@ -71,23 +71,23 @@ impl Sessions {
     }
 
     /// Checks whether a stamped command has already been applied.
-    pub(super) fn known(&mut self, stamp: Stamp) -> Known {
+    pub(super) fn lookup(&mut self, stamp: Stamp) -> Lookup {
         self.uses += 1;
         let Some(session) = self.sessions.get_mut(&stamp.session).map(Arc::make_mut) else {
-            return Known::Answered(Err(Refusal::SessionForgotten));
+            return Lookup::Cached(Err(Refusal::SessionForgotten));
         };
         session.used = self.uses;
         match session.answers.get(&stamp.serial) {
-            Some(answer) => Known::Answered(answer.clone()),
+            Some(answer) => Lookup::Cached(answer.clone()),
             None if stamp.serial <= session.forgotten => {
-                Known::Answered(Err(Refusal::SessionForgotten))
+                Lookup::Cached(Err(Refusal::SessionForgotten))
             }
-            None => Known::Fresh,
+            None => Lookup::Fresh,
         }
     }
 
     /// Returns the cached response to a stamped command, if any.
-    pub(super) fn answer(&self, stamp: Stamp) -> Option<&Answer> {
+    pub(super) fn answer(&self, stamp: Stamp) -> Option<&CachedResponse> {
         self.sessions
             .get(&stamp.session)?
             .answers
@@ -95,7 +95,7 @@ impl Sessions {
     }
 
     /// Caches a response and discards those that are no longer needed.
-    pub(super) fn remember(&mut self, stamp: Stamp, answer: Answer, limits: &Limits) {
+    pub(super) fn cache(&mut self, stamp: Stamp, answer: CachedResponse, limits: &Limits) {
         let Some(session) = self.sessions.get_mut(&stamp.session).map(Arc::make_mut) else {
             return;
         };
@@ -155,7 +155,7 @@ impl Sessions {
         self.sessions.insert(id, Arc::new(session));
     }
 
-    pub(super) fn load_answer(&mut self, id: SessionId, serial: u64, answer: Answer) {
+    pub(super) fn load_answer(&mut self, id: SessionId, serial: u64, answer: CachedResponse) {
         if let Some(session) = self.sessions.get_mut(&id) {
             Arc::make_mut(session).answers.insert(serial, answer);
         }

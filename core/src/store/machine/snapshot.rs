@@ -108,7 +108,7 @@ mod tests {
     use crate::testing::read_damaged;
 
     #[test]
-    fn a_damaged_snapshot_is_refused_or_read_without_a_panic() {
+    fn damaged_snapshot_causes_no_panic() {
         let mut machine = Machine::new(Limits::default());
         for key in ["a", "b", "a"] {
             let put = Transaction::of([Operation::put(key, "value")]);

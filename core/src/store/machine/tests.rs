@@ -56,27 +56,27 @@ fn stamped(session: SessionId, serial: u64, answered: u64, command: Command) -> 
 }
 
 #[test]
-fn a_command_that_is_proposed_again_happens_once_and_is_answered_alike() {
+fn retried_command_is_applied_once_and_returns_the_same_response() {
     let mut machine = machine();
     let session = session(&mut machine);
     let first = stamped(session, 1, 0, put("a", "1"));
-    let answer = machine.apply(first.clone()).answer;
+    let response = machine.apply(first.clone()).answer;
     machine.apply(put("a", "2").into());
     let again = machine.apply(first);
-    assert_eq!(again.answer, answer);
-    assert_eq!(again.before, machine.revision(), "it happened again");
+    assert_eq!(again.answer, response);
+    assert_eq!(again.before, machine.revision(), "the retry was applied");
     assert_eq!(value(&machine, "a").as_deref(), Some("2"));
 }
 
 #[test]
-fn a_refusal_is_remembered_like_any_answer() {
+fn rejection_is_cached_like_any_response() {
     let mut machine = machine();
     let session = session(&mut machine);
     let revoke = stamped(session, 1, 0, Command::Revoke(LeaseId(5)));
-    let refused = Err(Refusal::LeaseNotFound(LeaseId(5)));
-    assert_eq!(machine.apply(revoke.clone()).answer, refused);
+    let rejected = Err(Refusal::LeaseNotFound(LeaseId(5)));
+    assert_eq!(machine.apply(revoke.clone()).answer, rejected);
     machine.apply(grant(LeaseId(5)));
-    assert_eq!(machine.apply(revoke).answer, refused);
+    assert_eq!(machine.apply(revoke).answer, rejected);
     assert!(machine.lease_ttl(LeaseId(5)).is_some());
 }
 
@@ -92,7 +92,7 @@ fn commands_of_one_session_may_arrive_out_of_order() {
 }
 
 #[test]
-fn what_was_forgotten_is_never_done_again() {
+fn command_with_a_discarded_response_is_not_applied_again() {
     let mut machine = machine();
     let session = session(&mut machine);
     machine.apply(stamped(session, 1, 0, put("a", "1")));
@@ -105,7 +105,7 @@ fn what_was_forgotten_is_never_done_again() {
 }
 
 #[test]
-fn remembered_answers_and_sessions_are_bounded() {
+fn cached_responses_and_sessions_are_bounded() {
     let limits = Limits {
         sessions_max: 2,
         session_answers_max: 3,
@@ -131,7 +131,7 @@ fn remembered_answers_and_sessions_are_bounded() {
 }
 
 #[test]
-fn a_refused_transaction_changes_nothing() {
+fn rejected_transaction_changes_nothing() {
     let mut machine = machine();
     machine.apply(put("a", "1").into());
     let before = machine.clone();
@@ -141,24 +141,24 @@ fn a_refused_transaction_changes_nothing() {
         Operation::Delete(KeyRange::prefix("b")),
         Operation::put_leased("c", "3", lease),
     ];
-    let refused = machine.apply(Command::Transact(Transaction::of(operations)).into());
-    assert_eq!(refused.answer, Err(Refusal::LeaseNotFound(lease)));
+    let rejected = machine.apply(Command::Transact(Transaction::of(operations)).into());
+    assert_eq!(rejected.answer, Err(Refusal::LeaseNotFound(lease)));
     assert_eq!(machine, before);
 }
 
 #[test]
-fn a_full_store_refuses_puts_and_takes_deletes() {
+fn full_store_rejects_puts_and_accepts_deletes() {
     let mut machine = Machine::new(Limits::default().bytes_max(10));
     assert!(machine.apply(put("a", "123456").into()).answer.is_ok());
-    let refused = machine.apply(put("b", "1234").into()).answer;
+    let rejected = machine.apply(put("b", "1234").into()).answer;
     let full = Refusal::Full {
         bytes: 12,
         bytes_max: 10,
     };
-    assert_eq!(refused, Err(full));
+    assert_eq!(rejected, Err(full));
     assert!(
         machine.apply(put("a", "12").into()).answer.is_ok(),
-        "it shrinks"
+        "a put that frees space is accepted"
     );
     assert!(machine.apply(put("b", "1234").into()).answer.is_ok());
     assert!(machine.apply(delete("a").into()).answer.is_ok());
@@ -166,7 +166,7 @@ fn a_full_store_refuses_puts_and_takes_deletes() {
 }
 
 #[test]
-fn the_size_of_what_is_replaced_is_bounded_too() {
+fn history_is_bounded_in_bytes() {
     let limits = Limits {
         history_bytes_max: 100,
         ..Limits::default()
@@ -184,7 +184,7 @@ fn the_size_of_what_is_replaced_is_bounded_too() {
 }
 
 #[test]
-fn a_deletion_leaves_nothing_behind_once_it_is_compacted() {
+fn compaction_removes_deleted_keys_completely() {
     let mut machine = machine();
     for key in ["a", "b", "c"] {
         machine.apply(put(key, "x").into());
@@ -207,7 +207,7 @@ fn expire(machine: &Machine, leases: Vec<LeaseId>) -> Command {
 }
 
 #[test]
-fn e27_all_keys_of_a_lease_go_in_one_revision() {
+fn expiry_deletes_all_keys_of_a_lease_in_one_revision() {
     let mut machine = machine();
     let lease = LeaseId(3);
     machine.apply(grant(lease));
@@ -230,7 +230,7 @@ fn e27_all_keys_of_a_lease_go_in_one_revision() {
 }
 
 #[test]
-fn a_lease_that_was_granted_anew_outlives_the_end_of_the_one_before() {
+fn repeated_expiry_spares_a_new_lease_with_the_same_id() {
     let mut machine = machine();
 
     machine.apply(grant(LeaseId(7)));
@@ -244,7 +244,7 @@ fn a_lease_that_was_granted_anew_outlives_the_end_of_the_one_before() {
 }
 
 #[test]
-fn several_leases_that_expire_at_once_have_a_revision_each() {
+fn leases_that_expire_together_get_one_revision_each() {
     let mut machine = machine();
     for lease in [1, 2].map(LeaseId) {
         machine.apply(grant(lease));

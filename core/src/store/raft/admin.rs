@@ -8,7 +8,7 @@ use super::cluster::ClusterId;
 use super::health::{self, Problem};
 use super::leader_calls;
 use super::members::ChangeMembersError;
-use super::new_cluster::{FoundError, found};
+use super::new_cluster::{FoundError, create_cluster};
 use super::options::RaftOptions;
 use super::store::RaftStore;
 use crate::runtime::{AnyRuntime, NodeId, Runtime};
@@ -36,7 +36,7 @@ impl<R: Runtime> RaftStore<R> {
     /// If the future is dropped, some files may have been written. Remove them before the next
     /// attempt.
     pub async fn bootstrap(runtime: &R, options: &RaftOptions) -> Result<ClusterId, FoundError> {
-        found(&AnyRuntime::new(runtime.clone()), options, None).await
+        create_cluster(&AnyRuntime::new(runtime.clone()), options, None).await
     }
 
     /// Like [`bootstrap`](Self::bootstrap), but starts from a backup. The cluster gets a
@@ -58,7 +58,7 @@ impl<R: Runtime> RaftStore<R> {
         options: &RaftOptions,
         backup: &Backup,
     ) -> Result<ClusterId, FoundError> {
-        found(&AnyRuntime::new(runtime.clone()), options, Some(backup)).await
+        create_cluster(&AnyRuntime::new(runtime.clone()), options, Some(backup)).await
     }
 
     /// Creates a backup that contains every write acknowledged before this call. Works on
@@ -110,11 +110,11 @@ impl<R: Runtime> RaftStore<R> {
 
     /// Returns the reason why this node cannot participate in its cluster, if known.
     pub(crate) fn obstacle(&self) -> Option<Obstacle> {
-        let running = self.engine().running().ok()?;
-        let problem = health::problem(&running);
-        let members = running.membership();
+        let replica = self.engine().replica().ok()?;
+        let problem = health::problem(&replica);
+        let members = replica.membership();
         let voters = members.membership().get_joint_config();
-        if let Some(mismatch) = running.requester.outnumbered(voters) {
+        if let Some(mismatch) = replica.transport.outnumbered(voters) {
             return Some(Obstacle {
                 reason: Box::new(mismatch),
                 remains: true,
@@ -128,7 +128,7 @@ impl<R: Runtime> RaftStore<R> {
 
     /// Returns the number of bytes received of the snapshot that this node is receiving.
     pub(crate) fn snapshot_received(&self) -> Option<u64> {
-        let progress = self.engine().running().ok()?.incoming.progress();
+        let progress = self.engine().replica().ok()?.incoming.progress();
         progress.map(|progress| progress.received)
     }
 }

@@ -25,7 +25,7 @@ use super::codec::{decode, encode};
 use super::engine::RaftEngine;
 use super::files::Files;
 use super::options::RaftOptions;
-use super::recovery::{self, Found, LoadError};
+use super::recovery::{self, LoadError, Recovered};
 use super::snapshot_file::SnapshotFiles;
 use crate::process::ends_a_process;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, StorageError};
@@ -232,7 +232,7 @@ pub(super) fn of_running(
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
         let machine = engine
-            .look(true, limit, |state| state.machine.clone())
+            .with_state(true, limit, |state| state.machine.clone())
             .await?;
         let cluster = engine.ready(deadline).await?.identity.get().cluster();
         Ok(Backup::new(cluster, machine))
@@ -249,11 +249,11 @@ pub(super) async fn of_stopped(
     let identity = Identity::new(storage.clone(), files.name("cluster")?, 0);
     let snapshots = SnapshotFiles::new(files.clone(), PIECE_LEN);
     let data = match recovery::load(&files, &identity, &snapshots).await {
-        Ok(Found::Data(data)) if data.log.content.vote.is_some() => data,
-        Ok(Found::Data(_) | Found::Waiting(_)) => {
+        Ok(Recovered::Data(data)) if data.log.content.vote.is_some() => data,
+        Ok(Recovered::Data(_) | Recovered::Waiting(_)) => {
             return Err(unusable(&"the node has no complete copy of the store"));
         }
-        Ok(Found::Lost { loss, .. }) => return Err(unusable(&loss)),
+        Ok(Recovered::Lost { loss, .. }) => return Err(unusable(&loss)),
         Err(LoadError::Storage(error)) => return Err(error.into()),
         Err(error) => return Err(unusable(&error)),
     };
@@ -287,7 +287,7 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_is_read_as_it_was_written() {
+    fn backup_round_trips() {
         let backup = backup();
         let read = Backup::from_bytes(&backup.to_bytes());
         assert_eq!(read.as_ref(), Ok(&backup));
@@ -308,20 +308,20 @@ mod tests {
     }
 
     #[test]
-    fn a_backup_that_is_damaged_cut_or_of_a_later_release_is_refused() {
+    fn damaged_truncated_or_newer_backup_is_rejected() {
         let whole = backup().to_bytes();
-        for place in 0..whole.len() {
+        for offset in 0..whole.len() {
             let mut damaged = whole.clone();
-            damaged[place] ^= 1;
-            let expected = match place {
+            damaged[offset] ^= 1;
+            let expected = match offset {
                 0..8 => BackupError::Foreign,
                 8..12 => BackupError::Version {
                     found: u32::from_le_bytes([damaged[8], damaged[9], damaged[10], damaged[11]]),
                 },
                 _ => BackupError::Damaged,
             };
-            assert_eq!(Backup::from_bytes(&damaged), Err(expected), "{place}");
-            assert!(Backup::from_bytes(&whole[..place]).is_err(), "{place}");
+            assert_eq!(Backup::from_bytes(&damaged), Err(expected), "{offset}");
+            assert!(Backup::from_bytes(&whole[..offset]).is_err(), "{offset}");
         }
     }
 }

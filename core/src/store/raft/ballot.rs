@@ -1,6 +1,6 @@
 //! Counting votes when some voters may have lost entries.
 //!
-//! A node whose log ends in a torn write after a lagging mark cannot tell whether it had
+//! A node whose log ends in a torn write after a lagging mark cannot determine whether it had
 //! acknowledged the lost entries. It is *suspect*, and its vote does not show that the candidate
 //! has all committed entries. It cannot simply abstain, because a power failure can make all
 //! nodes suspect at once.

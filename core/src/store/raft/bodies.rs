@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use xxhash_rust::xxh3::xxh3_128;
 
-use super::rpc::Body;
+use super::rpc::MessageId;
 use crate::runtime::{NodeId, Timestamp};
 use crate::store::bytes::Value;
 
@@ -13,7 +13,7 @@ use crate::store::bytes::Value;
 /// senders start again.
 const BYTES_MAX: usize = 1 << 24;
 
-impl Body {
+impl MessageId {
     pub(super) fn of(bytes: &[u8]) -> Self {
         Self {
             hash: xxh3_128(bytes),
@@ -52,20 +52,20 @@ impl Partial {
     }
 
     /// Returns the message if all of it has arrived.
-    pub(super) fn whole(&self, body: Body) -> Option<Arc<Vec<u8>>> {
-        (Body::of(&self.start) == body).then(|| self.start.clone())
+    pub(super) fn whole(&self, id: MessageId) -> Option<Arc<Vec<u8>>> {
+        (MessageId::of(&self.start) == id).then(|| self.start.clone())
     }
 }
 
 /// Large messages by peer. A complete one is kept for a while, because requests are retried.
 #[derive(Default)]
-pub(super) struct Bodies(BTreeMap<(NodeId, Body), (Partial, Timestamp)>);
+pub(super) struct MessageBuffers(BTreeMap<(NodeId, MessageId), (Partial, Timestamp)>);
 
-impl Bodies {
+impl MessageBuffers {
     /// Returns a message, creating it if necessary.
-    fn open(&mut self, key: (NodeId, Body), now: Timestamp) -> &mut Partial {
+    fn open(&mut self, key: (NodeId, MessageId), now: Timestamp) -> &mut Partial {
         if !self.0.contains_key(&key) {
-            let lens = self.0.keys().map(|(_, body)| body.len);
+            let lens = self.0.keys().map(|(_, id)| id.len);
             let mut total = lens.fold(key.1.len, usize::saturating_add);
             while total > BYTES_MAX
                 && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, (_, used))| *used)
@@ -82,7 +82,7 @@ impl Bodies {
     /// Adds a chunk of a request; see [`Partial::add`].
     pub(super) fn add(
         &mut self,
-        key: (NodeId, Body),
+        key: (NodeId, MessageId),
         offset: usize,
         chunk: Value,
         now: Timestamp,
@@ -91,21 +91,21 @@ impl Bodies {
     }
 
     /// Returns a request if all of it has arrived.
-    pub(super) fn whole(&self, key: (NodeId, Body)) -> Option<Arc<Vec<u8>>> {
+    pub(super) fn whole(&self, key: (NodeId, MessageId)) -> Option<Arc<Vec<u8>>> {
         self.0.get(&key)?.0.whole(key.1)
     }
 
     /// Stores a response for `peer` to fetch.
-    pub(super) fn offer(&mut self, peer: NodeId, bytes: Vec<u8>, now: Timestamp) -> Body {
-        let body = Body::of(&bytes);
-        self.open((peer, body), now).start = Arc::new(bytes);
-        body
+    pub(super) fn offer(&mut self, peer: NodeId, bytes: Vec<u8>, now: Timestamp) -> MessageId {
+        let id = MessageId::of(&bytes);
+        self.open((peer, id), now).start = Arc::new(bytes);
+        id
     }
 
     /// Returns a chunk of a response.
     pub(super) fn fetch(
         &mut self,
-        key: (NodeId, Body),
+        key: (NodeId, MessageId),
         offset: usize,
         len: usize,
         now: Timestamp,
@@ -128,23 +128,23 @@ mod tests {
     #[test]
     fn message_is_reassembled_from_reordered_and_overlapping_chunks() {
         let message: Vec<u8> = (0..100).collect();
-        let (body, mut partial) = (Body::of(&message), Partial::default());
+        let (id, mut partial) = (MessageId::of(&message), Partial::default());
         for (chunk, expected) in [(60..100, 0), (0..20, 20), (30..70, 20), (0..10, 20)] {
             assert_eq!(partial.add(chunk.start, message[chunk].into()), expected);
-            assert_eq!(partial.whole(body), None);
+            assert_eq!(partial.whole(id), None);
         }
         assert_eq!(partial.add(10, message[10..40].into()), 100);
-        assert_eq!(partial.whole(body).as_deref(), Some(&message));
+        assert_eq!(partial.whole(id).as_deref(), Some(&message));
     }
 
     #[test]
     fn least_recently_used_messages_are_dropped_at_the_limit() {
-        let mut bodies = Bodies::default();
+        let mut buffers = MessageBuffers::default();
         let len = BYTES_MAX / 2;
-        let key = |hash| (NodeId(1), Body { hash, len });
+        let key = |hash| (NodeId(1), MessageId { hash, len });
         for (time, hash) in [(1, 1), (2, 2), (3, 1), (4, 3)] {
-            bodies.add(key(hash), 0, "a".into(), Timestamp(time));
+            buffers.add(key(hash), 0, "a".into(), Timestamp(time));
         }
-        assert!(bodies.0.keys().eq(&[key(1), key(3)]));
+        assert!(buffers.0.keys().eq(&[key(1), key(3)]));
     }
 }

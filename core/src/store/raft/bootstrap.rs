@@ -14,23 +14,23 @@ use futures_util::future::join_all;
 use openraft::error::RaftError;
 
 use super::cluster::{Affiliation, ClusterId};
-use super::quorum::names;
+use super::quorum::node_list;
 use super::rpc::{Request, Response};
-use super::running::Running;
+use super::running::Replica;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Entropy, NodeId};
 
 /// The time to wait for unresponsive voters, in election timeouts.
-const ELECTIONS: u32 = 10;
+const WAIT_ELECTIONS: u32 = 10;
 
 /// Another voter's response.
 #[derive(Debug, Clone, PartialEq, Eq)]
-enum Answer {
+enum VoterStatus {
     /// The voter's disk is empty. Carries its configured initial voters.
     Empty(BTreeSet<u32>),
     /// The voter has no data, but knows that a cluster exists.
-    Waits,
+    Waiting,
     /// The voter has data of this cluster.
     Established(ClusterId),
 }
@@ -49,22 +49,25 @@ enum Decision {
 /// cluster exists, and `waited` if the others have had enough time to respond.
 fn decide(
     (voters, id): (&BTreeSet<u32>, u32),
-    answers: &BTreeMap<u32, Answer>,
+    statuses: &BTreeMap<u32, VoterStatus>,
     must_join: bool,
     waited: bool,
 ) -> Decision {
-    let established = |answer: &Answer| matches!(answer, Answer::Established(_));
-    if answers.values().any(established) {
+    let established = |status: &VoterStatus| matches!(status, VoterStatus::Established(_));
+    if statuses.values().any(established) {
         return Decision::Join;
     }
-    let is_missing = |voter: &u32| match answers.get(voter) {
-        Some(Answer::Empty(theirs)) => theirs != voters,
-        Some(Answer::Waits | Answer::Established(_)) => false,
+    let is_missing = |voter: &u32| match statuses.get(voter) {
+        Some(VoterStatus::Empty(theirs)) => theirs != voters,
+        Some(VoterStatus::Waiting | VoterStatus::Established(_)) => false,
         None => *voter != id,
     };
     let missing: BTreeSet<u32> = voters.iter().copied().filter(is_missing).collect();
     // An unresponsive voter may be the last one with data.
-    let known = must_join || answers.values().any(|answer| *answer == Answer::Waits);
+    let known = must_join
+        || statuses
+            .values()
+            .any(|status| *status == VoterStatus::Waiting);
     if missing.is_empty() || (waited && !known && missing.len() * 2 < voters.len()) {
         Decision::Bootstrap(missing)
     } else {
@@ -74,14 +77,14 @@ fn decide(
 
 /// A warning for operators about a voter with an empty disk.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
-enum Notice {
+enum BootstrapWarning {
     #[error(
         "{node} bootstrapped a new store without {}, which did not respond. If they have data of \
          an earlier store, it is not used. To use it, stop the other nodes and remove the files of \
          the new store there",
-        names(.without)
+        node_list(.without)
     )]
-    Founded {
+    Bootstrapped {
         node: NodeId,
         without: BTreeSet<u32>,
     },
@@ -93,14 +96,14 @@ enum Notice {
          directory, and remove the files of the store at {node}",
         has_data(.other)
     )]
-    Waits {
+    Waiting {
         node: NodeId,
         other: Option<(NodeId, ClusterId)>,
     },
     #[error(
         "{node} was started with the voters {}, but {other} with {}: start all nodes with the same \
          voters",
-        names(.voters), names(.theirs)
+        node_list(.voters), node_list(.theirs)
     )]
     OtherVoters {
         node: NodeId,
@@ -118,23 +121,23 @@ fn has_data(other: &Option<(NodeId, ClusterId)>) -> String {
 }
 
 /// Polls the other voters until this node belongs to a cluster.
-pub(super) async fn run(running: Arc<Running>) -> ExitReason {
-    let runtime = running.runtime();
-    let (begun, max_wait) = (runtime.now(), running.timeouts.election * ELECTIONS);
-    let mut noticed = false;
+pub(super) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let runtime = replica.runtime();
+    let (started_at, max_wait) = (runtime.now(), replica.timeouts.election * WAIT_ELECTIONS);
+    let mut has_warned = false;
     // Damaged data must not be replaced by an empty cluster.
-    if running.health.loss().is_some() {
+    if replica.health.loss().is_some() {
         return ExitReason::Normal;
     }
-    while let Affiliation::New { must_join, .. } = running.identity.get() {
-        let answers = ask_all(&running).await;
-        let waited = runtime.now().since(begun) >= max_wait;
-        let voters = (&running.initial_voters, running.id());
-        let done = match decide(voters, &answers, must_join, waited) {
-            Decision::Bootstrap(without) => bootstrap(&running, without).await,
-            Decision::Join => match running.identity.join().await {
+    while let Affiliation::New { must_join, .. } = replica.identity.get() {
+        let statuses = query_all(&replica).await;
+        let waited = runtime.now().since(started_at) >= max_wait;
+        let voters = (&replica.initial_voters, replica.id());
+        let done = match decide(voters, &statuses, must_join, waited) {
+            Decision::Bootstrap(without) => bootstrap(&replica, without).await,
+            Decision::Join => match replica.identity.join().await {
                 Ok(()) => None,
-                Err(error) => Some(running.node.failure(error).escalate()),
+                Err(error) => Some(replica.node.failure(error).escalate()),
             },
             Decision::Wait => None,
         };
@@ -142,101 +145,103 @@ pub(super) async fn run(running: Arc<Running>) -> ExitReason {
             return reason;
         }
         if waited
-            && !noticed
-            && let Some(notice) = notice(&running, answers)
+            && !has_warned
+            && let Some(warning) = warning(&replica, statuses)
         {
-            noticed = true;
-            running.node.failure(notice).report(Severity::Warning);
+            has_warned = true;
+            replica.node.failure(warning).report(Severity::Warning);
         }
-        runtime.sleep(running.timeouts.election / 4).await;
+        runtime.sleep(replica.timeouts.election / 4).await;
     }
     ExitReason::Normal
 }
 
 /// Bootstraps a cluster of all voters. Returns an exit reason if this process should exit.
-async fn bootstrap(running: &Running, without: BTreeSet<u32>) -> Option<ExitReason> {
+async fn bootstrap(replica: &Replica, without: BTreeSet<u32>) -> Option<ExitReason> {
     // No request is served until the log has its first entry.
-    let _change = running.identity.begin_change()?;
-    let is_new = !running.has_data();
+    let _change = replica.identity.begin_change()?;
+    let is_new = !replica.has_data();
     // The files or openraft may still hold remnants of lost data.
-    if !running.files.list("snapshot-").await.ok()?.is_empty() {
+    if !replica.files.list("snapshot-").await.ok()?.is_empty() {
         return None;
     }
-    match running.raft.is_initialized().await {
+    match replica.raft.is_initialized().await {
         Ok(false) if is_new => {}
         Ok(_) => return None,
         Err(_) => return Some(ExitReason::Normal),
     }
-    let mut entropy = running.runtime().stream("store: cluster");
+    let mut entropy = replica.runtime().stream("store: cluster");
     let affiliation = Affiliation::Bootstrapping(ClusterId::random(&mut entropy));
-    if let Err(error) = running.identity.set(affiliation).await {
-        return Some(running.node.failure(error).escalate());
+    if let Err(error) = replica.identity.set(affiliation).await {
+        return Some(replica.node.failure(error).escalate());
     }
-    match running
+    match replica
         .raft
-        .initialize(running.initial_voters.clone())
+        .initialize(replica.initial_voters.clone())
         .await
     {
         Ok(()) => {}
         Err(RaftError::APIError(error)) => {
-            return Some(running.node.failure(error).escalate());
+            return Some(replica.node.failure(error).escalate());
         }
         // openraft has stopped, which the store process detects.
         Err(RaftError::Fatal(_)) => return Some(ExitReason::Normal),
     }
     if !without.is_empty() {
-        let node = NodeId(running.id());
-        let notice = Notice::Founded { node, without };
-        running.node.failure(notice).report(Severity::Warning);
+        let node = NodeId(replica.id());
+        let warning = BootstrapWarning::Bootstrapped { node, without };
+        replica.node.failure(warning).report(Severity::Warning);
     }
     Some(ExitReason::Normal)
 }
 
 /// Returns a warning that explains why a node without data cannot participate, if one
 /// applies.
-fn notice(running: &Running, answers: BTreeMap<u32, Answer>) -> Option<Notice> {
-    let Affiliation::New { must_join, .. } = running.identity.get() else {
+fn warning(replica: &Replica, statuses: BTreeMap<u32, VoterStatus>) -> Option<BootstrapWarning> {
+    let Affiliation::New { must_join, .. } = replica.identity.get() else {
         return None;
     };
-    let (node, voters) = (NodeId(running.id()), &running.initial_voters);
+    let (node, voters) = (NodeId(replica.id()), &replica.initial_voters);
     if must_join {
-        let other = answers
+        let other = statuses
             .into_iter()
-            .find_map(|(other, answer)| match answer {
-                Answer::Established(id) => Some((NodeId(other), id)),
-                Answer::Empty(_) | Answer::Waits => None,
+            .find_map(|(other, status)| match status {
+                VoterStatus::Established(id) => Some((NodeId(other), id)),
+                VoterStatus::Empty(_) | VoterStatus::Waiting => None,
             });
-        return Some(Notice::Waits { node, other });
+        return Some(BootstrapWarning::Waiting { node, other });
     }
-    answers
+    statuses
         .into_iter()
-        .find_map(|(other, answer)| match answer {
-            Answer::Empty(theirs) if theirs != *voters => Some(Notice::OtherVoters {
-                node,
-                voters: voters.clone(),
-                other: NodeId(other),
-                theirs,
-            }),
-            Answer::Empty(_) | Answer::Waits | Answer::Established(_) => None,
+        .find_map(|(other, status)| match status {
+            VoterStatus::Empty(theirs) if theirs != *voters => {
+                Some(BootstrapWarning::OtherVoters {
+                    node,
+                    voters: voters.clone(),
+                    other: NodeId(other),
+                    theirs,
+                })
+            }
+            VoterStatus::Empty(_) | VoterStatus::Waiting | VoterStatus::Established(_) => None,
         })
 }
 
 /// Queries all other voters concurrently.
-async fn ask_all(running: &Running) -> BTreeMap<u32, Answer> {
-    let others = running.initial_voters.iter().copied();
-    let others = others.filter(|voter| *voter != running.id());
-    let answers = join_all(others.map(|voter| ask(running, voter))).await;
-    answers.into_iter().flatten().collect()
+async fn query_all(replica: &Replica) -> BTreeMap<u32, VoterStatus> {
+    let others = replica.initial_voters.iter().copied();
+    let others = others.filter(|voter| *voter != replica.id());
+    let statuses = join_all(others.map(|voter| query(replica, voter))).await;
+    statuses.into_iter().flatten().collect()
 }
 
-async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
-    let (request, limit) = (Request::InitialVoters, running.timeouts.election / 4);
-    let envelope = running.requester.try_ask(voter, &request, limit).await?;
-    let answer = match envelope.theirs {
-        Affiliation::Member(id) | Affiliation::Upgrading(id) => Answer::Established(id),
+async fn query(replica: &Replica, voter: u32) -> Option<(u32, VoterStatus)> {
+    let (request, limit) = (Request::InitialVoters, replica.timeouts.election / 4);
+    let envelope = replica.transport.try_call(voter, &request, limit).await?;
+    let status = match envelope.theirs {
+        Affiliation::Member(id) | Affiliation::Upgrading(id) => VoterStatus::Established(id),
         Affiliation::New {
             must_join: true, ..
-        } => Answer::Waits,
+        } => VoterStatus::Waiting,
         Affiliation::New {
             must_join: false, ..
         }
@@ -244,10 +249,10 @@ async fn ask(running: &Running, voter: u32) -> Option<(u32, Answer)> {
             let Response::InitialVoters(voters) = envelope.response else {
                 return None;
             };
-            Answer::Empty(voters)
+            VoterStatus::Empty(voters)
         }
     };
-    Some((voter, answer))
+    Some((voter, status))
 }
 
 #[cfg(test)]
@@ -259,59 +264,70 @@ mod tests {
     }
 
     /// Returns the decision of voter 1 of `count` for these responses.
-    fn decided(count: u32, answers: &[(u32, Answer)], must_join: bool, waited: bool) -> Decision {
-        let answers = answers.iter().cloned().collect();
-        decide((&voters(count), 1), &answers, must_join, waited)
+    fn decision(
+        count: u32,
+        statuses: &[(u32, VoterStatus)],
+        must_join: bool,
+        waited: bool,
+    ) -> Decision {
+        let statuses = statuses.iter().cloned().collect();
+        decide((&voters(count), 1), &statuses, must_join, waited)
     }
 
-    fn found(without: &[u32]) -> Decision {
+    fn bootstrap_without(without: &[u32]) -> Decision {
         Decision::Bootstrap(without.iter().copied().collect())
     }
 
     #[test]
-    fn voters_with_empty_disks_found_a_cluster_at_once() {
-        let empty = Answer::Empty(voters(3));
-        assert_eq!(decided(1, &[], false, false), found(&[]));
+    fn voters_bootstrap_immediately_if_all_disks_are_empty() {
+        let empty = VoterStatus::Empty(voters(3));
+        assert_eq!(decision(1, &[], false, false), bootstrap_without(&[]));
         let all = [(2, empty.clone()), (3, empty.clone())];
-        assert_eq!(decided(3, &all, false, false), found(&[]));
-        assert_eq!(decided(3, &all[..1], false, false), Decision::Wait);
+        assert_eq!(decision(3, &all, false, false), bootstrap_without(&[]));
+        assert_eq!(decision(3, &all[..1], false, false), Decision::Wait);
     }
 
     #[test]
-    fn a_minority_that_does_not_answer_is_waited_for_only_for_a_while() {
-        let empty = Answer::Empty(voters(3));
-        assert_eq!(decided(3, &[(2, empty)], false, true), found(&[3]));
-        assert_eq!(decided(3, &[], false, true), Decision::Wait);
-        let empty = Answer::Empty(voters(4));
-        assert_eq!(decided(4, &[(2, empty)], false, true), Decision::Wait);
+    fn unresponsive_minority_delays_bootstrap_until_the_timeout() {
+        let empty = VoterStatus::Empty(voters(3));
+        assert_eq!(
+            decision(3, &[(2, empty)], false, true),
+            bootstrap_without(&[3])
+        );
+        assert_eq!(decision(3, &[], false, true), Decision::Wait);
+        let empty = VoterStatus::Empty(voters(4));
+        assert_eq!(decision(4, &[(2, empty)], false, true), Decision::Wait);
     }
 
     #[test]
-    fn nobody_founds_a_cluster_while_somebody_has_data_or_may_have() {
-        let (empty, data) = (Answer::Empty(voters(3)), Answer::Established(ClusterId(1)));
-        let answers = [(2, empty.clone()), (3, data)];
-        assert_eq!(decided(3, &answers, false, true), Decision::Join);
+    fn no_bootstrap_while_a_voter_may_have_data() {
+        let (empty, data) = (
+            VoterStatus::Empty(voters(3)),
+            VoterStatus::Established(ClusterId(1)),
+        );
+        let statuses = [(2, empty.clone()), (3, data)];
+        assert_eq!(decision(3, &statuses, false, true), Decision::Join);
         // Voter 2 knows that data existed, and the unresponsive voter may have it.
         assert_eq!(
-            decided(3, &[(2, Answer::Waits)], false, true),
+            decision(3, &[(2, VoterStatus::Waiting)], false, true),
             Decision::Wait
         );
         assert_eq!(
-            decided(3, &[(2, empty.clone())], true, true),
+            decision(3, &[(2, empty.clone())], true, true),
             Decision::Wait
         );
         // All voters have lost their data.
-        let answers = [(2, Answer::Waits), (3, empty)];
-        assert_eq!(decided(3, &answers, true, false), found(&[]));
+        let statuses = [(2, VoterStatus::Waiting), (3, empty)];
+        assert_eq!(decision(3, &statuses, true, false), bootstrap_without(&[]));
     }
 
     #[test]
-    fn whoever_was_started_with_other_voters_does_not_count() {
-        let (same, other) = (Answer::Empty(voters(3)), Answer::Empty(voters(4)));
-        let answers = [(2, same), (3, other.clone())];
-        assert_eq!(decided(3, &answers, false, false), Decision::Wait);
-        assert_eq!(decided(3, &answers, false, true), found(&[3]));
-        let answers = [(2, other.clone()), (3, other)];
-        assert_eq!(decided(3, &answers, false, true), Decision::Wait);
+    fn voter_with_other_initial_voters_is_not_counted() {
+        let (same, other) = (VoterStatus::Empty(voters(3)), VoterStatus::Empty(voters(4)));
+        let statuses = [(2, same), (3, other.clone())];
+        assert_eq!(decision(3, &statuses, false, false), Decision::Wait);
+        assert_eq!(decision(3, &statuses, false, true), bootstrap_without(&[3]));
+        let statuses = [(2, other.clone()), (3, other)];
+        assert_eq!(decision(3, &statuses, false, true), Decision::Wait);
     }
 }

@@ -8,9 +8,9 @@ use std::time::Duration;
 
 use super::bodies::Partial;
 use super::codec::{encode, encoded_len};
-use super::gate::{Gate, Pass};
-use super::peer_client::{Answer, PeerClient};
-use super::rpc::{Body, Note, Request, Response};
+use super::gate::{Semaphore, SemaphorePermit};
+use super::peer_client::{Envelope, Transport};
+use super::rpc::{MessageId, Metadata, Request, Response};
 use super::window::{Bounds, Window};
 use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
 use crate::sync::Mutex;
@@ -22,9 +22,9 @@ const ATTEMPTS: [u32; 4] = [1, 1, 2, 4];
 struct Link {
     window: Window,
     /// Admits chunks, those of the oldest transfer first.
-    chunks: Gate,
+    chunks: Semaphore,
     /// Admits proposals that are small enough to be sent whole.
-    proposals: Gate,
+    proposals: Semaphore,
 }
 
 /// The congestion state of the links to other nodes.
@@ -40,12 +40,12 @@ impl Links {
         Self { bounds, links }
     }
 
-    fn with<T>(&self, peer: NodeId, act: impl FnOnce(&mut Link) -> T) -> T {
+    fn with<T>(&self, peer: NodeId, f: impl FnOnce(&mut Link) -> T) -> T {
         let mut links = self.links.lock();
-        act(links.entry(peer).or_insert_with(|| {
-            let (window, chunks) = (Window::new(self.bounds), Gate::default());
+        f(links.entry(peer).or_insert_with(|| {
+            let (window, chunks) = (Window::new(self.bounds), Semaphore::default());
             chunks.set_capacity(window.size());
-            let proposals = Gate::default();
+            let proposals = Semaphore::default();
             proposals.set_capacity(self.bounds.total / 2);
             Link {
                 window,
@@ -56,8 +56,8 @@ impl Links {
     }
 
     /// Admits a small proposal, unless so many are in flight that they need a window too.
-    pub(super) fn admit_proposal(&self, peer: NodeId, len: usize) -> Option<Pass> {
-        self.with(peer, |link| link.proposals.try_enter(len))
+    pub(super) fn admit_proposal(&self, peer: NodeId, len: usize) -> Option<SemaphorePermit> {
+        self.with(peer, |link| link.proposals.try_acquire(len))
     }
 
     /// Changes a window. The second argument of `change` is the number of busy links.
@@ -79,7 +79,7 @@ impl Links {
 /// The exchange of one chunk. Resolves to its offset and the response.
 type Exchange<'a> = BoxFuture<'a, Result<(usize, Response), RequestError>>;
 
-impl PeerClient {
+impl Transport {
     /// Returns `true` if a message of this size would be a single chunk.
     pub(super) fn fits_one_chunk(&self, peer: NodeId, len: usize) -> bool {
         len <= self.links.with(peer, |link| link.window.chunk_len())
@@ -90,12 +90,14 @@ impl PeerClient {
         &self,
         peer: NodeId,
         message: &[u8],
-        note: Note,
+        metadata: Metadata,
         limit: Duration,
-    ) -> Result<Answer, RequestError> {
-        let gate = self.links.with(peer, |link| link.chunks.clone());
-        let _pass = gate.enter_with(gate.ticket(), message.len()).await;
-        self.send_measured(peer, message, note, limit).await
+    ) -> Result<Envelope, RequestError> {
+        let semaphore = self.links.with(peer, |link| link.chunks.clone());
+        let _permit = semaphore
+            .acquire_with(semaphore.ticket(), message.len())
+            .await;
+        self.send_measured(peer, message, metadata, limit).await
     }
 
     /// Sends a request, and adjusts the window to its round trip.
@@ -103,52 +105,56 @@ impl PeerClient {
         &self,
         peer: NodeId,
         message: &[u8],
-        note: Note,
+        metadata: Metadata,
         limit: Duration,
-    ) -> Result<Answer, RequestError> {
+    ) -> Result<Envelope, RequestError> {
         let sent = self.node.runtime().now();
-        let answer = self.send(peer, message, note, limit).await;
+        let envelope = self.send(peer, message, metadata, limit).await;
         let round_trip = self.node.runtime().now().since(sent);
-        self.links.adjust(peer, |window, busy| match &answer {
-            Ok(answer) => {
-                let len = message.len().max(encoded_len(&answer.response));
+        self.links.adjust(peer, |window, busy| match &envelope {
+            Ok(envelope) => {
+                let len = message.len().max(encoded_len(&envelope.response));
                 window.acknowledged(len, round_trip, busy);
             }
             Err(_) => window.timed_out(),
         });
-        answer
+        envelope
     }
 
     /// Transfers a large request to `peer`, which serves it on [`Request::Large`].
-    pub(super) async fn upload(&self, peer: NodeId, bytes: &[u8]) -> Result<Body, RequestError> {
-        let body = Body::of(bytes);
-        let request = |chunk: Range<usize>| Request::Chunk(body, chunk.start, bytes[chunk].into());
+    pub(super) async fn upload(
+        &self,
+        peer: NodeId,
+        bytes: &[u8],
+    ) -> Result<MessageId, RequestError> {
+        let id = MessageId::of(bytes);
+        let request = |chunk: Range<usize>| Request::Chunk(id, chunk.start, bytes[chunk].into());
         let arrived = |_, response| {
             let Response::Chunk(arrived) = response else {
                 return None;
             };
             Some(arrived)
         };
-        self.transfer(peer, body.len, request, arrived).await?;
-        Ok(body)
+        self.transfer(peer, id.len, request, arrived).await?;
+        Ok(id)
     }
 
     /// Fetches a large response from `peer`.
     pub(super) async fn download(
         &self,
         peer: NodeId,
-        body: Body,
+        id: MessageId,
     ) -> Result<Arc<Vec<u8>>, RequestError> {
         let mut partial = Partial::default();
-        let request = |chunk: Range<usize>| Request::Fetch(body, chunk.start, chunk.len());
+        let request = |chunk: Range<usize>| Request::Fetch(id, chunk.start, chunk.len());
         let arrived = |offset, response| {
             let Response::Fetched(chunk) = response else {
                 return None;
             };
             Some(partial.add(offset, chunk))
         };
-        self.transfer(peer, body.len, request, arrived).await?;
-        partial.whole(body).ok_or(RequestError::Declined { peer })
+        self.transfer(peer, id.len, request, arrived).await?;
+        partial.whole(id).ok_or(RequestError::Declined { peer })
     }
 
     /// Exchanges the chunks of `len` bytes. `arrived` handles a response, and returns the number
@@ -160,10 +166,10 @@ impl PeerClient {
         request: impl Fn(Range<usize>) -> Request + Send,
         mut arrived: impl FnMut(usize, Response) -> Option<usize> + Send,
     ) -> Result<(), RequestError> {
-        let gate = self.links.with(peer, |link| link.chunks.clone());
-        let (gate, ticket) = (&gate, gate.ticket());
+        let semaphore = self.links.with(peer, |link| link.chunks.clone());
+        let (semaphore, ticket) = (&semaphore, semaphore.ticket());
         let mut in_flight: Vec<Exchange<'_>> = Vec::new();
-        let mut admission: Option<(usize, BoxFuture<'_, Pass>)> = None;
+        let mut admission: Option<(usize, BoxFuture<'_, SemaphorePermit>)> = None;
         let mut next = 0;
         std::future::poll_fn(move |task| {
             loop {
@@ -189,12 +195,15 @@ impl PeerClient {
                     }
                     return Poll::Pending;
                 }
-                let (chunk_len, pass) = admission.get_or_insert_with(|| {
+                let (chunk_len, permit) = admission.get_or_insert_with(|| {
                     let chunk_len = self.links.with(peer, |link| link.window.chunk_len());
                     let chunk_len = chunk_len.min(len - next);
-                    (chunk_len, Box::pin(gate.enter_with(ticket, chunk_len)))
+                    (
+                        chunk_len,
+                        Box::pin(semaphore.acquire_with(ticket, chunk_len)),
+                    )
                 });
-                let pass = std::task::ready!(pass.as_mut().poll(task));
+                let permit = std::task::ready!(permit.as_mut().poll(task));
                 let chunk = next..len.min(next + *chunk_len);
                 (next, admission) = (chunk.end, None);
                 let message = encode(&request(chunk.clone()));
@@ -202,7 +211,7 @@ impl PeerClient {
                     peer,
                     chunk.start,
                     message,
-                    pass,
+                    permit,
                 )));
             }
         })
@@ -214,16 +223,16 @@ impl PeerClient {
         peer: NodeId,
         offset: usize,
         message: Vec<u8>,
-        _pass: Pass,
+        _permit: SemaphorePermit,
     ) -> Result<(usize, Response), RequestError> {
         let mut failure = RequestError::Declined { peer };
         for elections in ATTEMPTS {
             let limit = self.election * elections;
             match self
-                .send_measured(peer, &message, Note::default(), limit)
+                .send_measured(peer, &message, Metadata::default(), limit)
                 .await
             {
-                Ok(answer) => return Ok((offset, answer.response)),
+                Ok(envelope) => return Ok((offset, envelope.response)),
                 Err(error @ RequestError::TimedOut { .. }) => failure = error,
                 Err(error) => return Err(error),
             }

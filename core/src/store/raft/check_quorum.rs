@@ -14,7 +14,7 @@ pub(super) struct CheckQuorum {
     /// as long.
     period: Duration,
     /// The term of this node's leadership and the time at which it began.
-    leads: Option<(u64, Timestamp)>,
+    leadership: Option<(u64, Timestamp)>,
 }
 
 impl CheckQuorum {
@@ -22,7 +22,7 @@ impl CheckQuorum {
     pub(super) fn new(election: Duration) -> Self {
         Self {
             period: (election * 2).max(Duration::from_nanos(1)),
-            leads: None,
+            leadership: None,
         }
     }
 
@@ -32,26 +32,26 @@ impl CheckQuorum {
     }
 
     /// Returns `true` if the leader must not send now. `term` is the term that this node
-    /// leads, if any; `answered` is the time since a quorum last responded in that term.
+    /// leads, if any; `since_ack` is the time since a quorum last responded in that term.
     pub(super) fn is_silent(
         &mut self,
         now: Timestamp,
         term: Option<u64>,
-        answered: Option<Duration>,
+        since_ack: Option<Duration>,
     ) -> bool {
         let Some(term) = term else {
-            self.leads = None;
+            self.leadership = None;
             return false;
         };
-        let since = match self.leads {
+        let since = match self.leadership {
             Some((known, since)) if known == term => since,
             Some(_) | None => {
-                self.leads = Some((term, now));
+                self.leadership = Some((term, now));
                 now
             }
         };
-        let alone = now.since(since).min(answered.unwrap_or(Duration::MAX));
-        let periods = alone.as_nanos() / self.period.as_nanos();
+        let without_quorum = now.since(since).min(since_ack.unwrap_or(Duration::MAX));
+        let periods = without_quorum.as_nanos() / self.period.as_nanos();
         !periods.is_multiple_of(3)
     }
 }
@@ -67,22 +67,22 @@ mod tests {
     }
 
     /// Evaluates `is_silent` for a leader of term 3 at the given instants.
-    fn silent(millis: &[u64], answered: impl Fn(u64) -> Option<u64>) -> Vec<bool> {
+    fn silent(millis: &[u64], since_ack: impl Fn(u64) -> Option<u64>) -> Vec<bool> {
         let mut quorum = CheckQuorum::new(ELECTION);
         assert!(!quorum.is_silent(at(0), Some(3), None));
-        let answered = |now| answered(now).map(Duration::from_millis);
-        let look = |now: &u64| quorum.is_silent(at(*now), Some(3), answered(*now));
-        millis.iter().map(look).collect()
+        let since_ack = |now| since_ack(now).map(Duration::from_millis);
+        let evaluate = |now: &u64| quorum.is_silent(at(*now), Some(3), since_ack(*now));
+        millis.iter().map(evaluate).collect()
     }
 
     #[test]
-    fn a_leader_that_is_answered_is_never_silent() {
+    fn leader_with_a_quorum_is_never_silent() {
         let instants = [100, 399, 400, 1_600, 9_000];
         assert_eq!(silent(&instants, |_| Some(60)), [false; 5]);
     }
 
     #[test]
-    fn a_leader_without_a_majority_is_silent_two_periods_of_three() {
+    fn leader_without_a_quorum_is_silent_two_periods_of_three() {
         let instants = [399, 400, 1_199, 1_200, 1_599, 1_600];
         let expected = [false, true, true, false, false, true];
         assert_eq!(silent(&instants, |_| None), expected);
@@ -90,7 +90,7 @@ mod tests {
     }
 
     #[test]
-    fn a_new_term_and_the_end_of_leadership_start_over() {
+    fn new_term_or_lost_leadership_resets_the_check() {
         let mut quorum = CheckQuorum::new(ELECTION);
         assert!(!quorum.is_silent(at(0), Some(3), None));
         assert!(quorum.is_silent(at(500), Some(3), None));

@@ -122,40 +122,43 @@ pub(super) enum IdentityError {
 pub(super) struct Identity {
     storage: AnyRuntime,
     file: FileName,
-    shared: Arc<Shared>,
+    inner: Arc<Inner>,
 }
 
-struct Shared {
-    now: Mutex<Affiliation>,
-    changes: AtomicBool,
+struct Inner {
+    current: Mutex<Affiliation>,
+    is_changing: AtomicBool,
 }
 
 /// A guard that grants exclusive permission to change the affiliation.
-pub(super) struct ChangeGuard(Arc<Shared>);
+pub(super) struct ChangeGuard(Arc<Inner>);
 
 impl Drop for ChangeGuard {
     fn drop(&mut self) {
-        self.0.changes.store(false, Ordering::Release);
+        self.0.is_changing.store(false, Ordering::Release);
     }
 }
 
 impl Identity {
     /// Creates an identity without reading the file.
     pub(super) fn new(storage: AnyRuntime, file: FileName, run: u64) -> Self {
-        let now = Mutex::new(Affiliation::New {
+        let current = Mutex::new(Affiliation::New {
             run,
             must_join: false,
         });
-        let changes = AtomicBool::new(false);
+        let is_changing = AtomicBool::new(false);
         Self {
             storage,
             file,
-            shared: Arc::new(Shared { now, changes }),
+            inner: Arc::new(Inner {
+                current,
+                is_changing,
+            }),
         }
     }
 
     pub(super) fn get(&self) -> Affiliation {
-        *self.shared.now.lock()
+        *self.inner.current.lock()
     }
 
     /// Adopts the affiliation that was found on disk. Data without one, recognized by
@@ -167,7 +170,7 @@ impl Identity {
         entropy: &mut EntropyStream,
     ) -> Result<(), StorageError> {
         match found {
-            Some(found) => *self.shared.now.lock() = found,
+            Some(found) => *self.inner.current.lock() = found,
             None if has_vote => {
                 let id = ClusterId::random(entropy);
                 self.set(Affiliation::Upgrading(id)).await?;
@@ -180,7 +183,7 @@ impl Identity {
     /// Stops this node from voting until it has received a snapshot. The file is unchanged.
     pub(super) fn abandon(&self, run: u64) {
         let must_join = true;
-        *self.shared.now.lock() = Affiliation::New { run, must_join };
+        *self.inner.current.lock() = Affiliation::New { run, must_join };
     }
 
     /// Writes the affiliation to the file. It is durable when this returns.
@@ -203,7 +206,7 @@ impl Identity {
         };
         let file = self.file.clone();
         match file_format::decode(VERSION, &bytes) {
-            Ok(kept) => Ok(Some(kept)),
+            Ok(stored) => Ok(Some(stored)),
             Err(FormatError::Damaged) => Err(IdentityError::Damaged { file }),
             Err(FormatError::Version(found)) => Err(IdentityError::Version { file, found }),
         }
@@ -215,7 +218,7 @@ impl Identity {
             return Ok(());
         }
         self.write(to).await?;
-        *self.shared.now.lock() = to;
+        *self.inner.current.lock() = to;
         Ok(())
     }
 
@@ -243,8 +246,8 @@ impl Identity {
     /// Acquires permission to change the affiliation, or returns `None` if another task
     /// holds it.
     pub(super) fn begin_change(&self) -> Option<ChangeGuard> {
-        let taken = self.shared.changes.swap(true, Ordering::AcqRel);
-        (!taken).then(|| ChangeGuard(self.shared.clone()))
+        let taken = self.inner.is_changing.swap(true, Ordering::AcqRel);
+        (!taken).then(|| ChangeGuard(self.inner.clone()))
     }
 }
 
@@ -262,7 +265,7 @@ mod tests {
     };
 
     #[test]
-    fn members_of_two_clusters_are_strangers_and_whoever_has_no_data_is_ready_for_neither() {
+    fn other_clusters_are_foreign_and_empty_nodes_are_unready() {
         use Affiliation::{Bootstrapping, Member, Upgrading};
         assert_eq!(Member(A).relation(Member(A)), Relation::Same);
         assert_eq!(Member(A).relation(Member(B)), Relation::Foreign);
@@ -278,7 +281,7 @@ mod tests {
     }
 
     #[test]
-    fn an_identity_that_does_not_hold_yet_gives_way_to_the_one_that_does() {
+    fn provisional_id_yields_to_the_final_one() {
         use Affiliation::{Bootstrapping, Member, Upgrading};
         let (ours, theirs) = (Bootstrapping(A), Bootstrapping(B));
         assert_eq!(ours.relation(theirs), Relation::Unsettled(theirs));
@@ -301,7 +304,7 @@ mod tests {
     }
 
     #[test]
-    fn data_without_an_identity_get_one_that_stays() {
+    fn data_without_an_id_gets_a_durable_one() {
         run(0, async |node| {
             let node = node.erased();
             let (first, mut entropy) = (identity(node.runtime(), 8), node.runtime().stream("id"));
@@ -312,24 +315,24 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_or_later_file_is_refused_by_name() {
+    fn damaged_or_newer_file_is_rejected_with_its_name() {
         run(0, async |node| {
             let node = node.erased();
-            let (runtime, kept) = (node.runtime(), identity(node.runtime(), 7));
-            kept.set(Affiliation::Member(A)).await.unwrap();
-            let whole = runtime.read(&kept.file).await.unwrap();
-            let file = kept.file.clone();
-            for place in 0..whole.len() {
+            let (runtime, stored) = (node.runtime(), identity(node.runtime(), 7));
+            stored.set(Affiliation::Member(A)).await.unwrap();
+            let whole = runtime.read(&stored.file).await.unwrap();
+            let file = stored.file.clone();
+            for offset in 0..whole.len() {
                 let mut damaged = whole.clone();
-                damaged[place] ^= 1;
+                damaged[offset] ^= 1;
                 runtime.replace(&file, &damaged).await.unwrap();
                 let damaged = IdentityError::Damaged { file: file.clone() };
-                assert_eq!(kept.read().await, Err(damaged), "{place}");
+                assert_eq!(stored.read().await, Err(damaged), "{offset}");
             }
             let later = file_format::encode(9, &"anything");
             runtime.replace(&file, &later).await.unwrap();
             let version = IdentityError::Version { file, found: 9 };
-            assert_eq!(kept.read().await, Err(version));
+            assert_eq!(stored.read().await, Err(version));
         });
     }
 }

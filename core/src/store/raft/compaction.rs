@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::consensus::LogId;
 use super::log_file::Obsolete;
 use super::options::RaftOptions;
-use super::running::Running;
+use super::running::Replica;
 use crate::process::ExitReason;
 use crate::runtime::Clock;
 
@@ -49,13 +49,13 @@ impl Policy {
 }
 
 /// Compacts the log whenever that is due, until openraft stops.
-pub(super) async fn run(running: Arc<Running>, policy: Policy, obsolete: Obsolete) -> ExitReason {
-    compact(&running, policy, &obsolete).await;
+pub(super) async fn run(replica: Arc<Replica>, policy: Policy, obsolete: Obsolete) -> ExitReason {
+    compact(&replica, policy, &obsolete).await;
     ExitReason::Normal
 }
 
-async fn compact(running: &Running, policy: Policy, obsolete: &Obsolete) -> Option<()> {
-    let mut metrics = running.raft.data_metrics();
+async fn compact(replica: &Replica, policy: Policy, obsolete: &Obsolete) -> Option<()> {
+    let mut metrics = replica.raft.data_metrics();
     // The first index after the snapshot that a new one was requested for, and after the one that
     // `purge` was computed for.
     let (mut requested, mut planned, mut purge) = (None, 0, None);
@@ -65,8 +65,8 @@ async fn compact(running: &Running, policy: Policy, obsolete: &Obsolete) -> Opti
             let next = |log_id: Option<LogId>| log_id.map_or(0, |it| it.index + 1);
             (next(metrics.last_applied), next(metrics.snapshot))
         };
-        let state = running.shared.lock().machine.snapshot_len() as u64;
-        let log = &running.log;
+        let state = replica.shared.lock().machine.snapshot_len() as u64;
+        let log = &replica.log;
         let bytes = log
             .weight_since(saved)
             .saturating_sub(log.weight_since(applied));
@@ -76,7 +76,7 @@ async fn compact(running: &Running, policy: Policy, obsolete: &Obsolete) -> Opti
         let is_new = requested.is_none_or(|(base, at)| base != saved || applied >= at);
         if entries > 0 && is_new && policy.is_due(entries, bytes, state) {
             requested = Some((saved, applied + entries));
-            running.raft.trigger().snapshot().await.ok()?;
+            replica.raft.trigger().snapshot().await.ok()?;
         }
         if saved > planned {
             planned = saved;
@@ -84,17 +84,17 @@ async fn compact(running: &Running, policy: Policy, obsolete: &Obsolete) -> Opti
             purge = kept.checked_sub(1);
         }
         if let Some(index) = purge {
-            let now = running.runtime().now();
-            let since = now - running.timeouts.election * HOLD_ELECTIONS;
-            if index <= running.peers.followers.purge_limit(since)
+            let now = replica.runtime().now();
+            let since = now - replica.timeouts.election * HOLD_ELECTIONS;
+            if index <= replica.peers.followers.purge_limit(since)
                 || log.weight_since(0) > policy.held_max(state)
             {
                 purge = None;
-                running.raft.trigger().purge_log(index).await.ok()?;
+                replica.raft.trigger().purge_log(index).await.ok()?;
             }
         }
-        running.stored(obsolete.remove(&running.files).await);
-        running.stored(running.snapshots.remove_garbage().await);
+        replica.ok_or_report(obsolete.remove(&replica.files).await);
+        replica.ok_or_report(replica.snapshots.remove_garbage().await);
         metrics.changed().await.ok()?;
     }
 }

@@ -59,7 +59,7 @@ impl Batch {
     /// Applies the steps of the entry `at`. Returns their responses and the lease changes.
     pub(super) fn apply(self, at: LogId, machine: &mut Machine) -> (Reply, Vec<LeaseChange>) {
         let mut changes = Vec::new();
-        let answers = self.0.into_iter().map(|step| {
+        let responses = self.0.into_iter().map(|step| {
             let (stamp, command) = match step {
                 Step::Plain(command) => (None, command),
                 Step::Stamped(stamp, command) => (Some(stamp), command),
@@ -73,7 +73,7 @@ impl Batch {
             changes.extend(applied.leases);
             applied.answer
         });
-        (Reply(answers.collect()), changes)
+        (Reply(responses.collect()), changes)
     }
 }
 
@@ -81,7 +81,7 @@ impl Batch {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Reply(pub(super) Vec<Result<Response, Refusal>>);
 
-pub(super) type Consensus = openraft::Raft<Types>;
+pub(super) type RaftHandle = openraft::Raft<Types>;
 pub(super) type Entry = openraft::Entry<Types>;
 pub(super) type LogId = openraft::LogId<u32>;
 pub(super) type Vote = openraft::Vote<u32>;

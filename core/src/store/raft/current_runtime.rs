@@ -73,9 +73,9 @@ impl Drop for Restore {
     }
 }
 
-fn enter<T>(host: &Arc<dyn Host>, act: impl FnOnce() -> T) -> T {
+fn enter<T>(host: &Arc<dyn Host>, f: impl FnOnce() -> T) -> T {
     let _restore = Restore(CURRENT.replace(Some(host.clone())));
-    crate::telemetry::without_engine_log(&SUBSCRIBER, act)
+    crate::telemetry::without_engine_log(&SUBSCRIBER, f)
 }
 
 /// A future of openraft, polled and dropped with its node as the current one.

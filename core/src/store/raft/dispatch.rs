@@ -7,36 +7,36 @@ use openraft::error::RaftError;
 use super::cluster::{Affiliation, Relation};
 use super::consensus::Step;
 use super::pre_vote::Voter;
-use super::proposals::Answer;
-use super::rpc::{Note, Request, Response, RpcError};
-use super::running::Running;
+use super::proposals::Outcome;
+use super::rpc::{Metadata, Request, Response, RpcError};
+use super::running::Replica;
 use super::{admission, health, restore, snapshot_receiver, transfer};
 use crate::runtime::Clock;
 use crate::store::lease::{LeaseId, LeaseInfo};
 use crate::store::lease_clock::LeaseClock;
 use crate::store::machine::{Control, Proposal};
 
-impl Running {
+impl Replica {
     /// Handles a request from another node. Returns `None` if the node belongs to a
     /// different cluster or the request cannot be served.
-    pub(super) async fn answer(
+    pub(super) async fn handle_peer_request(
         &self,
         theirs: Affiliation,
         request: Request,
-        note: Option<Note>,
+        metadata: Option<Metadata>,
     ) -> Option<Response> {
         self.shared.lock().check_halted().ok()?;
         if matches!(request, Request::InitialVoters) {
             return Some(Response::InitialVoters(self.initial_voters.clone()));
         }
         if let Some(run) = request.restored_run() {
-            return Box::pin(restore::take_part(self, theirs, run, request)).await;
+            return Box::pin(restore::receive_part(self, theirs, run, request)).await;
         }
         let ours = self.identity.get();
-        if let Request::Join(applicant) = request {
-            let stranger = ours.relation(theirs) == Relation::Foreign;
-            return (!stranger).then_some(Response::Joined(if ours.is_established() {
-                Box::pin(admission::admit(self, applicant)).await
+        if let Request::Join(request) = request {
+            let is_foreign = ours.relation(theirs) == Relation::Foreign;
+            return (!is_foreign).then_some(Response::Joined(if ours.is_established() {
+                Box::pin(admission::admit(self, request)).await
             } else {
                 Err(RpcError::NotLeader(None))
             }));
@@ -45,7 +45,7 @@ impl Running {
         if let Request::Append(rpc) = &request
             && !matches!(relation, Relation::Unready | Relation::Foreign)
         {
-            health::check_append(self, rpc, note.unwrap_or_default()).await?;
+            health::check_append(self, rpc, metadata.unwrap_or_default()).await?;
         }
         match relation {
             Relation::Same => self.serve(request).await,
@@ -65,7 +65,7 @@ impl Running {
                         .raft
                         .with_raft_state(move |state| vote >= *state.vote_ref());
                     if follows.await.ok()? {
-                        self.stored(self.identity.set(theirs).await)?;
+                        self.ok_or_report(self.identity.set(theirs).await)?;
                     }
                 }
                 self.serve(request).await
@@ -73,7 +73,7 @@ impl Running {
             Relation::Settled(theirs) => {
                 {
                     let _change = self.identity.begin_change()?;
-                    self.stored(self.identity.set(theirs).await)?;
+                    self.ok_or_report(self.identity.set(theirs).await)?;
                 }
                 self.serve(request).await
             }
@@ -81,7 +81,7 @@ impl Running {
                 if theirs.is_established()
                     && let Some(_change) = self.identity.begin_change()
                 {
-                    self.stored(self.identity.join().await)?;
+                    self.ok_or_report(self.identity.join().await)?;
                 }
                 None
             }
@@ -107,7 +107,7 @@ impl Running {
             Request::Snapshot(rpc) => {
                 self.leadership.observe(rpc.vote, self.runtime().now());
                 Response::Snapshot(match raft.install_snapshot(rpc).await {
-                    Ok(answer) => Ok(answer),
+                    Ok(response) => Ok(response),
                     Err(RaftError::APIError(error)) => Err(error.try_into().ok()?),
                     Err(RaftError::Fatal(_)) => return None,
                 })
@@ -122,7 +122,7 @@ impl Running {
             Request::Lease(lease) => Response::Lease(self.lease(lease).await),
             Request::PreVote(last) => {
                 let voter = Voter {
-                    leads: self.is_leader() && !self.is_silent(),
+                    is_leader: self.is_leader() && !self.is_silent(),
                     since_leader: self.time_since_leader().await?,
                     last: self.last(),
                 };
@@ -131,14 +131,14 @@ impl Running {
             Request::Remove(node) => {
                 Response::Removed(self.enter(admission::remove(self, node)).await)
             }
-            // Handled in `answer`, because the sender may not belong to a cluster yet.
+            // Handled in `handle_peer_request`, because the sender may not belong to a cluster yet.
             Request::InitialVoters | Request::Restore(..) | Request::Join(_) => return None,
             // Handled by the server.
             Request::Chunk(..) | Request::Large(_) | Request::Fetch(..) => return None,
         })
     }
 
-    async fn propose(&self, proposal: Proposal) -> Answer {
+    async fn propose(&self, proposal: Proposal) -> Outcome {
         let leader = self.leader();
         if leader != Some(self.id()) {
             return Err(RpcError::NotLeader(leader));
@@ -149,10 +149,10 @@ impl Running {
         self.proposals.enqueue(proposal.into())?.outcome().await
     }
 
-    /// Calls `look` with the lease deadlines after confirming this node's leadership.
+    /// Calls `f` with the lease deadlines after confirming this node's leadership.
     async fn with_lease_clock<T>(
         &self,
-        look: impl FnOnce(&mut LeaseClock) -> T + Send,
+        f: impl FnOnce(&mut LeaseClock) -> T + Send,
     ) -> Result<T, RpcError> {
         let index = self.read_index().await?;
         if !self.shared.applied(index).await {
@@ -163,7 +163,7 @@ impl Running {
         // The deadlines of an earlier term lack the renewals and checkpoints since.
         let is_current = term == Some(state.clock_term);
         let clock = state.clock.as_mut().filter(|_| is_current);
-        clock.map(look).ok_or(RpcError::NotLeader(None))
+        clock.map(f).ok_or(RpcError::NotLeader(None))
     }
 
     /// Renews a lease. If it has a checkpoint, the next leader must not continue from that, so

@@ -11,7 +11,7 @@ use super::ballot::Ballot;
 use super::check_quorum::CheckQuorum;
 use super::cluster::Affiliation;
 use super::compaction::{self, Policy};
-use super::consensus::Consensus;
+use super::consensus::RaftHandle;
 use super::current_runtime::{Host, WithRuntime, Work};
 use super::engine::RaftEngine;
 use super::followers::Followers;
@@ -21,10 +21,10 @@ use super::log_file::Obsolete;
 use super::network::Peers;
 use super::opening::{Opened, open};
 use super::options::Timeouts;
-use super::peer_client::PeerClient;
+use super::peer_client::Transport;
 use super::proposals::Proposals;
 use super::quorum::is_majority;
-use super::running::Running;
+use super::running::Replica;
 use super::tasks::Tasks;
 use super::{bootstrap, join, lease_expiry, members, pre_vote, proposals, restore, server, upkeep};
 use crate::label::Label;
@@ -36,9 +36,9 @@ use crate::runtime::{
 use crate::sync::Mutex;
 
 /// A guard that closes the engine when the process exits for any reason.
-pub(super) struct Closing(pub(super) Arc<RaftEngine>);
+pub(super) struct CloseOnDrop(pub(super) Arc<RaftEngine>);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
     }
@@ -50,7 +50,7 @@ struct StoreHost {
     tasks: Tasks,
     leadership: Leadership,
     entropy: Mutex<EntropyStream>,
-    itself: Weak<Self>,
+    this: Weak<Self>,
 }
 
 impl Host for StoreHost {
@@ -68,7 +68,7 @@ impl Host for StoreHost {
     }
 
     fn spawn_cpu_bound(&self, work: Work) {
-        let Some(host) = self.itself.upgrade() else {
+        let Some(host) = self.this.upgrade() else {
             return;
         };
         let work = WithRuntime::new(host as Arc<dyn Host>, work);
@@ -97,8 +97,8 @@ struct FilesTaken {
 }
 
 /// Runs the store until it receives an exit signal or openraft fails.
-pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
-    let engine = &closing.0;
+pub(super) async fn run(context: Context, guard: CloseOnDrop) -> ExitReason {
+    let engine = &guard.0;
     let files = engine.options.files.clone();
     let claim = context
         .node()
@@ -109,27 +109,27 @@ pub(super) async fn run(context: Context, closing: Closing) -> ExitReason {
     };
     let context = Arc::new(context);
     let (tasks, leadership) = (Tasks::new(), Leadership::default());
-    let host: Arc<dyn Host> = Arc::new_cyclic(|itself| StoreHost {
+    let host: Arc<dyn Host> = Arc::new_cyclic(|this| StoreHost {
         context: context.clone(),
         tasks: tasks.clone(),
         leadership: leadership.clone(),
         entropy: Mutex::new(context.runtime().stream("store: consensus")),
-        itself: itself.clone(),
+        this: this.clone(),
     });
     let work = WithRuntime::new(host.clone(), tasks.run());
     let consensus = context.spawn_child(ProcessSpec::new("consensus"), |_context| work);
     if let Err(reason) = context.track_failure(consensus) {
         return reason.escalate();
     }
-    let running =
+    let replica =
         match WithRuntime::new(host.clone(), start(&context, engine, &host, leadership)).await {
-            Ok(running) => running,
+            Ok(replica) => replica,
             Err(reason) => return reason,
         };
-    engine.open(running.clone());
+    engine.open(replica.clone());
     context.ready();
     let quorum = CheckQuorum::new(engine.options.election);
-    supervise(&context, engine, &running, quorum).await
+    supervise(&context, engine, &replica, quorum).await
 }
 
 async fn start(
@@ -137,29 +137,29 @@ async fn start(
     engine: &Arc<RaftEngine>,
     host: &Arc<dyn Host>,
     leadership: Leadership,
-) -> Result<Arc<Running>, ExitReason> {
+) -> Result<Arc<Replica>, ExitReason> {
     context.track_failure(engine.options.check())?;
     // Bind the port first: another store with the same port may also use the same files.
     let requester = requester(context, engine)?;
     let opened = context.track_failure(Box::pin(open(context.node(), engine)).await)?;
     let obsolete = opened.log.obsolete();
-    let running = assemble(context, engine, (host, leadership), requester, opened);
-    let running = Box::pin(running).await?;
+    let replica = assemble(context, engine, (host, leadership), requester, opened);
+    let replica = Box::pin(replica).await?;
     // The previous run stopped while bootstrapping a cluster.
-    if matches!(running.identity.get(), Affiliation::Bootstrapping(_))
-        && !context.track_failure(running.raft.is_initialized().await)?
+    if matches!(replica.identity.get(), Affiliation::Bootstrapping(_))
+        && !context.track_failure(replica.raft.is_initialized().await)?
     {
-        if running.joining.is_some() {
+        if replica.joining.is_some() {
             let (run, must_join) = (host.random(), true);
             let new = Affiliation::New { run, must_join };
-            context.track_failure(running.identity.set(new).await)?;
+            context.track_failure(replica.identity.set(new).await)?;
         } else {
-            let initial_voters = running.initial_voters.clone();
-            context.track_failure(running.raft.initialize(initial_voters).await)?;
+            let initial_voters = replica.initial_voters.clone();
+            context.track_failure(replica.raft.initialize(initial_voters).await)?;
         }
     }
-    start_parts(context, engine, &running, obsolete)?;
-    Ok(running)
+    spawn_children(context, engine, &replica, obsolete)?;
+    Ok(replica)
 }
 
 /// Starts openraft on the opened files.
@@ -169,14 +169,14 @@ async fn assemble(
     (host, leadership): (&Arc<dyn Host>, Leadership),
     requester: Requester<AnyRuntime>,
     opened: Opened,
-) -> Result<Arc<Running>, ExitReason> {
+) -> Result<Arc<Replica>, ExitReason> {
     let (node, options) = (context.node(), &engine.options);
     let (id, machine) = (node.runtime().node(), opened.machine);
     let (identity, events) = (machine.identity.clone(), machine.events.clone());
     let (snapshots, incoming) = (machine.files.clone(), machine.incoming.clone());
     let peers = Peers {
         node: node.clone(),
-        requester: PeerClient::new(node.clone(), requester, identity.clone(), options),
+        transport: Transport::new(node.clone(), requester, identity.clone(), options),
         timeouts: Timeouts::of(options),
         silent: Arc::default(),
         leadership: leadership.clone(),
@@ -188,17 +188,17 @@ async fn assemble(
         piece_len: options.piece_len(),
     };
     let config = Arc::new(context.track_failure(options.config().validate())?);
-    let raft = Consensus::new(id.0, config, peers.clone(), opened.log, machine).await;
+    let raft = RaftHandle::new(id.0, config, peers.clone(), opened.log, machine).await;
     let joining = Joining::of(options, id);
     let initial_voters = match joining {
         Some(_) => BTreeSet::new(),
         None => options.voters.iter().map(|node| node.0).collect(),
     };
-    Ok(Arc::new(Running {
+    Ok(Arc::new(Replica {
         node: node.clone(),
         raft: context.track_failure(raft)?,
         host: host.clone(),
-        requester: peers.requester.clone(),
+        transport: peers.transport.clone(),
         identity,
         initial_voters,
         joining,
@@ -218,10 +218,10 @@ async fn assemble(
 }
 
 /// Starts the processes of a run.
-fn start_parts(
+fn spawn_children(
     context: &Context,
     engine: &Arc<RaftEngine>,
-    running: &Arc<Running>,
+    replica: &Arc<Replica>,
     obsolete: Obsolete,
 ) -> Result<(), ExitReason> {
     let spawn = |name: &'static str, body: BoxFuture<'static, ExitReason>| {
@@ -230,8 +230,8 @@ fn start_parts(
         Ok::<(), ExitReason>(())
     };
     let enter =
-        |name, body: BoxFuture<'static, ExitReason>| spawn(name, Box::pin(running.enter(body)));
-    let (options, run) = (&engine.options, || running.clone());
+        |name, body: BoxFuture<'static, ExitReason>| spawn(name, Box::pin(replica.enter(body)));
+    let (options, run) = (&engine.options, || replica.clone());
     // The names are part of the process paths in events.
     spawn("proposals", Box::pin(proposals::run(run())))?;
     spawn("server", Box::pin(server::run(run(), options.port)))?;
@@ -243,11 +243,11 @@ fn start_parts(
     enter("upkeep", Box::pin(upkeep::run(run(), options.quota)))?;
     let compaction = compaction::run(run(), Policy::of(options), obsolete);
     enter("compaction", Box::pin(compaction))?;
-    if running.log.is_suspect() {
+    if replica.log.is_suspect() {
         let recovery = upkeep::clear_suspicion(run(), engine.clone());
         spawn("recovery", Box::pin(recovery))?;
     }
-    if running.initial_voters.contains(&running.id()) {
+    if replica.initial_voters.contains(&replica.id()) {
         enter("founding", Box::pin(bootstrap::run(run())))?;
     }
     enter("campaign", Box::pin(pre_vote::run(run())))
@@ -256,33 +256,33 @@ fn start_parts(
 /// Returns the requester, which is shared by all runs: requests from an earlier run may
 /// still be in flight.
 fn requester(context: &Context, engine: &RaftEngine) -> Result<Requester<AnyRuntime>, ExitReason> {
-    let mut kept = engine.requester.lock();
-    if let Some(requester) = &*kept {
+    let mut slot = engine.requester.lock();
+    if let Some(requester) = &*slot {
         return Ok(requester.clone());
     }
     let port = Port(engine.options.port.0 + 1);
     let limits = RequestLimits::default();
     let opened = context.track_failure(Requester::open(context.runtime(), port, limits))?;
-    *kept = Some(opened.clone());
+    *slot = Some(opened.clone());
     Ok(opened)
 }
 
 async fn supervise(
     context: &Context,
     engine: &RaftEngine,
-    running: &Running,
+    replica: &Replica,
     mut quorum: CheckQuorum,
 ) -> ExitReason {
-    let mut metrics = running.raft.server_metrics();
-    let mut led = None;
-    let mut followed = None;
+    let mut metrics = replica.raft.server_metrics();
+    let mut last_term = None;
+    let mut last_leader = None;
     loop {
         drop(metrics.borrow_and_update());
-        let leads = running.is_leader();
+        let is_leader = replica.is_leader();
         let signal = {
             let mut signal = pin!(context.signal());
             let mut changed = pin!(metrics.changed());
-            let mut look = pin!(context.runtime().sleep(quorum.interval()));
+            let mut timer = pin!(context.runtime().sleep(quorum.interval()));
             std::future::poll_fn(|task| {
                 if let Poll::Ready(signal) = signal.as_mut().poll(task) {
                     return Poll::Ready(Some(signal));
@@ -291,8 +291,8 @@ async fn supervise(
                     return Poll::Ready(None);
                 }
                 // Only a leader checks its quorum.
-                if leads {
-                    return look.as_mut().poll(task).map(|()| None);
+                if is_leader {
+                    return timer.as_mut().poll(task).map(|()| None);
                 }
                 Poll::Pending
             })
@@ -304,9 +304,9 @@ async fn supervise(
                 linked: false,
                 ..
             }) => {
-                engine.service.retire(context.runtime().now());
+                engine.readiness.stopping(context.runtime().now());
                 // A lagging mark only narrows the detection of damage, so this may fail.
-                let marked = running.peers.marks.flush();
+                let marked = replica.peers.marks.flush();
                 drop(timeout(context.runtime(), engine.options.heartbeat, marked).await);
                 return reason;
             }
@@ -314,23 +314,25 @@ async fn supervise(
             Some(Signal::ChildExited { reason, .. }) if reason.is_abnormal() => return reason,
             // A child has finished, or the metrics have changed.
             Some(Signal::ChildExited { .. }) | None => {
-                let leads = running.is_leader();
-                let (term, answered, state) = {
-                    let metrics = running.raft.metrics();
+                let is_leader = replica.is_leader();
+                let (term, since_ack, state) = {
+                    let metrics = replica.raft.metrics();
                     let metrics = metrics.borrow();
                     (
-                        leads.then_some(metrics.current_term),
+                        is_leader.then_some(metrics.current_term),
                         metrics.millis_since_quorum_ack.map(Duration::from_millis),
                         metrics.running_state.clone(),
                     )
                 };
-                if let Some(term) = term.filter(|term| led.replace(*term) != Some(*term)) {
-                    running.events.led(term);
+                if let Some(term) = term.filter(|term| last_term.replace(*term) != Some(*term)) {
+                    replica.events.led(term);
                 }
-                let leader = running.term_and_leader();
-                running.events.follow(running.id(), leader, &mut followed);
-                check_followers(running, &mut quorum, term, answered);
-                if let Err(error) = running.settle_identity().await {
+                let leader = replica.term_and_leader();
+                replica
+                    .events
+                    .follow(replica.id(), leader, &mut last_leader);
+                check_followers(replica, &mut quorum, term, since_ack);
+                if let Err(error) = replica.finalize_identity().await {
                     return context.node().failure(error).escalate();
                 }
                 if let Err(failure) = context.track_failure(state) {
@@ -342,23 +344,23 @@ async fn supervise(
 }
 
 /// Silences a leader without a quorum, and records whether all voters respond to it. `term` is
-/// the term that this node leads, if any; `answered` is openraft's time since a quorum responded.
+/// the term that this node leads, if any; `since_ack` is openraft's time since a quorum responded.
 fn check_followers(
-    running: &Running,
+    replica: &Replica,
     quorum: &mut CheckQuorum,
     term: Option<u64>,
-    mut answered: Option<Duration>,
+    mut since_ack: Option<Duration>,
 ) {
     if term.is_some() {
-        let members = running.membership();
-        let responding = running.responding(running.timeouts.election);
+        let members = replica.membership();
+        let responding = replica.responding(replica.timeouts.election);
         let is_degraded = members.voter_ids().any(|it| !responding.contains(&it));
-        running.peers.marks.set_degraded(is_degraded);
+        replica.peers.marks.set_degraded(is_degraded);
         // openraft does not see the heartbeats that accompany a transfer.
         if is_majority(members.membership().get_joint_config(), &responding) {
-            answered = Some(Duration::ZERO);
+            since_ack = Some(Duration::ZERO);
         }
     }
-    let silent = quorum.is_silent(running.runtime().now(), term, answered);
-    running.peers.silent.store(silent, Ordering::Release);
+    let silent = quorum.is_silent(replica.runtime().now(), term, since_ack);
+    replica.peers.silent.store(silent, Ordering::Release);
 }

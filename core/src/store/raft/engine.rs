@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use super::options::RaftOptions;
 use super::rpc::{Request, Response, RpcError};
-use super::running::Running;
-use super::state::{Shared, State};
+use super::running::Replica;
+use super::state::{ReplicaState, SharedState};
 use crate::runtime::{
     AnyRuntime, Clock, Identity, NodeId, RequestError, Requester, Timestamp, timeout,
 };
@@ -18,29 +18,30 @@ use crate::store::engine::Engine;
 use crate::store::error::{Unavailable, Unknown};
 use crate::store::machine::{self, Command, Proposal, Refusal, SessionId, Stamp};
 use crate::store::permit::{Permit, Permits};
-use crate::store::service::Service;
+use crate::store::readiness::Readiness;
 use crate::sync::Mutex;
 
 /// The number of election timeouts without a leader after which this node queries other
 /// members for it. Most elections have finished by then.
 const SEARCH_AFTER: u32 = 2;
 
-/// The session of one node, so that each of its proposals is applied at most once.
+/// The deduplication identity of this node, under which each of its proposals is applied at most
+/// once. It is unrelated to the sessions of `coordination`, which are leases.
 #[derive(Default)]
-struct Session {
+struct DedupSession {
     id: Option<SessionId>,
-    serials: u64,
+    last_serial: u64,
     open: BTreeSet<u64>,
 }
 
 /// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) enum Failed {
+pub(super) enum RequestFailure {
     Unavailable(Unavailable),
     Unknown(Unknown),
 }
 
-impl From<Unavailable> for Failed {
+impl From<Unavailable> for RequestFailure {
     fn from(unavailable: Unavailable) -> Self {
         Self::Unavailable(unavailable)
     }
@@ -62,18 +63,18 @@ impl DynRaftEngine for RaftEngine {
 pub(super) struct RaftEngine {
     pub(super) runtime: AnyRuntime,
     pub(super) options: RaftOptions,
-    pub(super) shared: Shared,
-    pub(super) service: Service,
-    running: Mutex<Option<Arc<Running>>>,
+    pub(super) shared: SharedState,
+    pub(super) readiness: Readiness,
+    replica: Mutex<Option<Arc<Replica>>>,
     /// Opened once: requests in flight may outlive a run.
     pub(super) requester: Mutex<Option<Requester<AnyRuntime>>>,
-    session: Mutex<Session>,
+    session: Mutex<DedupSession>,
     in_flight: Permits,
 }
 
 /// The serial number of a pending proposal. Dropping it withdraws the proposal.
 struct Serial<'a> {
-    session: &'a Mutex<Session>,
+    session: &'a Mutex<DedupSession>,
     serial: u64,
 }
 
@@ -87,45 +88,45 @@ impl RaftEngine {
     pub(super) fn new(runtime: AnyRuntime, options: RaftOptions) -> Self {
         let options = options.bounded();
         Self {
-            shared: Shared::new(options.limits.clone()),
-            service: Service::default(),
+            shared: SharedState::new(options.limits.clone()),
+            readiness: Readiness::default(),
             runtime,
             options,
-            running: Mutex::new(None),
+            replica: Mutex::new(None),
             requester: Mutex::new(None),
             session: Mutex::default(),
             in_flight: Permits::default(),
         }
     }
 
-    pub(super) fn open(&self, running: Arc<Running>) {
-        *self.running.lock() = Some(running);
+    pub(super) fn open(&self, replica: Arc<Replica>) {
+        *self.replica.lock() = Some(replica);
         self.shared.set_open(true);
-        self.service.open();
+        self.readiness.open();
     }
 
     pub(super) fn close(&self) {
-        self.service.end();
-        let running = self.running.lock().take();
+        self.readiness.end();
+        let replica = self.replica.lock().take();
         self.shared.set_open(false);
         // Not under the lock: this may run the destructors of openraft.
-        drop(running);
+        drop(replica);
     }
 
-    pub(super) fn running(&self) -> Result<Arc<Running>, Unavailable> {
-        self.running.lock().clone().ok_or(Unavailable::NotRunning)
+    pub(super) fn replica(&self) -> Result<Arc<Replica>, Unavailable> {
+        self.replica.lock().clone().ok_or(Unavailable::NotRunning)
     }
 
     /// Returns the current run of the store. If the store is starting or restarting, waits
     /// for it until the deadline.
-    pub(super) async fn ready(&self, deadline: Timestamp) -> Result<Arc<Running>, Unavailable> {
+    pub(super) async fn ready(&self, deadline: Timestamp) -> Result<Arc<Replica>, Unavailable> {
         loop {
-            if let Ok(running) = self.running() {
+            if let Ok(replica) = self.replica() {
                 self.shared.lock().check_halted()?;
-                return Ok(running);
+                return Ok(replica);
             }
-            let rest = deadline.since(self.runtime.now());
-            self.service.opened(&self.runtime, rest).await?;
+            let remaining = deadline.since(self.runtime.now());
+            self.readiness.opened(&self.runtime, remaining).await?;
         }
     }
 
@@ -141,8 +142,8 @@ impl RaftEngine {
         &self,
         command: Command,
         limit: Duration,
-    ) -> Result<Result<machine::Response, Refusal>, Failed> {
-        let _place = self.permit()?;
+    ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
+        let _permit = self.permit()?;
         let deadline = self.runtime.now() + limit;
         let (session, serial, answered) = loop {
             let session = self.session(deadline, limit).await?;
@@ -156,18 +157,22 @@ impl RaftEngine {
             answered,
         });
         let proposal = Proposal { stamp, command };
-        let answer = self.propose_until(&proposal, deadline, limit).await;
-        if answer == Ok(Err(Refusal::SessionForgotten)) {
+        let response = self.propose_until(&proposal, deadline, limit).await;
+        if response == Ok(Err(Refusal::SessionForgotten)) {
             let mut current = self.session.lock();
             if current.id == Some(session) {
                 current.id = None;
             }
         }
-        answer
+        response
     }
 
     /// Returns this node's session, opening one if necessary.
-    async fn session(&self, deadline: Timestamp, limit: Duration) -> Result<SessionId, Failed> {
+    async fn session(
+        &self,
+        deadline: Timestamp,
+        limit: Duration,
+    ) -> Result<SessionId, RequestFailure> {
         if let Some(session) = self.session.lock().id {
             return Ok(session);
         }
@@ -180,13 +185,13 @@ impl RaftEngine {
                 // Another request may have opened one meanwhile.
                 if session.id.is_none() {
                     session.id = Some(opened);
-                    session.serials = 0;
+                    session.last_serial = 0;
                     session.open.clear();
                 }
                 Ok(session.id.unwrap_or(opened))
             }
             // The command itself was not proposed.
-            Ok(_) | Err(Failed::Unknown(_)) => Err(Unavailable::TimedOut { limit }.into()),
+            Ok(_) | Err(RequestFailure::Unknown(_)) => Err(Unavailable::TimedOut { limit }.into()),
             Err(unavailable) => Err(unavailable),
         }
     }
@@ -198,8 +203,8 @@ impl RaftEngine {
         if session.id != Some(id) {
             return None;
         }
-        session.serials += 1;
-        let serial = session.serials;
+        session.last_serial += 1;
+        let serial = session.last_serial;
         session.open.insert(serial);
         let answered = session.open.first().map_or(0, |oldest| oldest - 1);
         let session = &self.session;
@@ -211,15 +216,15 @@ impl RaftEngine {
         proposal: &Proposal,
         deadline: Timestamp,
         limit: Duration,
-    ) -> Result<Result<machine::Response, Refusal>, Failed> {
+    ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
         let request = || Request::Propose(proposal.clone());
-        let read = |response: Response| match response.into_proposed() {
+        let extract = |response: Response| match response.into_proposed() {
             Err(RpcError::Applied) => Ok(None),
             result => result.map(Some),
         };
-        match self.at_leader(request, read, deadline, limit).await? {
-            Some(answer) => Ok(answer),
-            None => self.own_answer(proposal, deadline, limit).await,
+        match self.at_leader(request, extract, deadline, limit).await? {
+            Some(response) => Ok(response),
+            None => self.cached_response(proposal, deadline, limit).await,
         }
     }
 
@@ -230,76 +235,77 @@ impl RaftEngine {
         let (leases, grants) = (Vec::new(), 0);
         let proposal = Proposal::from(Command::Expire { leases, grants });
         self.propose_until(&proposal, deadline, limit).await.is_ok()
-            && self.caught_up(deadline, limit).await.is_ok()
+            && self.catch_up(deadline, limit).await.is_ok()
     }
 
     /// Looks up the response to an applied proposal in this node's state.
-    async fn own_answer(
+    async fn cached_response(
         &self,
         proposal: &Proposal,
         deadline: Timestamp,
         limit: Duration,
-    ) -> Result<Result<machine::Response, Refusal>, Failed> {
-        let caught_up = self.caught_up(deadline, limit).await;
-        let timed_out = Failed::Unknown(Unknown::TimedOut { limit });
-        caught_up.map_err(|_| timed_out)?;
+    ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
+        let result = self.catch_up(deadline, limit).await;
+        let timed_out = RequestFailure::Unknown(Unknown::TimedOut { limit });
+        result.map_err(|_| timed_out)?;
         let state = self.shared.lock();
-        let answer = proposal.stamp.and_then(|stamp| state.machine.answer(stamp));
-        answer.ok_or(Failed::Unknown(Unknown::Forgotten))
+        let response = proposal.stamp.and_then(|stamp| state.machine.answer(stamp));
+        response.ok_or(RequestFailure::Unknown(Unknown::Forgotten))
     }
 
     /// Sends a request to the leader, retrying until it responds or the deadline passes.
     pub(super) async fn at_leader<T>(
         &self,
         request: impl Fn() -> Request + Send + Sync,
-        read: impl Fn(Response) -> Result<T, RpcError> + Send + Sync,
+        extract: impl Fn(Response) -> Result<T, RpcError> + Send + Sync,
         deadline: Timestamp,
         limit: Duration,
-    ) -> Result<T, Failed> {
+    ) -> Result<T, RequestFailure> {
         let mut unknown = false;
         let mut hint = None;
         let mut busy = false;
-        let search = self.runtime.now() + self.options.election * SEARCH_AFTER;
+        let search_at = self.runtime.now() + self.options.election * SEARCH_AFTER;
         for attempt in 0.. {
-            let running = match self.ready(deadline).await {
-                Ok(running) => running,
+            let replica = match self.ready(deadline).await {
+                Ok(replica) => replica,
                 Err(_) if unknown && self.runtime.now() < deadline => {
-                    return Err(Failed::Unknown(Unknown::Stopped));
+                    return Err(RequestFailure::Unknown(Unknown::Stopped));
                 }
                 Err(_) if unknown => break,
                 Err(error) => return Err(error.into()),
             };
-            let rest = deadline.since(self.runtime.now());
-            let known = running.leader();
-            let asked = running.leadership.hint(known).or(known);
-            let answer = match asked {
-                Some(asked) => self.attempt(&running, asked, request(), rest).await,
-                None if self.runtime.now() >= search => Err(RpcError::NotLeader(
-                    find_leader(&running, attempt, rest).await,
+            let remaining = deadline.since(self.runtime.now());
+            let known = replica.leader();
+            let target = replica.leadership.hint(known).or(known);
+            let response = match target {
+                Some(target) => self.attempt(&replica, target, request(), remaining).await,
+                None if self.runtime.now() >= search_at => Err(RpcError::NotLeader(
+                    find_leader(&replica, attempt, remaining).await,
                 )),
                 None => Err(RpcError::NotLeader(None)),
             };
-            match answer.and_then(&read) {
-                Ok(answer) => return Ok(answer),
+            match response.and_then(&extract) {
+                Ok(response) => return Ok(response),
                 Err(RpcError::NotLeader(leader)) => {
                     hint = leader;
-                    let other = leader.filter(|leader| Some(*leader) != asked);
-                    running.leadership.set_hint(known, other);
+                    let other = leader.filter(|leader| Some(*leader) != target);
+                    replica.leadership.set_hint(known, other);
                 }
                 Err(RpcError::Unknown | RpcError::Applied) => {
                     unknown = true;
-                    running.leadership.set_hint(known, None);
+                    replica.leadership.set_hint(known, None);
                 }
                 Err(RpcError::Busy) => busy = true,
             }
-            let rest = deadline.since(self.runtime.now());
-            if rest.is_zero() {
+            let remaining = deadline.since(self.runtime.now());
+            if remaining.is_zero() {
                 break;
             }
-            self.pause(running, rest.min(self.options.heartbeat)).await;
+            self.wait_to_retry(replica, remaining.min(self.options.heartbeat))
+                .await;
         }
         Err(if unknown {
-            Failed::Unknown(Unknown::TimedOut { limit })
+            RequestFailure::Unknown(Unknown::TimedOut { limit })
         } else if busy {
             Unavailable::TimedOut { limit }.into()
         } else {
@@ -312,12 +318,12 @@ impl RaftEngine {
     }
 
     /// Waits before the next attempt, returning early if the leader changes.
-    async fn pause(&self, running: Arc<Running>, limit: Duration) {
-        let mut metrics = running.raft.server_metrics();
+    async fn wait_to_retry(&self, replica: Arc<Replica>, limit: Duration) {
+        let mut metrics = replica.raft.server_metrics();
         let before = metrics.borrow_and_update().current_leader;
         // A handle of openraft must not outlive its run.
-        drop(running);
-        let led = async {
+        drop(replica);
+        let elected = async {
             // The metrics stop changing when the run ends.
             while metrics.changed().await.is_ok() {
                 let leader = metrics.borrow_and_update().current_leader;
@@ -328,42 +334,42 @@ impl RaftEngine {
             std::future::pending::<()>().await;
         };
         // The caller retries in either case.
-        timeout(&self.runtime, limit, led).await.unwrap_or(());
+        timeout(&self.runtime, limit, elected).await.unwrap_or(());
     }
 
     async fn attempt(
         &self,
-        running: &Running,
+        replica: &Replica,
         leader: u32,
         request: Request,
-        rest: Duration,
+        remaining: Duration,
     ) -> Result<Response, RpcError> {
-        if leader == running.id() {
-            return self.attempt_here(running, request, rest).await;
+        if leader == replica.id() {
+            return self.attempt_locally(replica, request, remaining).await;
         }
         // A failed leader or a lost message must not consume the whole timeout: every
         // request is safe to retry.
-        let limit = rest.min(self.options.election);
-        let answer = running.requester.request(NodeId(leader), &request, limit);
+        let limit = remaining.min(self.options.election);
+        let response = replica.transport.request(NodeId(leader), &request, limit);
         // The transfer of a large request is not bounded by `limit`.
-        let deadline = self.runtime.now() + rest;
-        let mut answer = pin!(answer);
-        let answer = loop {
-            let rest = deadline.since(self.runtime.now());
-            let turn = rest.min(self.options.election * 2);
-            match timeout(&self.runtime, turn, answer.as_mut()).await {
-                Ok(answer) => break answer,
-                Err(_) if turn == rest || running.leader().is_some_and(|it| it != leader) => {
+        let deadline = self.runtime.now() + remaining;
+        let mut response = pin!(response);
+        let response = loop {
+            let remaining = deadline.since(self.runtime.now());
+            let slice = remaining.min(self.options.election * 2);
+            match timeout(&self.runtime, slice, response.as_mut()).await {
+                Ok(response) => break response,
+                Err(_) if slice == remaining || replica.leader().is_some_and(|it| it != leader) => {
                     return Err(RpcError::Unknown);
                 }
                 Err(_) => {}
             }
         };
-        match answer {
-            Ok(answer) => Ok(answer),
+        match response {
+            Ok(response) => Ok(response),
             // The caller receives an error for the operation as a whole.
             Err(error) => {
-                let error = running.node.failure(error).into_error();
+                let error = replica.node.failure(error).into_error();
                 let unsent = matches!(
                     error,
                     RequestError::TooManyInFlight { .. }
@@ -382,20 +388,20 @@ impl RaftEngine {
 
     /// Serves a request locally for as long as this node considers itself the leader. Its
     /// disk may stall while another node takes over.
-    async fn attempt_here(
+    async fn attempt_locally(
         &self,
-        running: &Running,
+        replica: &Replica,
         request: Request,
-        rest: Duration,
+        remaining: Duration,
     ) -> Result<Response, RpcError> {
-        let deadline = self.runtime.now() + rest;
-        let mut served = pin!(running.serve(request));
+        let deadline = self.runtime.now() + remaining;
+        let mut served = pin!(replica.serve(request));
         loop {
-            let rest = deadline.since(self.runtime.now());
-            let turn = rest.min(self.options.heartbeat);
-            match timeout(&self.runtime, turn, served.as_mut()).await {
+            let remaining = deadline.since(self.runtime.now());
+            let slice = remaining.min(self.options.heartbeat);
+            match timeout(&self.runtime, slice, served.as_mut()).await {
                 Ok(response) => return response.ok_or(RpcError::Unknown),
-                Err(_) if turn == rest || !running.is_leader() => {
+                Err(_) if slice == remaining || !replica.is_leader() => {
                     return Err(RpcError::Unknown);
                 }
                 Err(_) => {}
@@ -404,36 +410,36 @@ impl RaftEngine {
     }
 
     /// Waits until this node has applied every write acknowledged before this call.
-    async fn caught_up(&self, deadline: Timestamp, limit: Duration) -> Result<(), Unavailable> {
-        match self.catches_up(deadline, limit, limit).await {
+    async fn catch_up(&self, deadline: Timestamp, limit: Duration) -> Result<(), Unavailable> {
+        match self.try_catch_up(deadline, limit, limit).await {
             Ok(true) => Ok(()),
             Ok(false) => Err(Unavailable::TimedOut { limit }),
             Err(error) => Err(error),
         }
     }
 
-    /// Like [`caught_up`](Self::caught_up), but waits at most `max_wait` for this node to
+    /// Like [`catch_up`](Self::catch_up), but waits at most `max_wait` for this node to
     /// apply the entries. Returns whether it did.
-    pub(super) async fn catches_up(
+    pub(super) async fn try_catch_up(
         &self,
         deadline: Timestamp,
         limit: Duration,
         max_wait: Duration,
     ) -> Result<bool, Unavailable> {
-        let _place = self.permit()?;
-        let late = || Unavailable::TimedOut { limit };
-        let read = Response::into_read_index;
+        let _permit = self.permit()?;
+        let timed_out = || Unavailable::TimedOut { limit };
+        let extract = Response::into_read_index;
         loop {
             let index = self
-                .at_leader(|| Request::ReadIndex, read, deadline, limit)
+                .at_leader(|| Request::ReadIndex, extract, deadline, limit)
                 .await;
             let index = index.map_err(|failed| match failed {
-                Failed::Unavailable(unavailable) => unavailable,
-                Failed::Unknown(Unknown::Stopped) => Unavailable::NotRunning,
-                Failed::Unknown(_) => late(),
+                RequestFailure::Unavailable(unavailable) => unavailable,
+                RequestFailure::Unknown(Unknown::Stopped) => Unavailable::NotRunning,
+                RequestFailure::Unknown(_) => timed_out(),
             })?;
-            let rest = deadline.since(self.runtime.now()).min(max_wait);
-            match timeout(&self.runtime, rest, self.shared.applied(index)).await {
+            let remaining = deadline.since(self.runtime.now()).min(max_wait);
+            match timeout(&self.runtime, remaining, self.shared.applied(index)).await {
                 Ok(true) => return Ok(true),
                 // The run has ended; there may be another one.
                 Ok(false) => {}
@@ -442,25 +448,25 @@ impl RaftEngine {
         }
     }
 
-    /// Calls `look` with this node's state once it is serving and, if `linearizable`, has
+    /// Calls `f` with this node's state once it is serving and, if `linearizable`, has
     /// applied every write acknowledged before this call.
-    pub(super) async fn look<T>(
+    pub(super) async fn with_state<T>(
         &self,
         linearizable: bool,
         limit: Duration,
-        look: impl FnOnce(&mut State) -> T + Send,
+        f: impl FnOnce(&mut ReplicaState) -> T + Send,
     ) -> Result<T, Unavailable> {
         let deadline = self.runtime.now() + limit;
         loop {
             if linearizable {
-                self.caught_up(deadline, limit).await?;
+                self.catch_up(deadline, limit).await?;
             } else {
                 self.ready(deadline).await?;
             }
             let mut state = self.shared.lock();
             state.check_halted()?;
             if state.open {
-                return Ok(look(&mut state));
+                return Ok(f(&mut state));
             }
         }
     }
@@ -476,15 +482,15 @@ impl fmt::Debug for RaftEngine {
 
 /// Queries a member for the current leader. A removed node receives no messages that
 /// identify it.
-async fn find_leader(running: &Running, turn: usize, limit: Duration) -> Option<u32> {
-    let members = running.membership();
-    let others = members.voter_ids().filter(|voter| *voter != running.id());
+async fn find_leader(replica: &Replica, attempt: usize, limit: Duration) -> Option<u32> {
+    let members = replica.membership();
+    let others = members.voter_ids().filter(|voter| *voter != replica.id());
     let others: Vec<u32> = others.collect();
-    let member = others[turn.checked_rem(others.len())?];
-    let limit = limit.min(running.timeouts.election);
-    let envelope = running
-        .requester
-        .try_ask(member, &Request::ReadIndex, limit);
+    let member = others[attempt.checked_rem(others.len())?];
+    let limit = limit.min(replica.timeouts.election);
+    let envelope = replica
+        .transport
+        .try_call(member, &Request::ReadIndex, limit);
     match envelope.await?.response.into_read_index() {
         Ok(_) => Some(member),
         Err(RpcError::NotLeader(leader)) => leader,

@@ -1,4 +1,4 @@
-//! What a leader knows about its followers beyond openraft's replication progress.
+//! A leader's knowledge of its followers, beyond openraft's replication progress.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use crate::sync::Mutex;
 #[derive(Debug, Default)]
 struct Follower {
     /// The time at which the latest request that it has responded to was sent.
-    heard: Option<Timestamp>,
+    last_sent: Option<Timestamp>,
     /// The last index that it has acknowledged.
     acknowledged: Option<u64>,
     /// If it has been sent a snapshot: the index after which it needs the log, and the time of
@@ -19,23 +19,23 @@ struct Follower {
 }
 
 #[derive(Default)]
-struct Known {
+struct State {
     vote: Option<Vote>,
     followers: BTreeMap<u32, Follower>,
 }
 
 /// The followers in this node's latest term as leader. Shared by the processes of one run.
 #[derive(Clone, Default)]
-pub(super) struct Followers(Arc<Mutex<Known>>);
+pub(super) struct Followers(Arc<Mutex<State>>);
 
 impl Followers {
     /// Accesses a follower, unless this node has led with a later vote.
-    fn with<T>(&self, vote: Vote, node: u32, act: impl FnOnce(&mut Follower) -> T) -> Option<T> {
-        let mut known = self.0.lock();
-        if known.vote < Some(vote) {
-            (known.vote, known.followers) = (Some(vote), BTreeMap::new());
+    fn with<T>(&self, vote: Vote, node: u32, f: impl FnOnce(&mut Follower) -> T) -> Option<T> {
+        let mut state = self.0.lock();
+        if state.vote < Some(vote) {
+            (state.vote, state.followers) = (Some(vote), BTreeMap::new());
         }
-        (known.vote == Some(vote)).then(|| act(known.followers.entry(node).or_default()))
+        (state.vote == Some(vote)).then(|| f(state.followers.entry(node).or_default()))
     }
 
     pub(super) fn acknowledged(&self, vote: Vote, node: u32) -> Option<u64> {
@@ -46,7 +46,7 @@ impl Followers {
     /// `index`.
     pub(super) fn responded(&self, vote: Vote, node: u32, sent: Timestamp, index: Option<u64>) {
         self.with(vote, node, |follower| {
-            follower.heard = follower.heard.max(Some(sent));
+            follower.last_sent = follower.last_sent.max(Some(sent));
             if let Some(index) = index.filter(|_| index > follower.acknowledged) {
                 follower.acknowledged = Some(index);
                 follower.needs = follower.needs.map(|(needs, _)| (needs.max(index), sent));
@@ -63,17 +63,17 @@ impl Followers {
     /// Returns the highest index up to which the log can be purged without stranding a node that
     /// has made progress since `since`.
     pub(super) fn purge_limit(&self, since: Timestamp) -> u64 {
-        let known = self.0.lock();
-        let needs = known.followers.values().filter_map(|it| it.needs);
+        let state = self.0.lock();
+        let needs = state.followers.values().filter_map(|it| it.needs);
         let needs = needs.filter(|(_, progressed)| *progressed >= since);
         needs.map(|(index, _)| index).min().unwrap_or(u64::MAX)
     }
 
     /// Returns the nodes that have responded to a request sent since `since`.
-    pub(super) fn heard_since(&self, since: Timestamp) -> BTreeSet<u32> {
-        let known = self.0.lock();
-        let heard = known.followers.iter();
-        let heard = heard.filter(|(_, follower)| follower.heard >= Some(since));
-        heard.map(|(node, _)| *node).collect()
+    pub(super) fn responded_since(&self, since: Timestamp) -> BTreeSet<u32> {
+        let state = self.0.lock();
+        let last_sent = state.followers.iter();
+        let last_sent = last_sent.filter(|(_, follower)| follower.last_sent >= Some(since));
+        last_sent.map(|(node, _)| *node).collect()
     }
 }

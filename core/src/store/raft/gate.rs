@@ -17,18 +17,18 @@ struct State {
 /// A semaphore that admits the waiter with the oldest ticket first. A request that exceeds the
 /// capacity is admitted alone, so the default gate is a mutex.
 #[derive(Clone, Default)]
-pub(super) struct Gate(Arc<Mutex<State>>);
+pub(super) struct Semaphore(Arc<Mutex<State>>);
 
 /// Capacity that is in use until this is dropped.
-pub(super) struct Pass {
-    gate: Gate,
+pub(super) struct SemaphorePermit {
+    semaphore: Semaphore,
     amount: usize,
 }
 
-/// A place in the queue, which is given up when this is dropped.
-struct Queued<'a>(&'a Gate, u64);
+/// An entry in the queue, which is removed when this is dropped.
+struct Waiter<'a>(&'a Semaphore, u64);
 
-impl Gate {
+impl Semaphore {
     /// Changes the state, and wakes the first waiter.
     fn change(&self, change: impl FnOnce(&mut State)) {
         let first = {
@@ -58,15 +58,15 @@ impl Gate {
 
     /// Waits for `amount` of the capacity. A ticket can be used repeatedly, by one waiter at a
     /// time. Cancel safe.
-    pub(super) async fn enter_with(&self, ticket: u64, amount: usize) -> Pass {
-        let _queued = Queued(self, ticket);
+    pub(super) async fn acquire_with(&self, ticket: u64, amount: usize) -> SemaphorePermit {
+        let _waiter = Waiter(self, ticket);
         std::future::poll_fn(|task| {
             let mut state = self.0.lock();
             let is_first = state.waiting.keys().next().is_none_or(|it| *it >= ticket);
             if is_first && (state.used == 0 || state.used + amount <= state.capacity) {
                 state.used += amount;
-                let gate = self.clone();
-                return Poll::Ready(Pass { gate, amount });
+                let semaphore = self.clone();
+                return Poll::Ready(SemaphorePermit { semaphore, amount });
             }
             state.waiting.insert(ticket, task.waker().clone());
             Poll::Pending
@@ -75,29 +75,29 @@ impl Gate {
     }
 
     /// Waits for one unit of the capacity. Cancel safe.
-    pub(super) async fn enter(&self) -> Pass {
-        self.enter_with(self.ticket(), 1).await
+    pub(super) async fn acquire(&self) -> SemaphorePermit {
+        self.acquire_with(self.ticket(), 1).await
     }
 
     /// Takes `amount` of the capacity if it is available now.
-    pub(super) fn try_enter(&self, amount: usize) -> Option<Pass> {
+    pub(super) fn try_acquire(&self, amount: usize) -> Option<SemaphorePermit> {
         let mut state = self.0.lock();
         if state.used > 0 && state.used + amount > state.capacity {
             return None;
         }
         state.used += amount;
-        let gate = self.clone();
-        Some(Pass { gate, amount })
+        let semaphore = self.clone();
+        Some(SemaphorePermit { semaphore, amount })
     }
 }
 
-impl Drop for Pass {
+impl Drop for SemaphorePermit {
     fn drop(&mut self) {
-        self.gate.change(|state| state.used -= self.amount);
+        self.semaphore.change(|state| state.used -= self.amount);
     }
 }
 
-impl Drop for Queued<'_> {
+impl Drop for Waiter<'_> {
     fn drop(&mut self) {
         self.0.change(|state| drop(state.waiting.remove(&self.1)));
     }
@@ -113,19 +113,23 @@ mod tests {
     #[test]
     fn oldest_ticket_is_admitted_first_and_cancelled_waiters_do_not_block() {
         let mut task = Context::from_waker(Waker::noop());
-        let gate = Gate::default();
-        gate.set_capacity(10);
-        let (old, young) = (gate.ticket(), gate.ticket());
-        let held = gate.try_enter(8).unwrap();
-        assert!(gate.try_enter(3).is_none());
-        let mut large = Box::pin(gate.enter_with(old, 50));
-        let mut small = Box::pin(gate.enter_with(young, 1));
+        let semaphore = Semaphore::default();
+        semaphore.set_capacity(10);
+        let (old, young) = (semaphore.ticket(), semaphore.ticket());
+        let held = semaphore.try_acquire(8).unwrap();
+        assert!(semaphore.try_acquire(3).is_none());
+        let mut large = Box::pin(semaphore.acquire_with(old, 50));
+        let mut small = Box::pin(semaphore.acquire_with(young, 1));
         assert!(large.as_mut().poll(&mut task).is_pending());
         assert!(small.as_mut().poll(&mut task).is_pending());
         drop(large);
         assert!(small.as_mut().poll(&mut task).is_ready());
         drop(held);
-        assert!(pin!(gate.enter_with(old, 50)).poll(&mut task).is_ready());
-        assert!(!gate.is_in_use());
+        assert!(
+            pin!(semaphore.acquire_with(old, 50))
+                .poll(&mut task)
+                .is_ready()
+        );
+        assert!(!semaphore.is_in_use());
     }
 }

@@ -7,8 +7,8 @@ use super::consensus::Types;
 use super::joining;
 use super::joining::JoinProblem;
 use super::recovery::Loss;
-use super::rpc::Note;
-use super::running::Running;
+use super::rpc::Metadata;
+use super::running::Replica;
 use super::state_hashes::Halt;
 use crate::failure::Severity;
 use crate::runtime::NodeId;
@@ -78,63 +78,66 @@ impl Health {
 }
 
 /// Returns the most serious problem of this node, if any.
-pub(super) fn problem(running: &Running) -> Option<Problem> {
-    let node = NodeId(running.id());
+pub(super) fn problem(replica: &Replica) -> Option<Problem> {
+    let node = NodeId(replica.id());
     let (halted, removed) = {
-        let state = running.shared.lock();
+        let state = replica.shared.lock();
         (state.halted, state.removed)
     };
-    let affiliation = running.identity.get();
+    let affiliation = replica.identity.get();
     if let Some(halt) = halted {
         Some(Problem::Halted(halt))
     } else if let Some(cluster) = affiliation.cluster().filter(|_| removed) {
         Some(Problem::Join(JoinProblem::Removed { node, cluster }))
-    } else if let Some(progress) = running.incoming.progress() {
+    } else if let Some(progress) = replica.incoming.progress() {
         Some(Problem::Receiving {
             node,
             received: progress.received,
             total: progress.total,
         })
-    } else if let Some(loss) = running.health.loss() {
+    } else if let Some(loss) = replica.health.loss() {
         Some(Problem::Damaged { node, loss })
-    } else if let Some(problem) = joining::problem(running) {
+    } else if let Some(problem) = joining::problem(replica) {
         Some(Problem::Join(problem))
     } else if let Affiliation::New { must_join, .. } = affiliation {
         must_join.then_some(Problem::Empty { node })
     } else {
-        let is_suspect = running.log.is_suspect_for(running.log.last());
+        let is_suspect = replica.log.is_suspect_for(replica.log.last());
         is_suspect.then_some(Problem::Suspect { node })
     }
 }
 
-/// Compares an append and its note with this node's data. Returns `None` if the node must not
+/// Compares an append and its metadata with this node's data. Returns `None` if the node must not
 /// serve it, because its data is incomplete or differs from the leader's.
 pub(super) async fn check_append(
-    running: &Running,
+    replica: &Replica,
     rpc: &AppendEntriesRequest<Types>,
-    note: Note,
+    metadata: Metadata,
 ) -> Option<()> {
-    if running.log.vote() > Some(rpc.vote) {
+    if replica.log.vote() > Some(rpc.vote) {
         // openraft rejects the request of a former leader.
         return Some(());
     }
-    running.peers.marks.set_degraded(note.is_degraded);
-    let last = running.log.last().map(|log_id| log_id.index);
-    if let Some(acknowledged) = note.acknowledged.filter(|_| note.acknowledged > last) {
-        abandon_data(running, Loss::Acknowledged(acknowledged)).await;
+    replica.peers.marks.set_degraded(metadata.is_degraded);
+    let last = replica.log.last().map(|log_id| log_id.index);
+    if let Some(acknowledged) = metadata
+        .acknowledged
+        .filter(|_| metadata.acknowledged > last)
+    {
+        abandon_data(replica, Loss::Acknowledged(acknowledged)).await;
         return None;
     }
     // openraft assumes that entries up to the commit index match.
     let entries = rpc.entries.iter().map(|entry| entry.log_id);
     let mut log_ids = rpc.prev_log_id.into_iter().chain(entries);
-    if let Some(own) = log_ids.find_map(|log_id| running.log.committed_conflict(log_id)) {
-        running.shared.halt(Halt::Overwritten { index: own.index });
+    if let Some(own) = log_ids.find_map(|log_id| replica.log.committed_conflict(log_id)) {
+        replica.shared.halt(Halt::Overwritten { index: own.index });
         return None;
     }
-    if let Some((index, hash)) = note.state_hash {
-        let matches = running.shared.lock().hashes.compare(index, hash);
+    if let Some((index, hash)) = metadata.state_hash {
+        let matches = replica.shared.lock().hashes.compare(index, hash);
         if !matches {
-            running.shared.halt(Halt::Diverged { index });
+            replica.shared.halt(Halt::Diverged { index });
             return None;
         }
     }
@@ -142,17 +145,17 @@ pub(super) async fn check_append(
 }
 
 /// Makes this node stop voting and request a snapshot.
-async fn abandon_data(running: &Running, loss: Loss) {
-    let Some(_change) = running.identity.begin_change() else {
+async fn abandon_data(replica: &Replica, loss: Loss) {
+    let Some(_change) = replica.identity.begin_change() else {
         return;
     };
-    let Some(cluster) = running.identity.get().cluster() else {
+    let Some(cluster) = replica.identity.get().cluster() else {
         return;
     };
-    running.identity.abandon(running.host.random());
-    running.health.damaged(loss.clone(), Some(cluster));
-    let node = NodeId(running.id());
+    replica.identity.abandon(replica.host.random());
+    replica.health.damaged(loss.clone(), Some(cluster));
+    let node = NodeId(replica.id());
     let problem = Problem::Damaged { node, loss };
-    running.node.failure(problem).report(Severity::Error);
-    running.stored(running.identity.persist().await);
+    replica.node.failure(problem).report(Severity::Error);
+    replica.ok_or_report(replica.identity.persist().await);
 }

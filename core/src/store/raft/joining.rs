@@ -4,10 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::cluster::{Affiliation, ClusterId};
-use super::gate::Gate;
+use super::gate::Semaphore;
 use super::options::RaftOptions;
-use super::quorum::names;
-use super::running::Running;
+use super::quorum::node_list;
+use super::running::Replica;
 use crate::runtime::{NodeId, Timestamp};
 use crate::sync::Mutex;
 
@@ -17,7 +17,7 @@ pub(super) struct Joining {
     pub(super) seeds: BTreeSet<u32>,
     pub(super) may_vote: bool,
     /// The affiliations that the seeds reported.
-    pub(super) heard: Mutex<BTreeMap<u32, Affiliation>>,
+    pub(super) affiliations: Mutex<BTreeMap<u32, Affiliation>>,
 }
 
 impl Joining {
@@ -27,7 +27,7 @@ impl Joining {
         (!options.seeds.is_empty()).then(|| Self {
             seeds: seeds.filter(|seed| *seed != node.0).collect(),
             may_vote: options.voters.is_empty() || options.voters.contains(&node),
-            heard: Mutex::default(),
+            affiliations: Mutex::default(),
         })
     }
 }
@@ -38,7 +38,7 @@ pub(super) enum JoinProblem {
     #[error(
         "{node} has no data and is waiting for a cluster to join: {}. Start a node that has \
          data. If there is no cluster yet, call `bootstrap` once, on one node",
-        absent(.silent, .empty)
+        describe_seeds(.silent, .empty)
     )]
     NoCluster {
         node: NodeId,
@@ -63,29 +63,29 @@ pub(super) enum JoinProblem {
     Removed { node: NodeId, cluster: ClusterId },
 }
 
-fn absent(silent: &BTreeSet<u32>, empty: &BTreeSet<u32>) -> String {
+fn describe_seeds(silent: &BTreeSet<u32>, empty: &BTreeSet<u32>) -> String {
     match (silent.is_empty(), empty.is_empty()) {
         (true, true) => "no other node is configured".to_owned(),
-        (false, true) => format!("no response from {}", names(silent)),
-        (true, false) => format!("no data at {}", names(empty)),
+        (false, true) => format!("no response from {}", node_list(silent)),
+        (true, false) => format!("no data at {}", node_list(empty)),
         (false, false) => format!(
             "no response from {}, no data at {}",
-            names(silent),
-            names(empty)
+            node_list(silent),
+            node_list(empty)
         ),
     }
 }
 
 /// Returns the reason why a joining node has no data yet, or `None` if it has data.
-pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
-    let joining = running.joining.as_ref()?;
-    if running.has_data() {
+pub(super) fn problem(replica: &Replica) -> Option<JoinProblem> {
+    let joining = replica.joining.as_ref()?;
+    if replica.has_data() {
         return None;
     }
-    let (node, heard) = (NodeId(running.id()), joining.heard.lock());
+    let (node, affiliations) = (NodeId(replica.id()), joining.affiliations.lock());
     let (mut silent, mut empty) = (BTreeSet::new(), BTreeSet::new());
     for seed in &joining.seeds {
-        let theirs = heard.get(seed).map(|theirs| theirs.cluster());
+        let theirs = affiliations.get(seed).map(|theirs| theirs.cluster());
         match theirs {
             Some(Some(cluster)) => {
                 let member = NodeId(*seed);
@@ -110,18 +110,18 @@ pub(super) fn problem(running: &Running) -> Option<JoinProblem> {
 pub(super) struct Candidates {
     pub(super) voters_max: usize,
     /// The time of each learner's last request.
-    pub(super) asked: Mutex<BTreeMap<u32, Timestamp>>,
+    pub(super) last_request: Mutex<BTreeMap<u32, Timestamp>>,
     /// Held during a promotion. A second one that was chosen meanwhile would remove the voters
     /// that the first has added.
-    pub(super) promotion: Gate,
+    pub(super) promotion: Semaphore,
 }
 
 impl Candidates {
     pub(super) fn new(options: &RaftOptions) -> Self {
         Self {
             voters_max: options.voters.len().max(RaftOptions::VOTERS_MAX),
-            asked: Mutex::default(),
-            promotion: Gate::default(),
+            last_request: Mutex::default(),
+            promotion: Semaphore::default(),
         }
     }
 }

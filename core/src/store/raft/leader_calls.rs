@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use openraft::{ChangeMembers, EmptyNode};
 
-use super::engine::{Failed, RaftEngine};
+use super::engine::{RaftEngine, RequestFailure};
 use super::members::{ChangeMembersError, change, outcome};
 use super::rpc::{Request, Response};
 use super::transfer::{TransferError, transfer};
@@ -19,10 +19,10 @@ pub(super) fn add_learner(
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
-        let running = engine.ready(engine.runtime.now() + limit).await?;
-        let change = running.raft.add_learner(node.0, EmptyNode::new(), false);
-        let changed = timeout(&engine.runtime, limit, running.enter(change)).await;
-        outcome(&running, changed, limit)
+        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        let change = replica.raft.add_learner(node.0, EmptyNode::new(), false);
+        let changed = timeout(&engine.runtime, limit, replica.enter(change)).await;
+        outcome(&replica, changed, limit)
     })
 }
 
@@ -32,11 +32,11 @@ pub(super) fn remove_learner(
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
-        let running = engine.ready(engine.runtime.now() + limit).await?;
+        let replica = engine.ready(engine.runtime.now() + limit).await?;
         let removed = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
-        let change = running.raft.change_membership(removed, false);
-        let changed = timeout(&engine.runtime, limit, running.enter(change)).await;
-        outcome(&running, changed, limit)
+        let change = replica.raft.change_membership(removed, false);
+        let changed = timeout(&engine.runtime, limit, replica.enter(change)).await;
+        outcome(&replica, changed, limit)
     })
 }
 
@@ -46,8 +46,8 @@ pub(super) fn change_voters(
     limit: Duration,
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
-        let running = engine.ready(engine.runtime.now() + limit).await?;
-        running.enter(change(&running, voters, limit)).await
+        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        replica.enter(change(&replica, voters, limit)).await
     })
 }
 
@@ -59,12 +59,12 @@ pub(super) fn remove_node(
 ) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
-        let (request, read) = (|| Request::Remove(node.0), Response::into_removed);
-        match engine.at_leader(request, read, deadline, limit).await {
+        let (request, extract) = (|| Request::Remove(node.0), Response::into_removed);
+        match engine.at_leader(request, extract, deadline, limit).await {
             Ok(Ok(())) => Ok(()),
             Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),
-            Err(Failed::Unavailable(unavailable)) => Err(unavailable.into()),
-            Err(Failed::Unknown(unknown)) => Err(unknown.into()),
+            Err(RequestFailure::Unavailable(unavailable)) => Err(unavailable.into()),
+            Err(RequestFailure::Unknown(unknown)) => Err(unknown.into()),
         }
     })
 }
@@ -76,7 +76,7 @@ pub(super) fn transfer_lead(
 ) -> BoxFuture<'_, Result<(), TransferError>> {
     Box::pin(async move {
         let deadline = engine.runtime.now() + limit;
-        let running = engine.ready(deadline).await?;
-        running.enter(transfer(&running, to, deadline, limit)).await
+        let replica = engine.ready(deadline).await?;
+        replica.enter(transfer(&replica, to, deadline, limit)).await
     })
 }

@@ -10,7 +10,7 @@ use crate::runtime::Timestamp;
 use crate::sync::Mutex;
 
 #[derive(Default)]
-struct Known {
+struct State {
     /// The target of this leader's leadership transfer.
     transferee: Option<u32>,
     /// The vote of the leader that is transferring leadership to this node, and the
@@ -19,18 +19,18 @@ struct Known {
     /// The highest vote received from a leader.
     observed: Option<Vote>,
     /// The time of the last message from that leader.
-    heard: Option<Timestamp>,
+    last_contact: Option<Timestamp>,
     /// The leader known to openraft when a hint was received, and the hinted leader.
     hint: Option<(Option<u32>, u32)>,
 }
 
 /// A node's view of leadership. Shared by the processes of one run.
 #[derive(Clone, Default)]
-pub(super) struct Leadership(Arc<Shared>);
+pub(super) struct Leadership(Arc<Inner>);
 
 #[derive(Default)]
-struct Shared {
-    known: Mutex<Known>,
+struct Inner {
+    state: Mutex<State>,
     /// The offset of openraft's clock from the node's, in nanoseconds.
     clock_offset: AtomicU64,
 }
@@ -50,28 +50,28 @@ impl Leadership {
 
     /// Returns the target of the transfer in progress, if any.
     pub(super) fn transferee(&self) -> Option<u32> {
-        self.0.known.lock().transferee
+        self.0.state.lock().transferee
     }
 
     /// Begins a transfer, which lasts until the guard is dropped. If one is already in
     /// progress, returns its target as the error.
     pub(super) fn begin_transfer(&self, to: u32) -> Result<TransferGuard, u32> {
-        let mut known = self.0.known.lock();
-        if let Some(other) = known.transferee {
+        let mut state = self.0.state.lock();
+        if let Some(other) = state.transferee {
             return Err(other);
         }
-        known.transferee = Some(to);
+        state.transferee = Some(to);
         Ok(TransferGuard(self.clone()))
     }
 
     /// Records that the leader with this vote is transferring leadership to this node.
     pub(super) fn replace(&self, leader: Vote, until: Timestamp) {
-        self.0.known.lock().replaces = Some((leader, until));
+        self.0.state.lock().replaces = Some((leader, until));
     }
 
     /// Returns the vote of the leader that this node is currently replacing.
     pub(super) fn replaces(&self, now: Timestamp) -> Option<Vote> {
-        let replaces = self.0.known.lock().replaces;
+        let replaces = self.0.state.lock().replaces;
         replaces
             .filter(|(_, until)| now < *until)
             .map(|(vote, _)| vote)
@@ -79,33 +79,33 @@ impl Leadership {
 
     /// Records a message from the leader with this vote.
     pub(super) fn observe(&self, vote: Vote, now: Timestamp) {
-        let mut known = self.0.known.lock();
-        if known.observed.is_none_or(|observed| vote >= observed) {
-            (known.observed, known.heard) = (Some(vote), Some(now));
+        let mut state = self.0.state.lock();
+        if state.observed.is_none_or(|observed| vote >= observed) {
+            (state.observed, state.last_contact) = (Some(vote), Some(now));
         }
     }
 
     /// Returns the time of the last message from the latest leader.
-    pub(super) fn last_heard(&self) -> Option<Timestamp> {
-        self.0.known.lock().heard
+    pub(super) fn last_contact(&self) -> Option<Timestamp> {
+        self.0.state.lock().last_contact
     }
 
     /// Returns the highest vote received from a leader. openraft reports a vote only after
     /// persisting it, which a stalled disk delays.
     pub(super) fn observed(&self) -> Option<Vote> {
-        self.0.known.lock().observed
+        self.0.state.lock().observed
     }
 
     /// Stores a leader hint from another node. It is valid while openraft's known leader is
     /// unchanged.
     pub(super) fn set_hint(&self, known: Option<u32>, leader: Option<u32>) {
-        self.0.known.lock().hint = leader.map(|leader| (known, leader));
+        self.0.state.lock().hint = leader.map(|leader| (known, leader));
     }
 
     /// Returns the leader hint, if openraft's known leader has not changed since it was
     /// stored.
     pub(super) fn hint(&self, known: Option<u32>) -> Option<u32> {
-        let hint = self.0.known.lock().hint;
+        let hint = self.0.state.lock().hint;
         let (_, leader) = hint.filter(|(then, _)| *then == known)?;
         Some(leader)
     }
@@ -116,6 +116,6 @@ pub(super) struct TransferGuard(Leadership);
 
 impl Drop for TransferGuard {
     fn drop(&mut self) {
-        self.0.0.known.lock().transferee = None;
+        self.0.0.state.lock().transferee = None;
     }
 }

@@ -9,8 +9,8 @@ use std::task::Poll;
 use std::time::Duration;
 
 use super::consensus::{Batch, Step};
-use super::proposals::Queued;
-use super::running::Running;
+use super::proposals::PendingProposal;
+use super::running::Replica;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::lease_clock::LeaseClock;
@@ -30,19 +30,19 @@ struct Checkpoints {
     /// `None` once no lease needs another.
     next: Option<Timestamp>,
     /// The last ones, which would be withdrawn if these were dropped.
-    queued: Vec<Queued>,
+    queued: Vec<PendingProposal>,
 }
 
 impl Checkpoints {
     /// Proposes checkpoints if they are due.
-    fn write(&mut self, running: &Running) {
-        let now = running.runtime().now();
+    fn write(&mut self, replica: &Replica) {
+        let now = replica.runtime().now();
         if self.next.is_none_or(|next| now < next) {
             return;
         }
         self.next = Some(now + now.since(self.began));
         // Queued under the lock, so that they precede the commands of later renewals.
-        let mut state = running.shared.lock();
+        let mut state = replica.shared.lock();
         if !state.machine.is_upgraded() {
             return;
         }
@@ -57,7 +57,7 @@ impl Checkpoints {
                 leases: leases.to_vec(),
             };
             // A lost checkpoint only prolongs its leases.
-            running.proposals.enqueue(Step::Control(checkpoint)).ok()
+            replica.proposals.enqueue(Step::Control(checkpoint)).ok()
         });
         self.queued = queued.collect();
     }
@@ -74,29 +74,29 @@ enum Wake {
 }
 
 /// Tracks lease deadlines while this node is the leader, until openraft stops.
-pub(super) async fn run(running: Arc<Running>, pause: Duration) -> ExitReason {
-    let mut metrics = running.raft.server_metrics();
+pub(super) async fn run(replica: Arc<Replica>, delay: Duration) -> ExitReason {
+    let mut metrics = replica.raft.server_metrics();
     let mut active: Option<Checkpoints> = None;
     loop {
         let vote = metrics.borrow_and_update().vote;
-        let leads = running.is_leader();
-        let term = leads.then_some(vote.leader_id.term);
+        let is_leader = replica.is_leader();
+        let term = is_leader.then_some(vote.leader_id.term);
         if term != active.as_ref().map(|active| active.term) {
-            running.shared.lock().clock = None;
+            replica.shared.lock().clock = None;
             active = None;
             if let Some(term) = term {
-                if begin(&running, term, pause).await {
-                    let began = running.runtime().now();
+                if begin(&replica, term, delay).await {
+                    let began = replica.runtime().now();
                     active = Some(Checkpoints {
                         term,
                         began,
-                        next: Some(began + running.timeouts.election * 2),
+                        next: Some(began + replica.timeouts.election * 2),
                         queued: Vec::new(),
                     });
                 } else {
                     // The request itself changed the metrics. Without a delay, this would
                     // be a busy loop for as long as no node responds.
-                    running.runtime().sleep(pause).await;
+                    replica.runtime().sleep(delay).await;
                 }
             }
         }
@@ -106,15 +106,15 @@ pub(super) async fn run(running: Arc<Running>, pause: Duration) -> ExitReason {
                 .await
                 .map_or(Wake::Stopped, |()| Wake::Changed)
         };
-        let timer = wait(&running, active.as_ref().map(|it| it.next), term.is_some());
+        let timer = wait(&replica, active.as_ref().map(|it| it.next), term.is_some());
         match first(changed, timer).await {
             Wake::Stopped => return ExitReason::Normal,
             Wake::Changed => {}
             Wake::Due => {
                 if let Some(checkpoints) = &mut active {
-                    checkpoints.write(&running);
+                    checkpoints.write(&replica);
                 }
-                expire(&running, pause).await;
+                expire(&replica, delay).await;
             }
         }
     }
@@ -122,18 +122,18 @@ pub(super) async fn run(running: Arc<Running>, pause: Duration) -> ExitReason {
 
 /// Starts counting the TTLs, once all entries committed before this node became
 /// the leader are applied locally.
-async fn begin(running: &Running, term: u64, pause: Duration) -> bool {
-    let runtime = running.runtime();
+async fn begin(replica: &Replica, term: u64, delay: Duration) -> bool {
+    let runtime = replica.runtime();
     let confirmed = async {
-        match running.read_index().await {
-            Ok(index) => running.shared.applied(index).await,
+        match replica.read_index().await {
+            Ok(index) => replica.shared.applied(index).await,
             Err(_) => false,
         }
     };
-    if timeout(runtime, pause * 10, confirmed).await != Ok(true) {
+    if timeout(runtime, delay * 10, confirmed).await != Ok(true) {
         return false;
     }
-    let mut state = running.shared.lock();
+    let mut state = replica.shared.lock();
     state.clock = Some(LeaseClock::restarted(&state.machine, runtime.now()));
     state.clock_term = term;
     true
@@ -141,10 +141,10 @@ async fn begin(running: &Running, term: u64, pause: Duration) -> bool {
 
 /// Waits until leases are due or `begin` should be retried. `active` holds the time of the next
 /// checkpoints once `begin` has succeeded.
-async fn wait(running: &Running, active: Option<Option<Timestamp>>, leads: bool) -> Wake {
-    let runtime = running.runtime();
+async fn wait(replica: &Replica, active: Option<Option<Timestamp>>, is_leader: bool) -> Wake {
+    let runtime = replica.runtime();
     let Some(checkpoint) = active else {
-        if leads {
+        if is_leader {
             // The retry delay has already elapsed.
             return Wake::Changed;
         }
@@ -153,8 +153,8 @@ async fn wait(running: &Running, active: Option<Option<Timestamp>>, leads: bool)
     let mut timer = None;
     std::future::poll_fn(|task| {
         let deadline: Option<Timestamp> = {
-            let mut state = running.shared.lock();
-            state.expiry = Some(task.waker().clone());
+            let mut state = replica.shared.lock();
+            state.expiry_waker = Some(task.waker().clone());
             state.clock.as_ref().and_then(LeaseClock::next_deadline)
         };
         let Some(deadline) = deadline.into_iter().chain(checkpoint).min() else {
@@ -173,10 +173,10 @@ async fn wait(running: &Running, active: Option<Option<Timestamp>>, leads: bool)
 
 /// Proposes the expiry of due leases. On failure, this node has lost leadership or retries
 /// later.
-async fn expire(running: &Running, pause: Duration) {
-    let runtime = running.runtime();
+async fn expire(replica: &Replica, delay: Duration) {
+    let runtime = replica.runtime();
     let (leases, grants) = {
-        let state = running.shared.lock();
+        let state = replica.shared.lock();
         let clock = state.clock.as_ref();
         let due = clock.map_or_else(Vec::new, |clock| {
             clock.due(runtime.now(), EXPIRED_AT_ONCE_MAX)
@@ -186,15 +186,15 @@ async fn expire(running: &Running, pause: Duration) {
     if leases.is_empty() {
         return;
     }
-    if running.is_backlogged() {
-        return runtime.sleep(pause).await;
+    if replica.is_backlogged() {
+        return runtime.sleep(delay).await;
     }
     let expire = Command::Expire { leases, grants };
     // Due leases cannot be renewed.
     if !matches!(
-        running.commit(Batch(vec![Step::Plain(expire)])).await,
+        replica.commit(Batch(vec![Step::Plain(expire)])).await,
         Some(Ok(_))
     ) {
-        runtime.sleep(pause).await;
+        runtime.sleep(delay).await;
     }
 }

@@ -22,7 +22,7 @@ impl LogEvents {
         Self { store, node }
     }
 
-    fn announce(&self, event: StoreEvent) {
+    fn emit(&self, event: StoreEvent) {
         self.node.announce(&Event::Store(event));
     }
 
@@ -32,7 +32,7 @@ impl LogEvents {
         snapshot: Option<LogId>,
         entries: Vec<LogEntry>,
     ) {
-        self.announce(StoreEvent::Opened {
+        self.emit(StoreEvent::Opened {
             store: self.store.clone(),
             term: vote.map_or(0, |vote| vote.leader_id().term),
             snapshot: snapshot.map(position),
@@ -47,7 +47,7 @@ impl LogEvents {
         let Some(candidate) = candidate.filter(|_| !vote.is_committed()) else {
             return;
         };
-        self.announce(StoreEvent::Voted {
+        self.emit(StoreEvent::Voted {
             store: self.store.clone(),
             term: vote.leader_id().term,
             candidate: NodeId(candidate),
@@ -56,7 +56,7 @@ impl LogEvents {
 
     pub(super) fn led(&self, term: u64) {
         let store = self.store.clone();
-        self.announce(StoreEvent::Led { store, term });
+        self.emit(StoreEvent::Led { store, term });
     }
 
     /// Reports the leader that the node follows, unless it equals `last`.
@@ -78,16 +78,16 @@ impl LogEvents {
 
     pub(super) fn stored(&self, entries: Vec<LogEntry>) {
         let store = self.store.clone();
-        self.announce(StoreEvent::Stored { store, entries });
+        self.emit(StoreEvent::Stored { store, entries });
     }
 
     pub(super) fn truncated(&self, since: u64) {
         let store = self.store.clone();
-        self.announce(StoreEvent::Truncated { store, since });
+        self.emit(StoreEvent::Truncated { store, since });
     }
 
     pub(super) fn installed(&self, last: LogId) {
-        self.announce(StoreEvent::Installed {
+        self.emit(StoreEvent::Installed {
             store: self.store.clone(),
             last: position(last),
         });
@@ -108,7 +108,7 @@ impl LogEvents {
     }
 
     pub(super) fn applied(&self, since: LogId, last: LogId) {
-        self.announce(StoreEvent::Applied {
+        self.emit(StoreEvent::Applied {
             store: self.store.clone(),
             since: since.index,
             last: position(last),

@@ -6,7 +6,7 @@
 use std::sync::Arc;
 
 use super::files::Files;
-use super::record::{Content, Replayed, Tail};
+use super::record::{LogContent, Replayed, Tail};
 use crate::runtime::{FileName, Storage, StorageError};
 use crate::sync::Mutex;
 
@@ -20,8 +20,8 @@ struct Segment {
 }
 
 /// The log as found on disk.
-pub(super) struct FoundLog {
-    pub(super) content: Content,
+pub(super) struct RecoveredLog {
+    pub(super) content: LogContent,
     /// The end of the last segment.
     pub(super) tail: Tail,
     /// The valid bytes of the last segment.
@@ -30,9 +30,9 @@ pub(super) struct FoundLog {
 }
 
 /// Replays all segments.
-pub(super) async fn read(files: &Files) -> Result<FoundLog, StorageError> {
-    let mut found = FoundLog {
-        content: Content::default(),
+pub(super) async fn read(files: &Files) -> Result<RecoveredLog, StorageError> {
+    let mut found = RecoveredLog {
+        content: LogContent::default(),
         tail: Tail::Intact,
         last_bytes: Vec::new(),
         segments: Segments::new(files.clone()),
@@ -139,7 +139,7 @@ impl Segments {
         self.replace_last(bytes, end).await
     }
 
-    /// Gives up the oldest segments, as far as all their entries are at or before `purged`.
+    /// Releases the oldest segments, as far as all their entries are at or before `purged`.
     pub(super) fn release(&mut self, purged: u64) {
         let sealed = self.list.iter().take(self.list.len().saturating_sub(1));
         let count = sealed.take_while(|segment| segment.end <= purged).count();

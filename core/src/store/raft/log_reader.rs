@@ -8,7 +8,7 @@ use std::sync::Arc;
 use openraft::{EntryPayload, OptionalSend, RaftLogReader};
 
 use super::consensus::{Entry, LogId, RaftStorageError, Types, Vote};
-use super::record::Content;
+use super::record::LogContent;
 use crate::sync::Mutex;
 
 /// The maximum size of one read, in bytes. At least one entry is always returned.
@@ -16,10 +16,10 @@ const READ_BYTES_MAX: usize = 1 << 18;
 
 /// Reads the log of a node from memory.
 #[derive(Clone)]
-pub(super) struct LogReader(Arc<Mutex<Content>>);
+pub(super) struct LogReader(Arc<Mutex<LogContent>>);
 
 impl LogReader {
-    pub(super) const fn new(content: Arc<Mutex<Content>>) -> Self {
+    pub(super) const fn new(content: Arc<Mutex<LogContent>>) -> Self {
         Self(content)
     }
 

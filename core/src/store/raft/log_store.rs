@@ -12,10 +12,10 @@ use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
 use super::consensus::{Entry, LogId, RaftStorageError, Types, Vote};
 use super::current_runtime::{Weight, discard};
 use super::log_events::{LogEvents, log_entry};
-use super::log_file::{FoundLog, Obsolete, Segments};
+use super::log_file::{Obsolete, RecoveredLog, Segments};
 use super::log_reader::LogReader;
-use super::mark::Marks;
-use super::record::{Content, Record};
+use super::mark::MarkWriter;
+use super::record::{LogContent, Record};
 use super::snapshot_progress::SavedSnapshots;
 use crate::runtime::{AnyRuntime, Clock, StorageError};
 use crate::sync::Mutex;
@@ -38,7 +38,7 @@ pub(super) enum AddError {
 pub(super) struct LogContext {
     pub(super) runtime: AnyRuntime,
     pub(super) snapshots: SavedSnapshots,
-    pub(super) marks: Marks,
+    pub(super) marks: MarkWriter,
     pub(super) events: LogEvents,
     /// The size from which a segment is not appended to, in bytes.
     pub(super) segment_len: usize,
@@ -48,10 +48,10 @@ pub(super) struct LogContext {
 pub(super) struct LogStore {
     context: LogContext,
     segments: Segments,
-    content: Arc<Mutex<Content>>,
+    content: Arc<Mutex<LogContent>>,
     /// Whether the files do not hold this log yet. The first write replaces them.
     is_blank: bool,
-    /// Whether the files say that entries may be lost.
+    /// Whether the files record that entries may be lost.
     was_suspect: bool,
     /// Records buffered until the next durable write.
     unwritten: Vec<u8>,
@@ -78,7 +78,10 @@ impl LogStore {
 
     /// Opens a recovered log: removes a torn write at its end, purges a log that ends before the
     /// snapshot, and makes the rest durable.
-    pub(super) async fn open(context: LogContext, found: FoundLog) -> Result<Self, StorageError> {
+    pub(super) async fn open(
+        context: LogContext,
+        found: RecoveredLog,
+    ) -> Result<Self, StorageError> {
         let (mut content, mut bytes) = (found.content, found.last_bytes);
         let mut log = Self::blank(context, found.segments);
         let snapshot = log.context.snapshots.last();
@@ -86,7 +89,7 @@ impl LogStore {
             return Ok(log);
         }
         if let Some(snapshot) = snapshot.filter(|it| index(content.last()) < Some(it.index)) {
-            content.take(Record::Purged(snapshot));
+            content.apply(Record::Purged(snapshot));
         }
         // Always rewrite: data that an earlier run failed to sync may be readable but not
         // durable.
@@ -128,7 +131,7 @@ impl LogStore {
     }
 
     /// Emits the event for the opened log. `snapshot` is the last entry in a snapshot.
-    pub(super) fn announce(&self, snapshot: Option<LogId>) {
+    pub(super) fn emit_opened(&self, snapshot: Option<LogId>) {
         let (vote, entries) = {
             let content = self.content.lock();
             let entries = content.entries.values();
@@ -139,7 +142,7 @@ impl LogStore {
     }
 
     /// Records the outcome of a write.
-    fn settle(&mut self, written: Result<(), StorageError>) -> Result<(), StorageError> {
+    fn track_outcome(&mut self, written: Result<(), StorageError>) -> Result<(), StorageError> {
         self.broken = written.as_ref().err().cloned();
         written
     }
@@ -158,7 +161,7 @@ impl LogStore {
             (content.writes, index(content.last()).unwrap_or(0))
         };
         let written = self.segments.append(&bytes, end).await;
-        self.settle(written).map(|()| writes)
+        self.track_outcome(written).map(|()| writes)
     }
 
     /// Makes the unwritten records durable, and marks them unless the log is busy.
@@ -167,10 +170,10 @@ impl LogStore {
         let writes = self.write_unmarked().await?;
         let time = self.context.runtime.now().since(began);
         let marked = self.context.marks.written(writes, time).await;
-        self.settle(marked)
+        self.track_outcome(marked)
     }
 
-    /// Starts and marks a segment; see [`Content::begin_segment`]. No purge may be pending.
+    /// Starts and marks a segment; see [`LogContent::begin_segment`]. No purge may be pending.
     async fn begin_segment(&mut self, complete: bool) -> Result<u64, StorageError> {
         self.broken.clone().map_or(Ok(()), Err)?;
         // The new segment includes them.
@@ -186,35 +189,35 @@ impl LogStore {
         } else {
             self.segments.add(&bytes, end).await
         };
-        self.settle(written)?;
+        self.track_outcome(written)?;
         let marks = self.context.marks.clone();
         let marked = if std::mem::take(&mut self.is_blank) {
             marks.begin(writes, vote, None).await
         } else {
-            marks.note(writes);
+            marks.advance(writes);
             marks.flush().await
         };
-        self.settle(marked).map(|()| writes)
+        self.track_outcome(marked).map(|()| writes)
     }
 
     /// Writes a vote to the log, and then to the mark. If the writes overlapped, a crash or a
-    /// full disk could tear both, which recovery cannot tell from damage.
+    /// full disk could tear both, which recovery cannot distinguish from damage.
     pub(super) async fn vote(&mut self, vote: Vote) -> Result<(), StorageError> {
-        self.note(Record::Vote(vote));
+        self.buffer(Record::Vote(vote));
         let writes = self.write_unmarked().await?;
-        self.context.marks.note(writes);
+        self.context.marks.advance(writes);
         let marked = self.context.marks.voted(vote).await;
-        self.settle(marked)
+        self.track_outcome(marked)
     }
 
     /// Adds a record that need not be durable before the next write.
-    fn note(&mut self, record: Record) {
+    fn buffer(&mut self, record: Record) {
         record.encode(&mut self.unwritten);
-        self.content.lock().take(record);
+        self.content.lock().apply(record);
     }
 
     async fn record(&mut self, record: Record) -> Result<(), StorageError> {
-        self.note(record);
+        self.buffer(record);
         self.write().await
     }
 
@@ -234,18 +237,18 @@ impl LogStore {
             self.begin_segment(false).await?;
         }
         if self.content.lock().suspect.is_none() && std::mem::take(&mut self.was_suspect) {
-            self.note(Record::Suspect(None));
+            self.buffer(Record::Suspect(None));
         }
         let (mut stored, mut changes_members) = (Vec::new(), false);
         for entry in entries {
             stored.push(log_entry(&entry));
             changes_members |= entry.get_membership().is_some();
-            self.note(Record::Entry(entry));
+            self.buffer(Record::Entry(entry));
         }
         self.write().await?;
         if changes_members {
             let marked = self.context.marks.flush().await;
-            self.settle(marked)?;
+            self.track_outcome(marked)?;
         }
         self.context.events.stored(stored);
         Ok(())
@@ -291,7 +294,7 @@ fn index(log_id: Option<LogId>) -> Option<u64> {
     log_id.map(|log_id| log_id.index)
 }
 
-fn write_fault(error: &StorageError) -> RaftStorageError {
+fn write_error(error: &StorageError) -> RaftStorageError {
     StorageIOError::write_logs(AnyError::new(error)).into()
 }
 
@@ -336,7 +339,7 @@ impl RaftLogStorage<Types> for LogStore {
             return Ok(());
         };
         // Need not be durable: a restarted node recovers the commit index.
-        self.note(Record::Committed(committed));
+        self.buffer(Record::Committed(committed));
         Ok(())
     }
 
@@ -372,11 +375,11 @@ impl RaftLogStorage<Types> for LogStore {
         // Emit the event first: the record may survive even if its sync fails.
         self.context.events.truncated(log_id.index);
         let truncated = self.record(Record::Truncated(log_id.index)).await;
-        truncated.map_err(|error| write_fault(&error))
+        truncated.map_err(|error| write_error(&error))
     }
 
     async fn purge(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
         let removed = self.remove(log_id).await;
-        removed.map_err(|error| write_fault(&error))
+        removed.map_err(|error| write_error(&error))
     }
 }

@@ -5,7 +5,7 @@
 //!
 //! Votes, membership changes and snapshots are always marked before they are acknowledged. So
 //! are entries, unless the second fsync would limit the throughput while all voters are
-//! responding. The mark then lags by up to half an election timeout, and says so.
+//! responding. The mark then lags by up to half an election timeout, and records that it does.
 //!
 //! The file is a sequence of [`Mark`]s, framed like log records. The last valid one counts.
 
@@ -16,7 +16,7 @@ use serde::{Deserialize, Serialize};
 
 use super::cluster::{Affiliation, Identity};
 use super::consensus::Vote;
-use super::gate::Gate;
+use super::gate::Semaphore;
 use super::record;
 use crate::runtime::{AnyRuntime, Clock, FileName, Storage, StorageError, Timestamp};
 use crate::sync::Mutex;
@@ -99,15 +99,15 @@ struct State {
 
 /// The writer of the mark file. Shared by the processes of one run.
 #[derive(Clone)]
-pub(super) struct Marks {
+pub(super) struct MarkWriter {
     runtime: AnyRuntime,
     file: FileName,
     identity: Identity,
     state: Arc<Mutex<State>>,
-    writer: Gate,
+    writer: Semaphore,
 }
 
-impl Marks {
+impl MarkWriter {
     /// Creates a writer that leaves the file untouched until [`begin`](Self::begin).
     pub(super) fn new(runtime: AnyRuntime, file: FileName, identity: Identity) -> Self {
         Self {
@@ -115,7 +115,7 @@ impl Marks {
             file,
             identity,
             state: Arc::default(),
-            writer: Gate::default(),
+            writer: Semaphore::default(),
         }
     }
 
@@ -163,14 +163,14 @@ impl Marks {
     }
 
     /// Records a durable write of the log for the next mark.
-    pub(super) fn note(&self, writes: u64) {
+    pub(super) fn advance(&self, writes: u64) {
         self.edit(|mark| mark.writes = writes);
     }
 
     /// Records a durable write of the log that took `time`. It may be acknowledged when this
     /// returns.
     pub(super) async fn written(&self, writes: u64, time: Duration) -> Result<(), StorageError> {
-        self.note(writes);
+        self.advance(writes);
         let must_flush = self.choose_mode();
         {
             let load = &mut self.state.lock().load;
@@ -208,7 +208,7 @@ impl Marks {
 
     /// Makes the current mark durable.
     pub(super) async fn flush(&self) -> Result<(), StorageError> {
-        let _writer = self.writer.enter().await;
+        let _writer = self.writer.acquire().await;
         let affiliation = self.identity.get();
         let (mark, file_len) = {
             let mut state = self.state.lock();
@@ -250,7 +250,7 @@ mod tests {
             let runtime = node.erased().runtime().clone();
             let file = FileName::new("mark").unwrap();
             let identity = Identity::new(runtime.clone(), file.clone(), 0);
-            let marks = Marks::new(runtime.clone(), file.clone(), identity);
+            let marks = MarkWriter::new(runtime.clone(), file.clone(), identity);
             let stored = async || {
                 let (mark, _) = last_mark(&runtime.read(&file).await.unwrap()).unwrap();
                 (mark.writes, mark.is_exact)

@@ -13,9 +13,9 @@ use openraft::error::{ChangeMembershipError, ClientWriteError, RaftError};
 use openraft::raft::ClientWriteResponse;
 
 use super::consensus::Types;
-use super::pre_vote::who_answers;
-use super::quorum::{changing_to, is_majority, names};
-use super::running::Running;
+use super::pre_vote::probe;
+use super::quorum::{changing_to, is_majority, node_list};
+use super::running::Replica;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Elapsed, Identity, NodeId, Timestamp, timeout};
 use crate::store::error::{Unavailable, Unknown};
@@ -46,7 +46,7 @@ pub enum ChangeMembersError {
     #[error(
         "the change of voters to {} has begun, but did not complete within {limit:?}: the leader \
          completes it once majorities of the old and the new voters respond",
-        names(.voters.iter().map(|node| &node.0))
+        node_list(.voters.iter().map(|node| &node.0))
     )]
     Unfinished {
         /// The new voters.
@@ -64,45 +64,48 @@ pub enum ChangeMembersError {
 }
 
 pub(super) async fn change(
-    running: &Running,
+    replica: &Replica,
     voters: BTreeSet<u32>,
     limit: Duration,
 ) -> Result<(), ChangeMembersError> {
-    let runtime = running.runtime();
+    let runtime = replica.runtime();
     let deadline = runtime.now() + limit;
-    let leader = running.leader();
-    if leader != Some(running.id()) {
-        let (node, leader) = (NodeId(running.id()), leader.map(NodeId));
+    let leader = replica.leader();
+    if leader != Some(replica.id()) {
+        let (node, leader) = (NodeId(replica.id()), leader.map(NodeId));
         return Err(Unavailable::NotLeader { node, leader }.into());
     }
     if !voters.is_empty()
-        && let Some(absent) = absent_majority(running, &voters, deadline).await
+        && let Some(absent) = absent_majority(replica, &voters, deadline).await
     {
-        let (voters, absent) = (names(&voters), names(&absent));
+        let (voters, absent) = (node_list(&voters), node_list(&absent));
         let reason = format!(
             "{absent} of the new voters {voters} do not respond, and without a quorum the store \
              could not write: start them first"
         );
         return Err(ChangeMembersError::Refused { reason });
     }
-    let rest = deadline.since(runtime.now());
-    if !learners_follow(running, &voters, rest).await {
+    let remaining = deadline.since(runtime.now());
+    if !await_replication(replica, &voters, remaining).await {
         return Err(Unavailable::TimedOut { limit }.into());
     }
-    let change = running.raft.change_membership(voters.clone(), false);
+    let change = replica.raft.change_membership(voters.clone(), false);
     let changed = timeout(runtime, deadline.since(runtime.now()), change).await;
-    let outcome = outcome(running, changed, limit);
+    let outcome = outcome(replica, changed, limit);
     // The change may still proceed: an earlier call began it, or a new leader completes it.
-    if outcome.is_err() && progress(running, &voters) != Progress::None {
-        let mut metrics = running.raft.metrics();
-        while progress(running, &voters) != Progress::Complete {
-            let rest = deadline.since(runtime.now());
-            if !matches!(timeout(runtime, rest, metrics.changed()).await, Ok(Ok(()))) {
+    if outcome.is_err() && progress(replica, &voters) != Progress::None {
+        let mut metrics = replica.raft.metrics();
+        while progress(replica, &voters) != Progress::Complete {
+            let remaining = deadline.since(runtime.now());
+            if !matches!(
+                timeout(runtime, remaining, metrics.changed()).await,
+                Ok(Ok(()))
+            ) {
                 break;
             }
         }
     }
-    match progress(running, &voters) {
+    match progress(replica, &voters) {
         Progress::Complete => Ok(()),
         Progress::Begun if outcome.is_err() => Err(ChangeMembersError::Unfinished {
             voters: voters.into_iter().map(NodeId).collect(),
@@ -117,44 +120,44 @@ pub(super) async fn change(
 
 /// Waits on the leader until it replicates to all learners in `nodes`. Returns `false` on
 /// timeout. Promoting a node before it has data could leave the cluster without a quorum.
-async fn learners_follow(running: &Running, nodes: &BTreeSet<u32>, limit: Duration) -> bool {
-    let mut metrics = running.raft.metrics();
-    let followed = async {
+async fn await_replication(replica: &Replica, nodes: &BTreeSet<u32>, limit: Duration) -> bool {
+    let mut metrics = replica.raft.metrics();
+    let replicated = async {
         loop {
-            let waits = {
+            let is_pending = {
                 let metrics = metrics.borrow_and_update();
                 let members = metrics.membership_config.membership();
                 let mut learners = members.learner_ids().filter(|it| nodes.contains(it));
-                metrics.replication.as_ref().is_some_and(|follow| {
-                    learners.any(|it| !follow.get(&it).is_some_and(Option::is_some))
+                metrics.replication.as_ref().is_some_and(|progress| {
+                    learners.any(|it| !progress.get(&it).is_some_and(Option::is_some))
                 })
             };
-            if !waits || metrics.changed().await.is_err() {
+            if !is_pending || metrics.changed().await.is_err() {
                 return;
             }
         }
     };
-    timeout(running.runtime(), limit, followed).await.is_ok()
+    timeout(replica.runtime(), limit, replicated).await.is_ok()
 }
 
 /// Returns the unresponsive new voters if the rest are not a majority. Returns `None` if no
 /// majority of the old voters responds either, because this node may itself be partitioned.
 async fn absent_majority(
-    running: &Running,
+    replica: &Replica,
     voters: &BTreeSet<u32>,
     deadline: Timestamp,
 ) -> Option<BTreeSet<u32>> {
-    let old = running.membership();
+    let old = replica.membership();
     let old = old.membership().get_joint_config();
     let new = std::slice::from_ref(voters);
-    let mut present = BTreeSet::from([running.id()]);
+    let mut present = BTreeSet::from([replica.id()]);
     for _ in 0..ROUNDS_MAX {
         let nodes = old.iter().flatten().chain(voters).copied();
         let nodes = nodes.filter(|node| !present.contains(node)).collect();
         let known = present.clone();
-        let enough = |answered: &BTreeSet<u32>| is_majority(new, &(&known | answered));
-        present.extend(who_answers(running, nodes, enough).await);
-        if is_majority(new, &present) || running.runtime().now() >= deadline {
+        let enough = |responded: &BTreeSet<u32>| is_majority(new, &(&known | responded));
+        present.extend(probe(replica, nodes, enough).await);
+        if is_majority(new, &present) || replica.runtime().now() >= deadline {
             return None;
         }
     }
@@ -174,9 +177,9 @@ enum Progress {
     Complete,
 }
 
-fn progress(running: &Running, voters: &BTreeSet<u32>) -> Progress {
-    let latest = running.membership();
-    let is_committed = running.shared.lock().membership.log_id() >= latest.log_id();
+fn progress(replica: &Replica, voters: &BTreeSet<u32>) -> Progress {
+    let latest = replica.membership();
+    let is_committed = replica.shared.lock().membership.log_id() >= latest.log_id();
     let sets = latest.membership().get_joint_config();
     match (sets.as_slice(), is_committed) {
         ([only], true) if only == voters => Progress::Complete,
@@ -189,7 +192,7 @@ fn progress(running: &Running, voters: &BTreeSet<u32>) -> Progress {
 }
 
 pub(super) fn outcome(
-    running: &Running,
+    replica: &Replica,
     changed: Result<Changed, Elapsed>,
     limit: Duration,
 ) -> Result<(), ChangeMembersError> {
@@ -197,14 +200,14 @@ pub(super) fn outcome(
         Ok(Ok(_)) => Ok(()),
         Ok(Err(RaftError::APIError(ClientWriteError::ForwardToLeader(forward)))) => {
             Err(Unavailable::NotLeader {
-                node: running.runtime().node(),
+                node: replica.runtime().node(),
                 leader: forward.leader_id.map(NodeId),
             }
             .into())
         }
         Ok(Err(RaftError::APIError(ClientWriteError::ChangeMembershipError(error)))) => {
             let reason = match error {
-                ChangeMembershipError::InProgress(_) => under_way(running),
+                ChangeMembershipError::InProgress(_) => describe_pending_change(replica),
                 ChangeMembershipError::EmptyMembership(_)
                 | ChangeMembershipError::LearnerNotFound(_) => error.to_string(),
             };
@@ -216,27 +219,27 @@ pub(super) fn outcome(
 }
 
 /// Describes the change that blocks a new one, and the remedy.
-fn under_way(running: &Running) -> String {
-    let latest = running.membership();
+fn describe_pending_change(replica: &Replica) -> String {
+    let latest = replica.membership();
     match changing_to(latest.membership()) {
         Some(voters) => format!(
             "a change of voters to {} is in progress, which the leader completes once majorities \
              of the old and the new voters respond: try again then",
-            names(&voters)
+            node_list(&voters)
         ),
         None => "another change is not committed yet: retry once a quorum responds".to_owned(),
     }
 }
 
 /// Completes voter changes while this node is the leader, until openraft stops.
-pub(super) async fn run(running: Arc<Running>) -> ExitReason {
-    let (runtime, election) = (running.runtime(), running.timeouts.election);
-    let mut metrics = running.raft.server_metrics();
+pub(super) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let mut metrics = replica.raft.server_metrics();
     let mut seen = None;
     loop {
         let members = metrics.borrow_and_update().membership_config.clone();
-        let leads = running.is_leader();
-        let Some(voters) = changing_to(members.membership()).filter(|_| leads) else {
+        let is_leader = replica.is_leader();
+        let Some(voters) = changing_to(members.membership()).filter(|_| is_leader) else {
             if metrics.changed().await.is_err() {
                 return ExitReason::Normal;
             }
@@ -244,7 +247,7 @@ pub(super) async fn run(running: Arc<Running>) -> ExitReason {
         };
         // Normally the call that began the change completes it.
         if seen == *members.log_id() {
-            let change = running.raft.change_membership(voters, false);
+            let change = replica.raft.change_membership(voters, false);
             let changed = timeout(runtime, election, change).await;
             if let Ok(Err(RaftError::Fatal(_))) = changed {
                 return ExitReason::Normal;

@@ -23,19 +23,19 @@ use super::current_runtime::current;
 use super::followers::Followers;
 use super::leadership::Leadership;
 use super::log_reader::LogReader;
-use super::mark::Marks;
+use super::mark::MarkWriter;
 use super::options::Timeouts;
-use super::peer_client::PeerClient;
-use super::rpc::{Note, Request, Response};
-use super::snapshot_sender::Transfer;
-use super::state::Shared;
+use super::peer_client::Transport;
+use super::rpc::{Metadata, Request, Response};
+use super::snapshot_sender::SnapshotTransfer;
+use super::state::SharedState;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
 use crate::runtime::{Clock, Identity as _, NodeId, RequestError};
 use crate::sync::first;
 
-type Fault<E = openraft::error::Infallible> = RPCError<u32, EmptyNode, RaftError<u32, E>>;
+type RaftRpcError<E = openraft::error::Infallible> = RPCError<u32, EmptyNode, RaftError<u32, E>>;
 type Appended = Result<AppendEntriesResponse<u32>, PeerError>;
 
 /// The timeout for storing a large append, in election timeouts.
@@ -47,7 +47,7 @@ pub(super) enum PeerError {
     #[error(transparent)]
     Request(#[from] RequestError),
     #[error("the response does not match the request type")]
-    Stray,
+    UnexpectedResponse,
     /// The request was suppressed so that another node can be elected.
     #[error("request suppressed: this leader has lost its quorum")]
     Silent,
@@ -61,14 +61,14 @@ pub(super) enum PeerError {
 #[derive(Clone)]
 pub(super) struct Peers {
     pub(super) node: Node,
-    pub(super) requester: PeerClient,
+    pub(super) transport: Transport,
     pub(super) timeouts: Timeouts,
     /// Whether this node's leader RPCs are suppressed.
     pub(super) silent: Arc<AtomicBool>,
     pub(super) leadership: Leadership,
     pub(super) log: LogReader,
-    pub(super) shared: Shared,
-    pub(super) marks: Marks,
+    pub(super) shared: SharedState,
+    pub(super) marks: MarkWriter,
     pub(super) followers: Followers,
     pub(super) ballot: Ballot,
     /// The size of the pieces of a snapshot, in bytes.
@@ -99,22 +99,25 @@ impl Peers {
             return Ok(AppendEntriesResponse::HigherVote(latest));
         }
         let last = rpc.entries.last().map(|it| it.log_id.index).or(previous);
-        let note = Note {
+        let metadata = Metadata {
             is_degraded: self.marks.is_degraded(),
             acknowledged: self.followers.acknowledged(vote, target.0),
             state_hash: self.shared.lock().hashes.latest(),
-            ..Note::default()
+            ..Metadata::default()
         };
         let (request, sent) = (Request::Append(rpc), self.node.runtime().now());
-        let answer = self.requester.ask(target, &request, note, limit).await?;
-        let Response::Append(response) = answer.response else {
-            return Err(PeerError::Stray);
+        let envelope = self
+            .transport
+            .call(target, &request, metadata, limit)
+            .await?;
+        let Response::Append(response) = envelope.response else {
+            return Err(PeerError::UnexpectedResponse);
         };
         match response {
             AppendEntriesResponse::Success => self.followers.responded(vote, target.0, sent, last),
-            // openraft assumes that this cannot happen. The note makes the node request a
+            // openraft assumes that this cannot happen. The metadata makes the node request a
             // snapshot.
-            AppendEntriesResponse::Conflict if previous <= note.acknowledged => {
+            AppendEntriesResponse::Conflict if previous <= metadata.acknowledged => {
                 return Err(PeerError::Regressed);
             }
             AppendEntriesResponse::Conflict => self.followers.responded(vote, target.0, sent, None),
@@ -131,7 +134,7 @@ impl Peers {
             entries: Vec::new(),
             leader_commit: None,
         };
-        self.append(target, rpc, self.timeouts.answer * 2).await
+        self.append(target, rpc, self.timeouts.heartbeat * 2).await
     }
 
     /// Sends heartbeats until it is dropped, because openraft sends none during a transfer.
@@ -140,7 +143,7 @@ impl Peers {
         let runtime = self.node.runtime();
         let mut last = runtime.now();
         loop {
-            runtime.sleep_until(last + self.timeouts.answer).await;
+            runtime.sleep_until(last + self.timeouts.heartbeat).await;
             if is_abandoned() {
                 return;
             }
@@ -164,7 +167,7 @@ impl Peers {
         };
         let append = async {
             // A node without data would decline the append only after its transfer.
-            let theirs = self.requester.affiliation(target);
+            let theirs = self.transport.affiliation(target);
             if theirs.and_then(Affiliation::cluster).is_none() {
                 self.heartbeat(target, vote, None).await?;
             }
@@ -189,7 +192,7 @@ impl Peers {
             AppendEntriesResponse::HigherVote(higher) => return Ok(Some(higher)),
             AppendEntriesResponse::Conflict | AppendEntriesResponse::PartialSuccess(_) => {}
         }
-        let transfer = Transfer {
+        let transfer = SnapshotTransfer {
             peers: self,
             target,
             vote,
@@ -242,7 +245,7 @@ impl RaftNetworkFactory<Types> for Peers {
 impl Peer {
     /// Reports a send failure once until the peer responds again. openraft handles all
     /// other errors by retrying.
-    fn settle<T>(&mut self, outcome: Result<T, PeerError>) -> Result<T, PeerError> {
+    fn report_outcome<T>(&mut self, outcome: Result<T, PeerError>) -> Result<T, PeerError> {
         let error = match outcome {
             Err(PeerError::Request(error)) => error,
             Err(_) => return outcome,
@@ -276,9 +279,9 @@ impl Peer {
         let previous = rpc.prev_log_id;
         let last = rpc.entries.last().map(|entry| entry.log_id);
         // The log may have grown since the transfer began.
-        let running = self.large.take();
-        let running = running.filter(|it| it.previous == previous && it.last <= last);
-        let large = self.large.insert(running.unwrap_or_else(|| {
+        let in_flight = self.large.take();
+        let in_flight = in_flight.filter(|it| it.previous == previous && it.last <= last);
+        let large = self.large.insert(in_flight.unwrap_or_else(|| {
             let (sender, result) = reply();
             let transfer = self.peers.clone().append_large(self.target, rpc, sender);
             current().spawn(Box::pin(transfer));
@@ -307,15 +310,17 @@ impl Peer {
         let (peers, runtime) = (&self.peers, self.peers.node.runtime());
         let (vote, is_suspect) = (rpc.vote, peers.log.is_suspect_for(rpc.last_log_id));
         let request = Request::Vote(rpc, peers.leadership.replaces(runtime.now()));
-        let answer = peers
-            .requester
-            .ask(self.target, &request, Note::default(), limit);
-        let answer = answer.await?;
-        let Response::Vote(response) = answer.response else {
-            return Err(PeerError::Stray);
+        let envelope = peers
+            .transport
+            .call(self.target, &request, Metadata::default(), limit);
+        let envelope = envelope.await?;
+        let Response::Vote(response) = envelope.response else {
+            return Err(PeerError::UnexpectedResponse);
         };
         if response.vote_granted {
-            let theirs = answer.note.is_some_and(|note| note.is_suspect);
+            let theirs = envelope
+                .metadata
+                .is_some_and(|metadata| metadata.is_suspect);
             let grants = [(runtime.node().0, is_suspect), (self.target.0, theirs)];
             peers.ballot.add(vote, grants);
             if is_suspect || theirs {
@@ -335,14 +340,14 @@ impl Peer {
 
 /// Converts the failure of a request with this many entries. openraft retries an unreachable
 /// node after a pause, and any other immediately.
-fn fault<E: std::error::Error>(error: PeerError, entries: usize) -> Fault<E> {
+fn to_rpc_error<E: std::error::Error>(error: PeerError, entries: usize) -> RaftRpcError<E> {
     match error {
         PeerError::Request(RequestError::TooLong { .. }) if entries > 1 => {
             PayloadTooLarge::new_entries_hint(entries as u64 / 2).into()
         }
         PeerError::Request(RequestError::TimedOut { .. }) => NetworkError::new(&error).into(),
         PeerError::Request(_)
-        | PeerError::Stray
+        | PeerError::UnexpectedResponse
         | PeerError::Silent
         | PeerError::Regressed
         | PeerError::Abandoned => Unreachable::new(&error).into(),
@@ -354,24 +359,24 @@ impl RaftNetwork<Types> for Peer {
         &mut self,
         rpc: AppendEntriesRequest<Types>,
         option: RPCOption,
-    ) -> Result<AppendEntriesResponse<u32>, Fault> {
+    ) -> Result<AppendEntriesResponse<u32>, RaftRpcError> {
         let entries = rpc.entries.len();
         // Leave room for the other fields of the request.
-        let small = self.peers.requester.links.bounds.small() - 128;
+        let small = self.peers.transport.links.bounds.small() - 128;
         let appended = if encoded_len(&rpc.entries) > small {
             self.append_large(rpc).await
         } else {
             self.peers.append(self.target, rpc, option.hard_ttl()).await
         };
-        self.settle(appended).map_err(|error| {
+        self.report_outcome(appended).map_err(|error| {
             // A bootstrapping node declines only while it adopts the cluster ID.
-            let theirs = self.peers.requester.affiliation(self.target);
+            let theirs = self.peers.transport.affiliation(self.target);
             if matches!(error, PeerError::Request(RequestError::Declined { .. }))
                 && matches!(theirs, Some(Affiliation::Bootstrapping(_)))
             {
                 return NetworkError::new(&error).into();
             }
-            fault(error, entries)
+            to_rpc_error(error, entries)
         })
     }
 
@@ -380,8 +385,8 @@ impl RaftNetwork<Types> for Peer {
         &mut self,
         _: InstallSnapshotRequest<Types>,
         _: RPCOption,
-    ) -> Result<InstallSnapshotResponse<u32>, Fault<InstallSnapshotError>> {
-        Err(fault(PeerError::Abandoned, 0))
+    ) -> Result<InstallSnapshotResponse<u32>, RaftRpcError<InstallSnapshotError>> {
+        Err(to_rpc_error(PeerError::Abandoned, 0))
     }
 
     /// Sends the current state, which includes `snapshot`.
@@ -395,7 +400,7 @@ impl RaftNetwork<Types> for Peer {
         let needed = snapshot.meta.last_log_id;
         let sent = async { Ok(self.peers.catch_up(self.target, vote, needed).await) };
         let sent = first(sent, async { Err(cancel.await) }).await?;
-        match self.settle(sent) {
+        match self.report_outcome(sent) {
             Ok(higher) => Ok(SnapshotResponse::new(higher.unwrap_or(vote))),
             Err(error) => Err(Unreachable::new(&error).into()),
         }
@@ -405,12 +410,13 @@ impl RaftNetwork<Types> for Peer {
         &mut self,
         rpc: VoteRequest<u32>,
         option: RPCOption,
-    ) -> Result<VoteResponse<u32>, Fault> {
+    ) -> Result<VoteResponse<u32>, RaftRpcError> {
         let voted = self.request_vote(rpc, option.hard_ttl()).await;
-        self.settle(voted).map_err(|error| fault(error, 0))
+        self.report_outcome(voted)
+            .map_err(|error| to_rpc_error(error, 0))
     }
 
     fn backoff(&self) -> Backoff {
-        Backoff::new(std::iter::repeat(self.peers.timeouts.answer * 2))
+        Backoff::new(std::iter::repeat(self.peers.timeouts.heartbeat * 2))
     }
 }

@@ -14,7 +14,7 @@ use super::cluster::{Affiliation, ClusterId, Identity};
 use super::consensus::{LogId, Membership, Meta, Vote};
 use super::files::Files;
 use super::options::RaftOptions;
-use super::record::Content;
+use super::record::LogContent;
 use super::snapshot_file::SnapshotFiles;
 use crate::process::{SpawnError, ends_a_process};
 use crate::runtime::{AnyRuntime, Clock, Entropy, FileName, Identity as _, StorageError};
@@ -78,7 +78,7 @@ pub enum FoundError {
 ends_a_process!(FoundError);
 
 /// Bootstraps a cluster whose only member is the node that owns `storage`.
-pub(super) async fn found(
+pub(super) async fn create_cluster(
     storage: &AnyRuntime,
     options: &RaftOptions,
     backup: Option<&Backup>,
@@ -112,11 +112,11 @@ pub(super) async fn found(
     };
     let snapshots = SnapshotFiles::new(files.clone(), options.piece_len());
     snapshots.save(meta, machine).await?;
-    let mut log = Content {
+    let mut log = LogContent {
         vote: Some(Vote::new(1, node)),
         committed: Some(first),
         purged: Some(first),
-        ..Content::default()
+        ..LogContent::default()
     };
     files
         .write(&files.name("log")?, &log.begin_segment(true))

@@ -7,8 +7,8 @@ use super::files::Files;
 use super::health::{Health, Problem};
 use super::log_events::LogEvents;
 use super::log_store::{LogContext, LogStore};
-use super::mark::Marks;
-use super::recovery::{self, Data, Found, LoadError};
+use super::mark::MarkWriter;
+use super::recovery::{self, LoadError, Recovered, RecoveredData};
 use super::snapshot_file::SnapshotFiles;
 use super::snapshot_receiver::Incoming;
 use super::state_hashes::Halt;
@@ -49,7 +49,7 @@ pub(super) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
         shared: shared.clone(),
         files: SnapshotFiles::new(files.clone(), options.piece_len()),
         incoming: Incoming::default(),
-        marks: Marks::new(runtime.clone(), files.name("mark")?, identity.clone()),
+        marks: MarkWriter::new(runtime.clone(), files.name("mark")?, identity.clone()),
         identity: identity.clone(),
         events: LogEvents::of(node, options.files.clone()),
     };
@@ -71,12 +71,12 @@ pub(super) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
     }
     let health = Health::default();
     let log = match recovery::load(&files, &identity, &machine.files).await? {
-        Found::Data(data) => resume(node, &machine, context, *data).await?,
-        Found::Waiting(segments) => {
+        Recovered::Data(data) => resume(node, &machine, context, *data).await?,
+        Recovered::Waiting(segments) => {
             identity.abandon(run);
             LogStore::blank(context, segments)
         }
-        Found::Lost {
+        Recovered::Lost {
             loss,
             cluster,
             has_peers,
@@ -98,7 +98,7 @@ pub(super) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, Ope
         }
     };
     let snapshot = shared.lock().applied;
-    log.announce(snapshot);
+    log.emit_opened(snapshot);
     Ok(Opened {
         files,
         health,
@@ -112,7 +112,7 @@ async fn resume(
     node: &Node,
     machine: &StateMachine,
     context: LogContext,
-    mut data: Data,
+    mut data: RecoveredData,
 ) -> Result<LogStore, StorageError> {
     let (identity, own) = (&machine.identity, node.runtime().node());
     let content = &mut data.log.content;

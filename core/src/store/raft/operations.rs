@@ -4,9 +4,9 @@ use std::sync::MutexGuard;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
-use super::engine::{Failed, RaftEngine};
+use super::engine::{RaftEngine, RequestFailure};
 use super::rpc::{Request, Response, RpcError};
-use super::state::{Shared, State};
+use super::state::{ReplicaState, SharedState};
 use crate::runtime::{AnyRuntime, Clock, Observer as _};
 use crate::store::engine::{Engine, Pending};
 use crate::store::entry::Revision;
@@ -17,17 +17,17 @@ use crate::store::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use crate::store::limits::Limits;
 use crate::store::machine::Command;
 use crate::store::read::{Consistency, Read, Reading};
-use crate::store::settle;
+use crate::store::response;
 use crate::store::transaction::{Done, Operation, Transacted, Transaction};
 use crate::store::watch::{Changes, Watch, WatchFrom, WatchSource};
 
 macro_rules! failures {
     ($($error:ty),+) => {$(
-        impl From<Failed> for $error {
-            fn from(failed: Failed) -> Self {
+        impl From<RequestFailure> for $error {
+            fn from(failed: RequestFailure) -> Self {
                 match failed {
-                    Failed::Unavailable(unavailable) => unavailable.into(),
-                    Failed::Unknown(unknown) => unknown.into(),
+                    RequestFailure::Unavailable(unavailable) => unavailable.into(),
+                    RequestFailure::Unknown(unknown) => unknown.into(),
                 }
             }
         }
@@ -37,7 +37,7 @@ macro_rules! failures {
 failures!(TransactError, LeaseError, CompactError);
 
 /// Locks this node's state if it is serving. The state may be stale.
-fn serving(shared: &Shared) -> Result<MutexGuard<'_, State>, Unavailable> {
+fn serving(shared: &SharedState) -> Result<MutexGuard<'_, ReplicaState>, Unavailable> {
     let state = shared.lock();
     state.check_halted()?;
     if state.open {
@@ -49,7 +49,7 @@ fn serving(shared: &Shared) -> Result<MutexGuard<'_, State>, Unavailable> {
 
 /// Evaluates a read. One of many keys uses a copy of the state, so that it does not block
 /// writes and heartbeats while it runs.
-fn evaluate(state: MutexGuard<'_, State>, read: &Read) -> Result<Reading, ReadError> {
+fn evaluate(state: MutexGuard<'_, ReplicaState>, read: &Read) -> Result<Reading, ReadError> {
     if !state.machine.is_wide(&read.range) {
         return state.machine.read(read);
     }
@@ -63,23 +63,24 @@ impl RaftEngine {
     /// its disk is stalled or it was removed.
     async fn read_at_leader(&self, read: Read, limit: Duration) -> Result<Reading, ReadError> {
         let command = Command::Transact(Transaction::of([Operation::Read(read)]));
-        let late = Unavailable::TimedOut { limit };
-        let answer = match self.propose(command, limit).await {
-            Ok(answer) => answer,
-            Err(Failed::Unavailable(unavailable)) => return Err(unavailable.into()),
-            Err(Failed::Unknown(_)) => return Err(late.into()),
+        let timed_out = Unavailable::TimedOut { limit };
+        let response = match self.propose(command, limit).await {
+            Ok(response) => response,
+            Err(RequestFailure::Unavailable(unavailable)) => return Err(unavailable.into()),
+            Err(RequestFailure::Unknown(_)) => return Err(timed_out.into()),
         };
-        let done = settle::transacted(answer).map(|transacted| transacted.done.into_iter().next());
+        let done =
+            response::transacted(response).map(|transacted| transacted.done.into_iter().next());
         let Ok(Some(Done::Read(reading))) = done else {
             // This node's session was evicted. A retry opens a new one.
-            return Err(late.into());
+            return Err(timed_out.into());
         };
         Ok(reading)
     }
 
     /// Sends a lease request to the leader. The request is idempotent, so it is retried if
     /// the response is lost.
-    async fn about_lease<T>(
+    async fn lease_request<T>(
         &self,
         request: fn(LeaseId) -> Request,
         read: fn(Response) -> Result<Option<T>, RpcError>,
@@ -97,8 +98,8 @@ impl RaftEngine {
 impl Engine for RaftEngine {
     fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
         self.runtime.is_audited().then(|| {
-            let running = self.running().ok();
-            let cluster = running.and_then(|running| running.identity.get().cluster());
+            let replica = self.replica().ok();
+            let cluster = replica.and_then(|replica| replica.identity.get().cluster());
             (&self.runtime, cluster.map(|cluster| cluster.0))
         })
     }
@@ -117,17 +118,17 @@ impl Engine for RaftEngine {
             let linearizable = read.consistency == Consistency::Linearizable;
             if linearizable {
                 let max_wait = self.options.election;
-                if self.catches_up(deadline, limit, max_wait).await? {
+                if self.try_catch_up(deadline, limit, max_wait).await? {
                     if let Ok(state) = serving(&self.shared) {
                         return evaluate(state, &read);
                     }
                 } else if read.revision.is_none() {
-                    let rest = deadline.since(self.runtime.now());
-                    return self.read_at_leader(read, rest).await;
+                    let remaining = deadline.since(self.runtime.now());
+                    return self.read_at_leader(read, remaining).await;
                 }
             }
-            let rest = deadline.since(self.runtime.now());
-            self.look(linearizable, rest, |_| ()).await?;
+            let remaining = deadline.since(self.runtime.now());
+            self.with_state(linearizable, remaining, |_| ()).await?;
             evaluate(serving(&self.shared)?, &read)
         })
     }
@@ -139,7 +140,7 @@ impl Engine for RaftEngine {
     ) -> Pending<'_, Transacted, TransactError> {
         Box::pin(async move {
             let command = Command::Transact(transaction);
-            settle::transacted(self.propose(command, limit).await?)
+            response::transacted(self.propose(command, limit).await?)
         })
     }
 
@@ -151,26 +152,26 @@ impl Engine for RaftEngine {
     ) -> Pending<'_, Granted, LeaseError> {
         Box::pin(async move {
             let command = Command::Grant { lease, ttl };
-            settle::granted(self.propose(command, limit).await?)
+            response::granted(self.propose(command, limit).await?)
         })
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         let read = Response::into_kept_alive;
-        Box::pin(self.about_lease(Request::KeepAlive, read, lease, limit))
+        Box::pin(self.lease_request(Request::KeepAlive, read, lease, limit))
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
         Box::pin(async move {
             let command = Command::Revoke(lease);
-            settle::revoked(self.propose(command, limit).await?)
+            response::revoked(self.propose(command, limit).await?)
         })
     }
 
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
         let read = Response::into_lease;
         Box::pin(async move {
-            let info = self.about_lease(Request::Lease, read, lease, limit).await;
+            let info = self.lease_request(Request::Lease, read, lease, limit).await;
             // The request has no effect, so its outcome is never in doubt.
             match info {
                 Err(LeaseError::Unknown(Unknown::Stopped)) => Err(Unavailable::NotRunning.into()),
@@ -182,7 +183,7 @@ impl Engine for RaftEngine {
 
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
         Box::pin(async move {
-            let leases = self.look(true, limit, |state| {
+            let leases = self.with_state(true, limit, |state| {
                 state.machine.leases().map(|(lease, _)| lease).collect()
             });
             Ok(leases.await?)
@@ -191,13 +192,13 @@ impl Engine for RaftEngine {
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
-            let (range, most) = (from.range, self.options.watches_max);
+            let (range, watches_max) = (from.range, self.options.watches_max);
             // Linearizable: the watch starts after every previously acknowledged write.
-            let begun = self.look(true, limit, |state| {
+            let registered = self.with_state(true, limit, |state| {
                 let (watchers, machine) = (&mut state.watchers, &state.machine);
-                watchers.begin(machine, range, from.revision, most)
+                watchers.begin(machine, range, from.revision, watches_max)
             });
-            let number = begun.await??;
+            let number = registered.await??;
             let shared = self.shared.clone();
             Ok(Watch::new(RaftWatch { shared, number }))
         })
@@ -206,14 +207,14 @@ impl Engine for RaftEngine {
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
         Box::pin(async move {
             let command = Command::Compact(revision);
-            settle::compacted(self.propose(command, limit).await?)
+            response::compacted(self.propose(command, limit).await?)
         })
     }
 }
 
 /// A watch on this node's state machine.
 struct RaftWatch {
-    shared: Shared,
+    shared: SharedState,
     number: u64,
 }
 

@@ -56,10 +56,10 @@ pub struct RaftOptions {
 }
 
 /// Upper bound for durations, so that their multiples do not overflow.
-const LONGEST: Duration = Duration::from_secs(365 * 86_400);
+const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// Upper bound for entry counts, for the same reason.
-const MOST_ENTRIES: u64 = u64::MAX / 4;
+const ENTRIES_MAX: u64 = u64::MAX / 4;
 
 /// The minimum margin between the heartbeat interval and the election timeout. The leader
 /// lease must fit between the two.
@@ -139,7 +139,10 @@ impl RaftOptions {
     /// Returns [`SpawnError::InvalidOption`] with the name of the first invalid option.
     pub fn check(&self) -> Result<(), SpawnError> {
         let snapshot = FileName::new(format!("{}/snapshot-{:020}", self.files, 0));
-        let (heartbeat, election) = (self.heartbeat.min(LONGEST), self.election.min(LONGEST));
+        let (heartbeat, election) = (
+            self.heartbeat.min(DURATION_MAX),
+            self.election.min(DURATION_MAX),
+        );
         let rules = [
             (
                 self.port.0 < u16::MAX,
@@ -175,11 +178,11 @@ impl RaftOptions {
 
     /// Clamps values that could overflow.
     pub(super) fn bounded(mut self) -> Self {
-        self.heartbeat = self.heartbeat.min(LONGEST);
-        self.election = self.election.min(LONGEST);
-        self.snapshot_after = self.snapshot_after.clamp(1, MOST_ENTRIES);
-        self.log_kept = self.log_kept.min(MOST_ENTRIES);
-        self.start_limit = self.start_limit.min(LONGEST);
+        self.heartbeat = self.heartbeat.min(DURATION_MAX);
+        self.election = self.election.min(DURATION_MAX);
+        self.snapshot_after = self.snapshot_after.clamp(1, ENTRIES_MAX);
+        self.log_kept = self.log_kept.min(ENTRIES_MAX);
+        self.start_limit = self.start_limit.min(DURATION_MAX);
         self
     }
 
@@ -231,8 +234,8 @@ pub(super) struct Timeouts {
     pub(super) lease: Duration,
     /// The minimum time without a leader before this node requests pre-votes.
     pub(super) election: Duration,
-    /// The response timeout.
-    pub(super) answer: Duration,
+    /// The heartbeat interval, which is also the response timeout.
+    pub(super) heartbeat: Duration,
 }
 
 impl Timeouts {
@@ -240,24 +243,24 @@ impl Timeouts {
         Self {
             lease: options.lease(),
             election: options.election,
-            answer: options.heartbeat,
+            heartbeat: options.heartbeat,
         }
     }
 
     /// Returns an election timeout of 1 to 1.5 times the minimum, randomized so that two
     /// nodes rarely start at once.
     pub(super) fn election_timeout(&self, random: u64) -> Duration {
-        self.election + part(self.election / 2, random)
+        self.election + fraction(self.election / 2, random)
     }
 
     /// Returns the delay after a failed pre-vote.
     pub(super) fn retry_timeout(&self, random: u64) -> Duration {
-        self.election / 2 + part(self.election / 2, random)
+        self.election / 2 + fraction(self.election / 2, random)
     }
 }
 
 /// Returns a uniformly distributed fraction of `whole`.
-fn part(whole: Duration, random: u64) -> Duration {
+fn fraction(whole: Duration, random: u64) -> Duration {
     let nanos = u64::try_from(whole.as_nanos()).unwrap_or(u64::MAX);
     Duration::from_nanos(random % nanos.max(1))
 }
@@ -267,7 +270,7 @@ mod tests {
     use super::*;
 
     /// Returns the option that is invalid after `change`, if any.
-    fn refused(change: impl FnOnce(&mut RaftOptions)) -> Option<&'static str> {
+    fn invalid_option(change: impl FnOnce(&mut RaftOptions)) -> Option<&'static str> {
         let mut options = RaftOptions::new([NodeId(1)]);
         change(&mut options);
         match options.check() {
@@ -278,32 +281,47 @@ mod tests {
     }
 
     #[test]
-    fn an_option_that_cannot_work_is_refused_by_its_name() {
+    fn invalid_option_is_rejected_with_its_name() {
         let millis = Duration::from_millis;
-        assert_eq!(refused(|_| {}), None);
-        assert_eq!(refused(|it| it.port = Port(u16::MAX)), Some("port"));
-        assert_eq!(refused(|it| it.files = "../other".into()), Some("files"));
-        assert_eq!(refused(|it| it.files = "".into()), Some("files"));
+        assert_eq!(invalid_option(|_| {}), None);
+        assert_eq!(invalid_option(|it| it.port = Port(u16::MAX)), Some("port"));
         assert_eq!(
-            refused(|it| it.files = "a".repeat(190).into()),
+            invalid_option(|it| it.files = "../other".into()),
+            Some("files")
+        );
+        assert_eq!(invalid_option(|it| it.files = "".into()), Some("files"));
+        assert_eq!(
+            invalid_option(|it| it.files = "a".repeat(190).into()),
             Some("files")
         );
         assert_eq!(
-            refused(|it| it.heartbeat = Duration::ZERO),
+            invalid_option(|it| it.heartbeat = Duration::ZERO),
             Some("heartbeat")
         );
         assert_eq!(
-            refused(|it| it.heartbeat = millis(1) / 2),
+            invalid_option(|it| it.heartbeat = millis(1) / 2),
             Some("heartbeat")
         );
-        assert_eq!(refused(|it| it.heartbeat = Duration::MAX), Some("election"));
-        assert_eq!(refused(|it| it.election = Duration::ZERO), Some("election"));
-        assert_eq!(refused(|it| it.election = it.heartbeat), Some("election"));
-        assert_eq!(refused(|it| it.in_flight_max = 0), Some("in_flight_max"));
+        assert_eq!(
+            invalid_option(|it| it.heartbeat = Duration::MAX),
+            Some("election")
+        );
+        assert_eq!(
+            invalid_option(|it| it.election = Duration::ZERO),
+            Some("election")
+        );
+        assert_eq!(
+            invalid_option(|it| it.election = it.heartbeat),
+            Some("election")
+        );
+        assert_eq!(
+            invalid_option(|it| it.in_flight_max = 0),
+            Some("in_flight_max")
+        );
     }
 
     #[test]
-    fn whatever_is_not_refused_leaves_a_time_in_which_votes_are_given() {
+    fn leader_lease_is_shorter_than_any_valid_election_timeout() {
         let lengths = [1, 2, 3, 10, 50, 51, 53, 200, 10_000, u64::MAX];
         for heartbeat in lengths.map(Duration::from_millis) {
             for election in lengths.map(Duration::from_millis) {
@@ -322,7 +340,7 @@ mod tests {
     }
 
     #[test]
-    fn a_node_asks_for_pre_votes_only_once_others_would_vote() {
+    fn pre_vote_starts_after_the_leader_lease_has_expired() {
         let options = RaftOptions::new([NodeId(1), NodeId(2), NodeId(3)]);
         let timeouts = Timeouts::of(&options);
         for random in [0, 1, 99_999_999, u64::MAX] {

@@ -6,20 +6,20 @@
 //! | 1 | marker that no message from a release without cluster IDs starts with |
 //! | | the sender's [`Affiliation`], encoded by postcard |
 //! | | the message; in the first protocol, empty if a request was rejected |
-//! | | a [`Note`], unless the sender uses the first protocol |
+//! | | [`Metadata`], unless the sender uses the first protocol |
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, MutexGuard};
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
-use super::bodies::Bodies;
+use super::bodies::MessageBuffers;
 use super::bulk::Links;
 use super::cluster::{Affiliation, ClusterId, Identity, Relation};
 use super::codec::{decode, encode};
 use super::options::RaftOptions;
 use super::quorum::is_majority;
-use super::rpc::{Note, Request, Response, decode_noted};
+use super::rpc::{Metadata, Request, Response, decode_with_metadata};
 use super::window::Bounds;
 use crate::failure::Severity;
 use crate::process::Node;
@@ -54,18 +54,18 @@ pub(super) enum PeerMismatch {
 }
 
 /// A response with its envelope.
-pub(super) struct Answer {
+pub(super) struct Envelope {
     pub(super) theirs: Affiliation,
     pub(super) response: Response,
-    pub(super) note: Option<Note>,
+    pub(super) metadata: Option<Metadata>,
 }
 
 #[derive(Default)]
-struct Known {
+struct PeerTable {
     /// The latest known affiliations of other nodes.
     peers: BTreeMap<NodeId, Affiliation>,
-    /// Whether the last message of each peer had a note.
-    is_current: BTreeMap<NodeId, bool>,
+    /// Whether the last message of each peer had metadata.
+    uses_protocol_2: BTreeMap<NodeId, bool>,
     /// The last mismatch reported for each peer.
     reported: BTreeMap<NodeId, PeerMismatch>,
     /// The task that waits for nodes without data.
@@ -74,19 +74,19 @@ struct Known {
 
 /// A client for requests to other nodes. Shared by the processes of one run.
 #[derive(Clone)]
-pub(super) struct PeerClient {
+pub(super) struct Transport {
     pub(super) node: Node,
     requester: Requester<AnyRuntime>,
     /// The port for requests at every node.
     port: Port,
     pub(super) election: Duration,
     identity: Identity,
-    known: Arc<Mutex<Known>>,
+    table: Arc<Mutex<PeerTable>>,
     pub(super) links: Links,
-    bodies: Arc<Mutex<Bodies>>,
+    buffers: Arc<Mutex<MessageBuffers>>,
 }
 
-impl PeerClient {
+impl Transport {
     pub(super) fn new(
         node: Node,
         requester: Requester<AnyRuntime>,
@@ -99,36 +99,41 @@ impl PeerClient {
             port: options.port,
             election: options.election,
             identity,
-            known: Arc::default(),
+            table: Arc::default(),
             links: Links::new(Bounds::new(options.heartbeat, options.election)),
-            bodies: Arc::default(),
+            buffers: Arc::default(),
         }
     }
 
     /// Returns the large messages that this node holds for its peers.
-    pub(super) fn bodies(&self) -> MutexGuard<'_, Bodies> {
-        self.bodies.lock()
+    pub(super) fn buffers(&self) -> MutexGuard<'_, MessageBuffers> {
+        self.buffers.lock()
     }
 
-    /// Records the note of a peer's message, or its absence.
-    pub(super) fn noted(&self, peer: NodeId, note: Option<Note>) {
-        self.known.lock().is_current.insert(peer, note.is_some());
+    /// Records the metadata of a peer's message, or its absence.
+    pub(super) fn record_protocol(&self, peer: NodeId, metadata: Option<Metadata>) {
+        self.table
+            .lock()
+            .uses_protocol_2
+            .insert(peer, metadata.is_some());
     }
 
     /// Returns whether a peer uses protocol 2, if a message from it has arrived.
-    pub(super) fn is_current(&self, peer: NodeId) -> Option<bool> {
-        self.known.lock().is_current.get(&peer).copied()
+    pub(super) fn uses_protocol_2(&self, peer: NodeId) -> Option<bool> {
+        self.table.lock().uses_protocol_2.get(&peer).copied()
     }
 
-    /// Adds the header and the note to a message.
-    pub(super) fn wrap(&self, message: &[u8], note: Option<Note>) -> Vec<u8> {
+    /// Adds the header and the metadata to a message.
+    pub(super) fn wrap(&self, message: &[u8], metadata: Option<Metadata>) -> Vec<u8> {
         let mut bytes = Vec::with_capacity(message.len() + 64);
         bytes.push(MARKER);
         let bytes = postcard::to_extend(&self.identity.get(), bytes);
         let mut bytes = bytes.expect("encoding an affiliation cannot fail");
         bytes.extend(message);
-        match note {
-            Some(note) => postcard::to_extend(&note, bytes).expect("encoding a note cannot fail"),
+        match metadata {
+            Some(metadata) => {
+                postcard::to_extend(&metadata, bytes).expect("encoding metadata cannot fail")
+            }
             None => bytes,
         }
     }
@@ -153,9 +158,9 @@ impl PeerClient {
     /// Records the affiliation of a peer.
     fn remember(&self, peer: NodeId, theirs: Affiliation) {
         let waiting = {
-            let mut known = self.known.lock();
-            known.peers.insert(peer, theirs);
-            known.waiting.take_if(|_| theirs.cluster().is_none())
+            let mut table = self.table.lock();
+            table.peers.insert(peer, theirs);
+            table.waiting.take_if(|_| theirs.cluster().is_none())
         };
         if let Some(waiting) = waiting {
             waiting.wake();
@@ -175,7 +180,7 @@ impl PeerClient {
         let ours = self.identity.get();
         let mut rest: BTreeSet<u32> = voters.iter().flatten().copied().collect();
         let mut mismatch = None;
-        for (node, theirs) in &self.known.lock().peers {
+        for (node, theirs) in &self.table.lock().peers {
             if ours.relation(*theirs) == Relation::Foreign
                 && let (Some(ours), Some(theirs)) = (ours.cluster(), theirs.cluster())
             {
@@ -189,22 +194,22 @@ impl PeerClient {
 
     /// Reports a mismatch, unless it repeats the last one for that peer.
     pub(super) fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
-        let known = self.known.lock().reported.insert(peer, mismatch.clone());
-        if known.as_ref() != Some(&mismatch) {
+        let previous = self.table.lock().reported.insert(peer, mismatch.clone());
+        if previous.as_ref() != Some(&mismatch) {
             self.node.failure(mismatch).report(Severity::Error);
         }
     }
 
     /// Returns the latest known affiliation of a peer.
     pub(super) fn affiliation(&self, peer: NodeId) -> Option<Affiliation> {
-        self.known.lock().peers.get(&peer).copied()
+        self.table.lock().peers.get(&peer).copied()
     }
 
     /// Polls for the next node after `after` that has no data. Returns the node and its run
     /// ID.
     pub(super) fn poll_without_data(&self, after: NodeId, waker: &Waker) -> Poll<(NodeId, u64)> {
-        let mut known = self.known.lock();
-        let (until, since) = known
+        let mut table = self.table.lock();
+        let (until, since) = table
             .peers
             .iter()
             .partition::<Vec<_>, _>(|(id, _)| **id <= after);
@@ -216,11 +221,11 @@ impl PeerClient {
             }
         });
         let Some((peer, run)) = found else {
-            known.waiting = Some(waker.clone());
+            table.waiting = Some(waker.clone());
             return Poll::Pending;
         };
         // The peer's next message adds it again.
-        known.peers.remove(&peer);
+        table.peers.remove(&peer);
         Poll::Ready((peer, run))
     }
 
@@ -229,85 +234,85 @@ impl PeerClient {
         &self,
         peer: NodeId,
         message: &[u8],
-        note: Note,
+        metadata: Metadata,
         limit: Duration,
-    ) -> Result<Answer, RequestError> {
-        let bytes = self.wrap(message, Some(note));
-        let answer = self
+    ) -> Result<Envelope, RequestError> {
+        let bytes = self.wrap(message, Some(metadata));
+        let reply = self
             .requester
             .request(peer, self.port, bytes, limit)
             .await?;
         let declined = RequestError::Declined { peer };
-        let (theirs, message) = self.open(peer, &answer).ok_or(declined)?;
-        let decoded = decode_noted(message);
-        self.noted(peer, decoded.as_ref().and_then(|(_, note)| *note));
+        let (theirs, message) = self.open(peer, &reply).ok_or(declined)?;
+        let decoded = decode_with_metadata(message);
+        self.record_protocol(peer, decoded.as_ref().and_then(|(_, metadata)| *metadata));
         match decoded {
             // Peers do not serve nodes of other clusters.
             Some((Response::Declined, _)) | None => Err(declined),
-            Some((response, note)) => Ok(Answer {
+            Some((response, metadata)) => Ok(Envelope {
                 theirs,
                 response,
-                note,
+                metadata,
             }),
         }
     }
 
     /// Sends a request of any size. `limit` is the time that the peer has to respond. Large
     /// messages take longer, for as long as their transfer makes progress.
-    pub(super) async fn ask(
+    pub(super) async fn call(
         &self,
         peer: NodeId,
         request: &Request,
-        note: Note,
+        metadata: Metadata,
         limit: Duration,
-    ) -> Result<Answer, RequestError> {
+    ) -> Result<Envelope, RequestError> {
         let mut message = encode(request);
         let is_small = message.len() <= self.links.bounds.small();
         let is_append = matches!(request, Request::Append(_));
         if !is_small && is_append && self.fits_one_chunk(peer, message.len()) {
-            return self.send_as_chunk(peer, &message, note, limit).await;
+            return self.send_as_chunk(peer, &message, metadata, limit).await;
         }
         let is_proposal = is_small && matches!(request, Request::Propose(_));
-        let pass = is_proposal.then(|| self.links.admit_proposal(peer, message.len()));
-        if !is_small || matches!(pass, Some(None)) {
-            if self.is_current(peer).is_none() {
+        let permit = is_proposal.then(|| self.links.admit_proposal(peer, message.len()));
+        if !is_small || matches!(permit, Some(None)) {
+            if self.uses_protocol_2(peer).is_none() {
                 let probe = encode(&Request::InitialVoters);
-                self.send(peer, &probe, Note::default(), limit).await?;
+                self.send(peer, &probe, Metadata::default(), limit).await?;
             }
-            if self.is_current(peer) == Some(true) {
-                let body = Box::pin(self.upload(peer, &message)).await?;
-                message = encode(&Request::Large(body));
+            if self.uses_protocol_2(peer) == Some(true) {
+                let id = Box::pin(self.upload(peer, &message)).await?;
+                message = encode(&Request::Large(id));
             }
         }
-        let mut answer = self.send(peer, &message, note, limit).await?;
-        if let Response::Large(body) = answer.response {
-            let bytes = Box::pin(self.download(peer, body)).await?;
-            answer.response = decode(&bytes).ok_or(RequestError::Declined { peer })?;
+        let mut envelope = self.send(peer, &message, metadata, limit).await?;
+        if let Response::Large(id) = envelope.response {
+            let bytes = Box::pin(self.download(peer, id)).await?;
+            envelope.response = decode(&bytes).ok_or(RequestError::Declined { peer })?;
         }
-        Ok(answer)
+        Ok(envelope)
     }
 
-    /// Like [`ask`](Self::ask), but returns only the response.
+    /// Like [`call`](Self::call), but returns only the response.
     pub(super) async fn request(
         &self,
         peer: NodeId,
         request: &Request,
         limit: Duration,
     ) -> Result<Response, RequestError> {
-        let answer = self.ask(peer, request, Note::default(), limit).await?;
-        Ok(answer.response)
+        let envelope = self.call(peer, request, Metadata::default(), limit).await?;
+        Ok(envelope.response)
     }
 
     /// Sends a request that the caller will repeat, to this peer or another. A failure is settled
     /// here, and returns `None`.
-    pub(super) async fn try_ask(
+    pub(super) async fn try_call(
         &self,
         peer: u32,
         request: &Request,
         limit: Duration,
-    ) -> Option<Answer> {
+    ) -> Option<Envelope> {
         let sent = self
-            .ask(NodeId(peer), request, Note::default(), limit)
+            .call(NodeId(peer), request, Metadata::default(), limit)
             .await;
         sent.map_err(|error| self.node.failure(error).into_error())
             .ok()

@@ -18,12 +18,12 @@ use super::ballot::{Grants, is_safe};
 use super::consensus::LogId;
 use super::quorum::is_majority;
 use super::rpc::{Request, Response};
-use super::running::Running;
+use super::running::Replica;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, Timestamp};
 
 /// Counts rejected pre-votes to decide when to start an election anyway.
-struct Refusals {
+struct Rejections {
     count: u32,
     /// The number of rejections that triggers an election.
     needed: u32,
@@ -32,7 +32,7 @@ struct Refusals {
     reset_after: Duration,
 }
 
-impl Refusals {
+impl Rejections {
     const NEEDED: u32 = 5;
 
     fn new(election: Duration) -> Self {
@@ -65,7 +65,7 @@ enum PreVote {
     /// A majority would vote for this node.
     Won,
     /// A majority responded, but no majority would vote for this node.
-    Refused,
+    Rejected,
     /// No majority responded in time, too many voters are suspect, or this node cannot lead.
     NoQuorum,
 }
@@ -73,7 +73,7 @@ enum PreVote {
 /// The state that determines a node's response to a pre-vote.
 pub(super) struct Voter {
     /// Whether the node is the leader and is not silenced.
-    pub(super) leads: bool,
+    pub(super) is_leader: bool,
     /// The time since the node last received a leader's message or voted.
     pub(super) since_leader: Duration,
     /// The last entry of its log.
@@ -83,64 +83,64 @@ pub(super) struct Voter {
 impl Voter {
     /// Returns `true` if the node would vote for a candidate whose log ends with `last`.
     pub(super) fn would_vote(&self, lease: Duration, last: Option<LogId>) -> bool {
-        !self.leads && self.since_leader > lease && last >= self.last
+        !self.is_leader && self.since_leader > lease && last >= self.last
     }
 }
 
 /// Starts elections when they are due and this node belongs to a cluster, until openraft stops.
-pub(super) async fn run(running: Arc<Running>) -> ExitReason {
-    let runtime = running.runtime();
-    let timeouts = running.timeouts;
-    while !running.has_data() {
+pub(super) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let runtime = replica.runtime();
+    let timeouts = replica.timeouts;
+    while !replica.has_data() {
         runtime.sleep(timeouts.election / 4).await;
     }
-    let mut refusals = Refusals::new(timeouts.election);
-    let mut election_timeout = timeouts.election_timeout(running.host.random());
+    let mut rejections = Rejections::new(timeouts.election);
+    let mut election_timeout = timeouts.election_timeout(replica.host.random());
     loop {
-        let Some(since_leader) = running.time_since_leader().await else {
+        let Some(since_leader) = replica.time_since_leader().await else {
             return ExitReason::Normal;
         };
-        let rest = election_timeout.saturating_sub(since_leader);
-        if !rest.is_zero() {
-            runtime.sleep(rest).await;
+        let remaining = election_timeout.saturating_sub(since_leader);
+        if !remaining.is_zero() {
+            runtime.sleep(remaining).await;
             continue;
         }
-        election_timeout = timeouts.election_timeout(running.host.random());
-        if running.is_leader() {
+        election_timeout = timeouts.election_timeout(replica.host.random());
+        if replica.is_leader() {
             runtime.sleep(election_timeout).await;
             continue;
         }
-        let starts = match pre_vote(&running).await {
+        let starts = match pre_vote(&replica).await {
             // This node may meanwhile have voted for another candidate, whose term it would
             // disrupt.
-            PreVote::Won => running.time_since_leader().await >= Some(timeouts.election),
-            PreVote::Refused => refusals.add(runtime.now()),
+            PreVote::Won => replica.time_since_leader().await >= Some(timeouts.election),
+            PreVote::Rejected => rejections.add(runtime.now()),
             PreVote::NoQuorum => false,
         };
         if !starts {
-            let pause = timeouts.retry_timeout(running.host.random());
-            runtime.sleep(pause).await;
-        } else if running.raft.trigger().elect().await.is_err() {
+            let delay = timeouts.retry_timeout(replica.host.random());
+            runtime.sleep(delay).await;
+        } else if replica.raft.trigger().elect().await.is_err() {
             return ExitReason::Normal;
         }
     }
 }
 
 /// Requests pre-votes from all voters.
-async fn pre_vote(running: &Running) -> PreVote {
-    let voters = running.membership().membership().get_joint_config().clone();
+async fn pre_vote(replica: &Replica) -> PreVote {
+    let voters = replica.membership().membership().get_joint_config().clone();
     let others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
-    if !others.contains(&running.id()) || running.shared.lock().halted.is_some() {
+    if !others.contains(&replica.id()) || replica.shared.lock().halted.is_some() {
         return PreVote::NoQuorum;
     }
-    poll_voters(running, others, |answered, granted, all| {
+    poll_voters(replica, others, |responded, granted, all| {
         let has_majority = is_majority(&voters, &granted.keys().copied().collect());
         if is_safe(&voters, granted) {
             Some(PreVote::Won)
         } else if !all {
             None
-        } else if is_majority(&voters, answered) && !has_majority {
-            Some(PreVote::Refused)
+        } else if is_majority(&voters, responded) && !has_majority {
+            Some(PreVote::Rejected)
         } else {
             Some(PreVote::NoQuorum)
         }
@@ -149,55 +149,62 @@ async fn pre_vote(running: &Running) -> PreVote {
 }
 
 /// Returns the nodes that respond, including this one, as soon as they satisfy `enough`.
-pub(super) async fn who_answers(
-    running: &Running,
+pub(super) async fn probe(
+    replica: &Replica,
     nodes: BTreeSet<u32>,
     enough: impl Fn(&BTreeSet<u32>) -> bool,
 ) -> BTreeSet<u32> {
-    let conclude =
-        |answered: &BTreeSet<u32>, _: &_, all| (all || enough(answered)).then(|| answered.clone());
-    poll_voters(running, nodes, conclude).await
+    let conclude = |responded: &BTreeSet<u32>, _: &_, all| {
+        (all || enough(responded)).then(|| responded.clone())
+    };
+    poll_voters(replica, nodes, conclude).await
 }
 
 /// Requests pre-votes until `conclude` returns a result. Its arguments are the nodes that
 /// responded, those that granted the pre-vote, and whether all requests have completed.
 async fn poll_voters<T>(
-    running: &Running,
+    replica: &Replica,
     nodes: BTreeSet<u32>,
     conclude: impl Fn(&BTreeSet<u32>, &Grants, bool) -> Option<T>,
 ) -> T {
-    let id = running.id();
-    let last = running.last();
+    let id = replica.id();
+    let last = replica.last();
     let others = nodes.into_iter().filter(|voter| *voter != id);
     let mut pending: Vec<_> = others
-        .map(|voter| Box::pin(ask(running, voter, last)))
+        .map(|voter| Box::pin(request_pre_vote(replica, voter, last)))
         .collect();
-    let (mut answered, mut granted) = (BTreeSet::from([id]), Grants::new());
-    granted.insert(id, running.log.is_suspect_for(last));
+    let (mut responded, mut granted) = (BTreeSet::from([id]), Grants::new());
+    granted.insert(id, replica.log.is_suspect_for(last));
     std::future::poll_fn(|task| {
-        pending.retain_mut(|answer| match answer.as_mut().poll(task) {
-            Poll::Ready(answer) => {
-                answered.extend(answer.map(|(voter, _)| voter));
-                granted.extend(answer.and_then(|(voter, grant)| Some((voter, grant?))));
+        pending.retain_mut(|response| match response.as_mut().poll(task) {
+            Poll::Ready(response) => {
+                responded.extend(response.map(|(voter, _)| voter));
+                granted.extend(response.and_then(|(voter, grant)| Some((voter, grant?))));
                 false
             }
             Poll::Pending => true,
         });
         let all = pending.is_empty();
-        conclude(&answered, &granted, all).map_or(Poll::Pending, Poll::Ready)
+        conclude(&responded, &granted, all).map_or(Poll::Pending, Poll::Ready)
     })
     .await
 }
 
 /// Requests a pre-vote from one node. Returns its ID and, if it granted the pre-vote, whether it
 /// is suspect. Returns `None` without a response.
-async fn ask(running: &Running, voter: u32, last: Option<LogId>) -> Option<(u32, Option<bool>)> {
-    let (request, limit) = (Request::PreVote(last), running.timeouts.answer);
-    let envelope = running.requester.try_ask(voter, &request, limit).await?;
+async fn request_pre_vote(
+    replica: &Replica,
+    voter: u32,
+    last: Option<LogId>,
+) -> Option<(u32, Option<bool>)> {
+    let (request, limit) = (Request::PreVote(last), replica.timeouts.heartbeat);
+    let envelope = replica.transport.try_call(voter, &request, limit).await?;
     let Response::PreVote(is_granted) = envelope.response else {
         return None;
     };
-    let is_suspect = envelope.note.is_some_and(|note| note.is_suspect);
+    let is_suspect = envelope
+        .metadata
+        .is_some_and(|metadata| metadata.is_suspect);
     Some((voter, is_granted.then_some(is_suspect)))
 }
 
@@ -211,23 +218,23 @@ mod tests {
         Some(LogId::new(openraft::CommittedLeaderId::new(term, 1), index))
     }
 
-    fn voter(leads: bool, since_leader: u64) -> Voter {
+    fn voter(is_leader: bool, since_leader: u64) -> Voter {
         Voter {
-            leads,
+            is_leader,
             since_leader: Duration::from_millis(since_leader),
             last: end(2, 7),
         }
     }
 
     #[test]
-    fn a_node_that_leads_or_hears_a_leader_would_not_vote() {
+    fn leader_or_node_within_the_leader_lease_rejects_pre_votes() {
         assert!(voter(false, 151).would_vote(LEASE, end(2, 7)));
         assert!(!voter(false, 150).would_vote(LEASE, end(2, 7)));
         assert!(!voter(true, 151).would_vote(LEASE, end(2, 7)));
     }
 
     #[test]
-    fn a_node_would_not_vote_for_a_log_that_ends_earlier() {
+    fn candidate_with_a_shorter_log_is_rejected() {
         let voter = voter(false, 151);
         assert!(voter.would_vote(LEASE, end(3, 1)));
         assert!(!voter.would_vote(LEASE, end(2, 6)));
@@ -236,13 +243,13 @@ mod tests {
     }
 
     #[test]
-    fn a_node_that_is_refused_often_starts_elections_less_and_less_often() {
-        let mut refusals = Refusals::new(Duration::from_millis(200));
+    fn repeated_rejections_start_elections_with_backoff() {
+        let mut rejections = Rejections::new(Duration::from_millis(200));
         let at = |second: u64| Timestamp::default() + Duration::from_secs(second);
-        let stands: Vec<u64> = (0..40).filter(|it| refusals.add(at(*it))).collect();
-        assert_eq!(stands, [4, 14, 34]);
-        let stands: Vec<u64> = (50..60).filter(|it| refusals.add(at(*it))).collect();
-        assert_eq!(stands, [54]);
-        assert!((8..20).all(|it| !refusals.add(at(it * 8))));
+        let elections: Vec<u64> = (0..40).filter(|it| rejections.add(at(*it))).collect();
+        assert_eq!(elections, [4, 14, 34]);
+        let elections: Vec<u64> = (50..60).filter(|it| rejections.add(at(*it))).collect();
+        assert_eq!(elections, [54]);
+        assert!((8..20).all(|it| !rejections.add(at(it * 8))));
     }
 }

@@ -14,8 +14,8 @@ use super::codec::encoded_len;
 use super::consensus::{Batch, Step};
 use super::current_runtime::WithRuntime;
 use super::rpc::RpcError;
-use super::running::Running;
-use super::state::Shared;
+use super::running::Replica;
+use super::state::SharedState;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::process::reply::{ReplyReceiver, ReplySender, reply};
@@ -43,20 +43,20 @@ const DEDUPLICATED_FROM: usize = 1 << 10;
 type Id = (SessionId, u64);
 
 /// The outcome of a proposal.
-pub(super) type Answer = Result<Result<machine::Response, Refusal>, RpcError>;
+pub(super) type Outcome = Result<Result<machine::Response, Refusal>, RpcError>;
 
-struct Waiting {
+struct QueuedStep {
     step: Step,
     bytes: usize,
-    answer: ReplySender<Answer>,
+    sender: ReplySender<Outcome>,
 }
 
 /// The receiver of a proposal's outcome. Dropping it withdraws the proposal if that is still
 /// queued.
-pub(super) struct Queued(ReplyReceiver<Answer>);
+pub(super) struct PendingProposal(ReplyReceiver<Outcome>);
 
-impl Queued {
-    pub(super) async fn outcome(self) -> Answer {
+impl PendingProposal {
+    pub(super) async fn outcome(self) -> Outcome {
         self.0.await.unwrap_or(Err(RpcError::Unknown))
     }
 
@@ -68,16 +68,16 @@ impl Queued {
 
 /// The steps of one entry, and the receivers of their outcomes.
 #[derive(Default)]
-struct Taken {
+struct NextEntry {
     steps: Vec<Step>,
-    answers: Vec<(ReplySender<Answer>, Option<Id>)>,
+    senders: Vec<(ReplySender<Outcome>, Option<Id>)>,
 }
 
 struct Queue {
     open: bool,
-    waiting: VecDeque<Waiting>,
+    waiting: VecDeque<QueuedStep>,
     /// The large proposals in flight, each with the receivers of its retries.
-    in_flight: BTreeMap<Id, Vec<ReplySender<Answer>>>,
+    in_flight: BTreeMap<Id, Vec<ReplySender<Outcome>>>,
     /// Whether this run has reported that the store is full.
     is_full_reported: bool,
     writer: Option<Waker>,
@@ -100,45 +100,45 @@ impl Proposals {
     }
 
     /// Queues a step. Steps are written in the order in which they are queued.
-    pub(super) fn enqueue(&self, step: Step) -> Result<Queued, RpcError> {
+    pub(super) fn enqueue(&self, step: Step) -> Result<PendingProposal, RpcError> {
         let bytes = encoded_len(&step);
-        let (answer, answered) = reply();
+        let (sender, receiver) = reply();
         let writer = {
             let mut queue = self.0.lock();
             if !queue.open {
                 return Err(RpcError::NotLeader(None));
             }
             if bytes >= BATCH_BYTES_MAX || queue.waiting.len() == WAITING_MAX {
-                queue.waiting.retain(|waiting| waiting.answer.is_awaited());
+                queue.waiting.retain(|waiting| waiting.sender.is_awaited());
             }
             if queue.waiting.len() == WAITING_MAX {
                 return Err(RpcError::Busy);
             }
-            queue.waiting.push_back(Waiting {
+            queue.waiting.push_back(QueuedStep {
                 step,
                 bytes,
-                answer,
+                sender,
             });
             queue.writer.take()
         };
         if let Some(writer) = writer {
             writer.wake();
         }
-        Ok(Queued(answered))
+        Ok(PendingProposal(receiver))
     }
 
     /// Waits for proposals, and takes those for the next entry.
-    fn poll_batch(&self, shared: &Shared, waker: &Waker) -> Poll<Taken> {
+    fn poll_batch(&self, shared: &SharedState, waker: &Waker) -> Poll<NextEntry> {
         // In this order, because lease checkpoints are queued under the lock of the state.
         let (state, mut queue) = (shared.lock(), self.0.lock());
-        let (mut taken, mut repeated, mut bytes) = (Taken::default(), Vec::new(), 0);
+        let (mut entry, mut repeated, mut bytes) = (NextEntry::default(), Vec::new(), 0);
         while let Some(next) = queue.waiting.pop_front() {
             // A proposal whose receiver was dropped has been withdrawn.
-            if !next.answer.is_awaited() {
+            if !next.sender.is_awaited() {
                 continue;
             }
-            let full = taken.steps.len() == BATCH_LEN_MAX || bytes + next.bytes > BATCH_BYTES_MAX;
-            if full && !taken.steps.is_empty() {
+            let full = entry.steps.len() == BATCH_LEN_MAX || bytes + next.bytes > BATCH_BYTES_MAX;
+            if full && !entry.steps.is_empty() {
                 queue.waiting.push_front(next);
                 break;
             }
@@ -149,47 +149,47 @@ impl Proposals {
                 let key = (stamp.session, stamp.serial);
                 if let Some(retries) = queue.in_flight.get_mut(&key) {
                     retries.retain(ReplySender::is_awaited);
-                    retries.push(next.answer);
+                    retries.push(next.sender);
                     continue;
                 }
-                if let Some(answer) = state.machine.answer(stamp) {
-                    repeated.push((next.answer, Ok(answer)));
+                if let Some(response) = state.machine.answer(stamp) {
+                    repeated.push((next.sender, Ok(response)));
                     continue;
                 }
                 queue.in_flight.insert(key, Vec::new());
                 id = Some(key);
             }
             bytes += next.bytes;
-            taken.steps.push(next.step);
-            taken.answers.push((next.answer, id));
+            entry.steps.push(next.step);
+            entry.senders.push((next.sender, id));
         }
-        if taken.steps.is_empty() {
+        if entry.steps.is_empty() {
             queue.writer = Some(waker.clone());
         }
         drop((queue, state));
-        for (receiver, answer) in repeated {
+        for (sender, response) in repeated {
             // The receiver may have been dropped.
-            drop(receiver.send(answer));
+            drop(sender.send(response));
         }
-        if taken.steps.is_empty() {
+        if entry.steps.is_empty() {
             return Poll::Pending;
         }
-        Poll::Ready(taken)
+        Poll::Ready(entry)
     }
 
     /// Sends the outcomes of an entry's proposals to their receivers.
-    fn settle(
+    fn complete(
         &self,
-        answers: Vec<(ReplySender<Answer>, Option<Id>)>,
-        outcomes: impl Iterator<Item = Answer>,
+        senders: Vec<(ReplySender<Outcome>, Option<Id>)>,
+        outcomes: impl Iterator<Item = Outcome>,
     ) {
-        for ((receiver, id), outcome) in answers.into_iter().zip(outcomes) {
+        for ((sender, id), outcome) in senders.into_iter().zip(outcomes) {
             let retries = id.and_then(|id| self.0.lock().in_flight.remove(&id));
             // The receivers may have been dropped.
             for retry in retries.unwrap_or_default() {
                 drop(retry.send(outcome.clone()));
             }
-            drop(receiver.send(outcome));
+            drop(sender.send(outcome));
         }
     }
 
@@ -202,43 +202,43 @@ impl Proposals {
             (waiting, std::mem::take(&mut queue.in_flight))
         };
         drop(in_flight);
-        let answers = waiting.into_iter().map(|it| (it.answer, None)).collect();
-        self.settle(answers, std::iter::repeat(Err(RpcError::NotLeader(None))));
+        let senders = waiting.into_iter().map(|it| (it.sender, None)).collect();
+        self.complete(senders, std::iter::repeat(Err(RpcError::NotLeader(None))));
     }
 }
 
 /// A guard that closes the queue when its writer exits for any reason.
-struct Closing(Proposals);
+struct CloseOnDrop(Proposals);
 
-impl Drop for Closing {
+impl Drop for CloseOnDrop {
     fn drop(&mut self) {
         self.0.close();
     }
 }
 
 /// The write of one entry. Resolves to whether openraft is still running.
-type Entry = BoxFuture<'static, bool>;
+type EntryWrite = BoxFuture<'static, bool>;
 
 /// Writes proposals into the log until openraft stops.
-pub(super) async fn run(running: Arc<Running>) -> ExitReason {
-    let _closing = Closing(running.proposals.clone());
-    let host = running.host.clone();
-    let mut entries: Vec<Entry> = Vec::new();
-    let write = std::future::poll_fn(move |task| poll_write(&running, &mut entries, task));
+pub(super) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let _guard = CloseOnDrop(replica.proposals.clone());
+    let host = replica.host.clone();
+    let mut entries: Vec<EntryWrite> = Vec::new();
+    let write = std::future::poll_fn(move |task| poll_write(&replica, &mut entries, task));
     WithRuntime::new(host, write).await
 }
 
 fn poll_write(
-    running: &Arc<Running>,
-    entries: &mut Vec<Entry>,
+    replica: &Arc<Replica>,
+    entries: &mut Vec<EntryWrite>,
     task: &mut Context<'_>,
 ) -> Poll<ExitReason> {
     loop {
         let mut stopped = false;
         entries.retain_mut(|entry| match entry.as_mut().poll(task) {
             Poll::Pending => true,
-            Poll::Ready(still_runs) => {
-                stopped |= !still_runs;
+            Poll::Ready(is_running) => {
+                stopped |= !is_running;
                 false
             }
         });
@@ -248,24 +248,24 @@ fn poll_write(
         if entries.len() == ENTRIES_MAX {
             return Poll::Pending;
         }
-        let batch = running.proposals.poll_batch(&running.shared, task.waker());
-        entries.push(Box::pin(write(running.clone(), std::task::ready!(batch))));
+        let batch = replica.proposals.poll_batch(&replica.shared, task.waker());
+        entries.push(Box::pin(write(replica.clone(), std::task::ready!(batch))));
     }
 }
 
-async fn write(running: Arc<Running>, Taken { steps, answers }: Taken) -> bool {
-    let leader = running.leader();
-    let (error, still_runs) = if leader != Some(running.id()) {
+async fn write(replica: Arc<Replica>, NextEntry { steps, senders }: NextEntry) -> bool {
+    let leader = replica.leader();
+    let (error, is_running) = if leader != Some(replica.id()) {
         (RpcError::NotLeader(leader), true)
-    } else if running.is_backlogged() {
+    } else if replica.is_backlogged() {
         (RpcError::Busy, true)
     } else {
-        match running.commit(Batch(steps)).await {
+        match replica.commit(Batch(steps)).await {
             Some(Ok(written)) => {
-                report_full(&running, &written.data.0);
-                running
+                report_full(&replica, &written.data.0);
+                replica
                     .proposals
-                    .settle(answers, written.data.0.into_iter().map(Ok));
+                    .complete(senders, written.data.0.into_iter().map(Ok));
                 return true;
             }
             // The entry may have been written before this node lost leadership.
@@ -273,20 +273,20 @@ async fn write(running: Arc<Running>, Taken { steps, answers }: Taken) -> bool {
             None => (RpcError::Unknown, true),
         }
     };
-    running
+    replica
         .proposals
-        .settle(answers, std::iter::repeat(Err(error)));
-    still_runs
+        .complete(senders, std::iter::repeat(Err(error)));
+    is_running
 }
 
 /// Reports the first write of this run that is rejected because the store is full.
-fn report_full(running: &Running, answers: &[Result<machine::Response, Refusal>]) {
-    for answer in answers {
-        if let Err(Refusal::Full { bytes, bytes_max }) = *answer
-            && !std::mem::replace(&mut running.proposals.0.lock().is_full_reported, true)
+fn report_full(replica: &Replica, responses: &[Result<machine::Response, Refusal>]) {
+    for response in responses {
+        if let Err(Refusal::Full { bytes, bytes_max }) = *response
+            && !std::mem::replace(&mut replica.proposals.0.lock().is_full_reported, true)
         {
             let full = TransactError::Full { bytes, bytes_max };
-            running.node.failure(full).report(Severity::Warning);
+            replica.node.failure(full).report(Severity::Warning);
         }
     }
 }

@@ -29,7 +29,7 @@ pub(super) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Opt
 }
 
 /// Formats a list of nodes for a message.
-pub(super) fn names<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
+pub(super) fn node_list<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
     let names: Vec<String> = nodes
         .into_iter()
         .map(|it| NodeId(*it).to_string())
@@ -42,7 +42,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn while_members_change_both_majorities_elect() {
+    fn joint_configuration_needs_both_majorities() {
         let voters = [BTreeSet::from([1, 2, 3]), BTreeSet::from([3, 4, 5, 6])];
         assert!(is_majority(&voters, &BTreeSet::from([2, 3, 4, 5])));
         assert!(!is_majority(&voters, &BTreeSet::from([1, 2, 3, 4])));
@@ -51,7 +51,7 @@ mod tests {
     }
 
     #[test]
-    fn of_one_or_two_voters_each_is_needed() {
+    fn each_of_one_or_two_voters_is_indispensable() {
         let voters = |sets: &[&[u32]]| -> Vec<BTreeSet<u32>> {
             let sets = sets.iter().map(|set| set.iter().copied().collect());
             sets.collect()

@@ -41,7 +41,7 @@ pub(super) enum Record {
     Begin(Option<(u64, Option<LogId>)>),
     /// The end of the write with this number.
     Written(u64),
-    /// Sets [`Content::suspect`].
+    /// Sets [`LogContent::suspect`].
     Suspect(Option<Vote>),
 }
 
@@ -57,7 +57,7 @@ const PROPOSAL_OVERHEAD: u64 = 256;
 
 /// An entry in memory.
 #[derive(Debug)]
-pub(super) struct Stored {
+pub(super) struct StoredEntry {
     pub(super) entry: Entry,
     /// The encoded size, in bytes.
     pub(super) len: usize,
@@ -68,11 +68,11 @@ pub(super) struct Stored {
 
 /// The log state after replaying all records.
 #[derive(Debug, Default)]
-pub(super) struct Content {
+pub(super) struct LogContent {
     pub(super) vote: Option<Vote>,
     pub(super) committed: Option<LogId>,
     pub(super) purged: Option<LogId>,
-    pub(super) entries: BTreeMap<u64, Stored>,
+    pub(super) entries: BTreeMap<u64, StoredEntry>,
     /// The number of the last complete write; 0 in format 1.
     pub(super) writes: u64,
     /// Set if the node may have lost entries that it acknowledged to leaders up to this one.
@@ -82,8 +82,8 @@ pub(super) struct Content {
     pub(super) missing: Option<u64>,
 }
 
-impl Content {
-    pub(super) fn take(&mut self, record: Record) {
+impl LogContent {
+    pub(super) fn apply(&mut self, record: Record) {
         match record {
             Record::Vote(vote) => self.vote = Some(vote),
             Record::Entry(entry) => self.push(entry),
@@ -115,11 +115,12 @@ impl Content {
         let before = before.map_or(0, |last| last.weight.end);
         let weight = before..before + len as u64 + proposals * PROPOSAL_OVERHEAD;
         let index = entry.log_id.index;
-        self.entries.insert(index, Stored { entry, len, weight });
+        self.entries
+            .insert(index, StoredEntry { entry, len, weight });
     }
 
     /// Removes and returns the entries up to `log_id`.
-    pub(super) fn purge(&mut self, log_id: LogId) -> BTreeMap<u64, Stored> {
+    pub(super) fn purge(&mut self, log_id: LogId) -> BTreeMap<u64, StoredEntry> {
         self.purged = self.purged.max(Some(log_id));
         let kept = self.entries.split_off(&log_id.index.saturating_add(1));
         std::mem::replace(&mut self.entries, kept)
@@ -173,7 +174,7 @@ impl Content {
         let (mut len, mut is_whole) = (0, true);
         while let Some((record, record_len)) = decode::<Record>(&bytes[len..]) {
             let ends_write = matches!(record, Record::Written(_));
-            self.take(record);
+            self.apply(record);
             is_whole = ends_write || self.writes == 0;
             len += record_len;
         }
@@ -262,18 +263,18 @@ mod tests {
         bytes
     }
 
-    fn replay(bytes: &[u8]) -> (Content, Replayed) {
-        let mut content = Content::default();
+    fn replay(bytes: &[u8]) -> (LogContent, Replayed) {
+        let mut content = LogContent::default();
         let replayed = content.replay(bytes);
         (content, replayed)
     }
 
-    fn indexes(content: &Content) -> Vec<u64> {
+    fn indexes(content: &LogContent) -> Vec<u64> {
         content.entries.keys().copied().collect()
     }
 
     #[test]
-    fn records_are_replayed_in_their_order() {
+    fn records_are_replayed_in_order() {
         let bytes = file(&[
             Record::Vote(Vote::new(3, 2)),
             entry(1),
@@ -296,7 +297,7 @@ mod tests {
     }
 
     #[test]
-    fn i12_a_torn_end_is_cut_wherever_it_is_torn() {
+    fn torn_end_is_dropped_at_any_offset() {
         let whole = file(&[entry(1), entry(2)]);
         let bytes = file(&[entry(1), entry(2), entry(3)]);
         for len in whole.len()..bytes.len() {
@@ -319,7 +320,7 @@ mod tests {
     }
 
     #[test]
-    fn a_damaged_file_is_refused_or_read_without_a_panic() {
+    fn damaged_file_causes_no_panic() {
         let records = [Record::Vote(Vote::new(3, 2)), entry(1), entry(2)];
         let more = [Record::Truncated(2), Record::Purged(log_id(1))];
         let valid = [file(&records), file(&more)];
@@ -335,18 +336,18 @@ mod tests {
     }
 
     #[test]
-    fn damage_before_whole_records_is_not_taken_for_a_torn_end() {
+    fn damage_before_valid_records_is_not_a_torn_end() {
         let first = file(&[entry(1)]);
         let bytes = file(&[entry(1), entry(2), entry(3)]);
         let second = file(&[entry(1), entry(2)]).len();
-        for place in first.len()..second {
+        for offset in first.len()..second {
             let mut damaged = bytes.clone();
-            damaged[place] ^= 1;
+            damaged[offset] ^= 1;
             let expected = Replayed {
                 len: first.len(),
                 tail: Tail::Interrupted,
             };
-            assert_eq!(replay(&damaged).1, expected, "{place}");
+            assert_eq!(replay(&damaged).1, expected, "{offset}");
         }
     }
 

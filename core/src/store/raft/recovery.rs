@@ -1,10 +1,10 @@
-//! Loading a store's files, and telling a crash from damage.
+//! Loading a store's files, and distinguishing a crash from damage.
 //!
 //! | finding | verdict |
 //! |---|---|
 //! | The log ends in a torn write after an exact mark. | The write was never acknowledged. |
 //! | The log ends in a torn write after a lagging mark. | The node is *suspect*; see `ballot.rs`. |
-//! | A file has less than the mark says, or a snapshot or segment is unreadable. | The data is *lost*; see `restore.rs`. |
+//! | A file has less than the mark records, or a snapshot or segment is unreadable. | The data is *lost*; see `restore.rs`. |
 //! | The `cluster` file or the mark is unreadable, and the rest is intact. | The file is written again. |
 
 use openraft::entry::RaftPayload as _;
@@ -12,10 +12,10 @@ use openraft::entry::RaftPayload as _;
 use super::cluster::{Affiliation, ClusterId, Identity, IdentityError};
 use super::consensus::{LogId, Vote};
 use super::files::Files;
-use super::log_file::{self, FoundLog, Segments};
+use super::log_file::{self, RecoveredLog, Segments};
 use super::mark::{Mark, last_mark};
-use super::record::{Content, Tail};
-use super::snapshot_file::{Loaded, SnapshotFileError, SnapshotFiles};
+use super::record::{LogContent, Tail};
+use super::snapshot_file::{LoadedSnapshot, SnapshotFileError, SnapshotFiles};
 use crate::runtime::{FileName, StorageError};
 
 /// Evidence that synced data was lost.
@@ -47,17 +47,17 @@ pub(super) enum LoadError {
 }
 
 /// The usable data of a node.
-pub(super) struct Data {
+pub(super) struct RecoveredData {
     pub(super) affiliation: Option<Affiliation>,
     /// Whether `affiliation` is the copy in the mark, because its own file is unusable.
     pub(super) is_affiliation_restored: bool,
-    pub(super) snapshot: Option<Loaded>,
-    pub(super) log: FoundLog,
+    pub(super) snapshot: Option<LoadedSnapshot>,
+    pub(super) log: RecoveredLog,
 }
 
 /// The outcome of loading a node's files.
-pub(super) enum Found {
-    Data(Box<Data>),
+pub(super) enum Recovered {
+    Data(Box<RecoveredData>),
     /// The node was waiting for a snapshot. Any other files are remnants.
     Waiting(Segments),
     /// The node must not use its data.
@@ -70,10 +70,10 @@ pub(super) enum Found {
     },
 }
 
-/// Judges a log. Returns the value of [`Content::suspect`] if its end is in doubt. `mark` is
-/// the result of [`last_mark`].
-fn judge(
-    log: &Content,
+/// Checks a log against its mark. Returns the value of [`LogContent::suspect`] if its end is in
+/// doubt. `mark` is the result of [`last_mark`].
+fn check_log(
+    log: &LogContent,
     tail: Tail,
     mark: Option<(Mark, bool)>,
     snapshot: Option<LogId>,
@@ -108,18 +108,18 @@ pub(super) async fn load(
     files: &Files,
     identity: &Identity,
     snapshots: &SnapshotFiles,
-) -> Result<Found, LoadError> {
+) -> Result<Recovered, LoadError> {
     let mark = files.read(&files.name("mark")?).await?;
     let mark = mark.as_deref().and_then(last_mark);
-    let (kept, damaged_identity) = match identity.read().await {
-        Ok(kept) => (kept, None),
+    let (stored, damaged_identity) = match identity.read().await {
+        Ok(stored) => (stored, None),
         Err(IdentityError::Damaged { file }) => (None, Some(Loss::File(file))),
         Err(error) => return Err(error.into()),
     };
-    let affiliation = kept.or(mark.map(|(mark, _)| mark.affiliation));
+    let affiliation = stored.or(mark.map(|(mark, _)| mark.affiliation));
     let mut log = log_file::read(files).await?;
     if matches!(affiliation, Some(Affiliation::New { .. })) {
-        return Ok(Found::Waiting(log.segments));
+        return Ok(Recovered::Waiting(log.segments));
     }
     let (snapshot, damaged_snapshot) = match snapshots.load().await {
         Ok(snapshot) => (snapshot, None),
@@ -138,7 +138,7 @@ pub(super) async fn load(
     let has_voted = is_member && mark.is_none();
     let verdict = match damaged_snapshot.or(damaged_identity.filter(|_| mark.is_none())) {
         Some(loss) => Err(loss),
-        None => judge(content, log.tail, mark, last),
+        None => check_log(content, log.tail, mark, last),
     };
     let loss = match verdict {
         Ok(_) if has_voted && content.vote.is_none() => Loss::Log,
@@ -146,9 +146,9 @@ pub(super) async fn load(
             if suspect > content.suspect {
                 content.suspect = suspect;
             }
-            return Ok(Found::Data(Box::new(Data {
+            return Ok(Recovered::Data(Box::new(RecoveredData {
                 affiliation,
-                is_affiliation_restored: kept != affiliation,
+                is_affiliation_restored: stored != affiliation,
                 snapshot,
                 log,
             })));
@@ -156,7 +156,7 @@ pub(super) async fn load(
         Err(loss) => loss,
     };
     let established = affiliation.filter(|it| matches!(it, Affiliation::Member(_)));
-    Ok(Found::Lost {
+    Ok(Recovered::Lost {
         loss,
         cluster: established.and_then(Affiliation::cluster),
         has_peers: has_peers(snapshot.as_ref(), content),
@@ -165,7 +165,7 @@ pub(super) async fn load(
 }
 
 /// Returns `true` if any membership in the data has more than one member.
-fn has_peers(snapshot: Option<&Loaded>, log: &Content) -> bool {
+fn has_peers(snapshot: Option<&LoadedSnapshot>, log: &LogContent) -> bool {
     let logged = log.entries.values();
     let logged = logged.filter_map(|stored| stored.entry.get_membership());
     let saved = snapshot.map(|it| it.meta.last_membership.membership());
@@ -179,10 +179,10 @@ mod tests {
     #[test]
     fn torn_end_is_harmless_only_after_an_exact_mark() {
         let vote = Vote::new(3, 1);
-        let log = |writes| Content {
+        let log = |writes| LogContent {
             vote: Some(vote),
             writes,
-            ..Content::default()
+            ..LogContent::default()
         };
         let mark = |writes, is_exact| Mark {
             writes,
@@ -206,7 +206,7 @@ mod tests {
             (0, Tail::Torn, None, Ok(Some(vote))),
             (0, Tail::Interrupted, None, Err(Loss::Log)),
         ] {
-            let verdict = judge(&log(writes), tail, mark, None);
+            let verdict = check_log(&log(writes), tail, mark, None);
             assert_eq!(verdict, expected, "{tail:?} {mark:?}");
         }
     }

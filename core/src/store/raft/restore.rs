@@ -1,10 +1,10 @@
 //! Recovery of nodes without usable data from the leader's snapshot.
 //!
-//! A node that lost its disk, or part of its synced data, may have voted in a term that it no longer remembers, and may
-//! have acknowledged entries whose commit depended on it. It therefore neither votes nor
-//! acknowledges entries until it has a snapshot that includes a barrier entry: one written
-//! after the node reported that it has no data, and committed without it. A candidate that
-//! still holds an old vote from the node lacks that entry and cannot win, and everything
+//! A node that lost its disk, or part of its synced data, may have voted in a term that it has no
+//! record of, and may have acknowledged entries whose commit depended on it. It therefore neither
+//! votes nor acknowledges entries until it has a snapshot that includes a barrier entry: one
+//! written after the node reported that it has no data, and committed without it. A candidate
+//! that still holds an old vote from the node lacks that entry and cannot win, and everything
 //! the node had acknowledged precedes that entry.
 //!
 //! If the others have no quorum without the node, it waits: it may have been the only one
@@ -14,42 +14,42 @@ use std::sync::Arc;
 
 use super::cluster::Affiliation;
 use super::consensus::Batch;
-use super::rpc::{Received, Request, Response};
-use super::running::Running;
+use super::rpc::{PieceStatus, Request, Response};
+use super::running::Replica;
 use super::snapshot_receiver;
-use super::snapshot_sender::Transfer;
+use super::snapshot_sender::SnapshotTransfer;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId};
 
 /// Sends snapshots to nodes without data, one at a time, while this node is the leader.
-pub(super) async fn run(running: Arc<Running>) -> ExitReason {
-    let mut last = NodeId(running.id());
+pub(super) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let mut last = NodeId(replica.id());
     loop {
         let next = |task: &mut std::task::Context<'_>| {
-            running.requester.poll_without_data(last, task.waker())
+            replica.transport.poll_without_data(last, task.waker())
         };
         let (node, run) = std::future::poll_fn(next).await;
         last = node;
-        if restore(&running, node, run).await.is_none() {
+        if repair(&replica, node, run).await.is_none() {
             // There is no quorum without that node, or it is unreachable again.
-            let pause = running.timeouts.election;
-            running.runtime().sleep(pause).await;
+            let delay = replica.timeouts.election;
+            replica.runtime().sleep(delay).await;
         }
     }
 }
 
 /// Sends a snapshot to a node if it is a member and this node is the leader.
-async fn restore(running: &Running, node: NodeId, run: u64) -> Option<()> {
-    if !running.is_member(node.0) || !running.is_leader() {
+async fn repair(replica: &Replica, node: NodeId, run: u64) -> Option<()> {
+    if !replica.is_member(node.0) || !replica.is_leader() {
         return None;
     }
-    let entry = running.commit(Batch(Vec::new())).await?.ok()?.log_id;
-    let vote = running.raft.server_metrics().borrow().vote;
+    let entry = replica.commit(Batch(Vec::new())).await?.ok()?.log_id;
+    let vote = replica.raft.server_metrics().borrow().vote;
     if !vote.committed || vote.leader_id != entry.leader_id {
         return None;
     }
-    let transfer = Transfer {
-        peers: &running.peers,
+    let transfer = SnapshotTransfer {
+        peers: &replica.peers,
         target: node,
         vote,
         run: Some(run),
@@ -61,23 +61,23 @@ async fn restore(running: &Running, node: NodeId, run: u64) -> Option<()> {
 
 /// Accepts a part of a snapshot if this node is still in the run that requested it. After the
 /// last part, the node joins the sender's cluster.
-pub(super) async fn take_part(
-    running: &Running,
+pub(super) async fn receive_part(
+    replica: &Replica,
     theirs: Affiliation,
     run: u64,
     part: Request,
 ) -> Option<Response> {
-    let Some(_change) = running.identity.begin_change() else {
-        return matches!(part, Request::Piece(_)).then_some(Response::Piece(Received::Busy));
+    let Some(_change) = replica.identity.begin_change() else {
+        return matches!(part, Request::Piece(_)).then_some(Response::Piece(PieceStatus::Busy));
     };
-    let Affiliation::New { run: own, .. } = running.identity.get() else {
+    let Affiliation::New { run: own, .. } = replica.identity.get() else {
         return None;
     };
     // Damaged data is replaced only by that of its own cluster.
-    let former = running.health.damaged_cluster();
+    let damaged_cluster = replica.health.damaged_cluster();
     if own != run
         || !theirs.is_established()
-        || former.is_some_and(|it| Some(it) != theirs.cluster())
+        || damaged_cluster.is_some_and(|it| Some(it) != theirs.cluster())
     {
         return None;
     }
@@ -90,31 +90,31 @@ pub(super) async fn take_part(
     };
     // From here on, the files are a mixture of old and new data.
     if is_first {
-        running.identity.abandon(run);
-        running.stored(running.identity.persist().await)?;
+        replica.identity.abandon(run);
+        replica.ok_or_report(replica.identity.persist().await)?;
     }
     let response = if let Request::Piece(piece) = part {
-        let received = snapshot_receiver::receive(running, *piece).await?;
-        if received != Received::Stored {
+        let received = snapshot_receiver::receive(replica, *piece).await?;
+        if received != PieceStatus::Stored {
             return Some(Response::Piece(received));
         }
         Response::Piece(received)
     } else if let Request::Restore(_, chunk) = part {
-        Response::Snapshot(Ok(running.raft.install_snapshot(chunk).await.ok()?))
+        Response::Snapshot(Ok(replica.raft.install_snapshot(chunk).await.ok()?))
     } else {
         return None;
     };
     if is_last {
-        let complete = running.raft.with_raft_state(move |state| {
+        let complete = replica.raft.with_raft_state(move |state| {
             *state.vote_ref() == vote && state.committed.as_ref() >= last.as_ref()
         });
         if !complete.await.ok()? {
             return None;
         }
-        running.stored(running.identity.set(theirs).await)?;
-        running.health.repaired();
-        running.log.clear_suspicion();
-        running.stored(running.peers.marks.flush().await)?;
+        replica.ok_or_report(replica.identity.set(theirs).await)?;
+        replica.health.repaired();
+        replica.log.clear_suspicion();
+        replica.ok_or_report(replica.peers.marks.flush().await)?;
     }
     Some(response)
 }

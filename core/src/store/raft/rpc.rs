@@ -3,7 +3,7 @@
 //! They are encoded by postcard, in which variants are numbered by position: never reorder
 //! or remove any.
 //!
-//! A message is followed by a [`Note`]. Nodes of the first protocol ignore it and send none,
+//! A message is followed by [`Metadata`]. Nodes of the first protocol ignore it and send none,
 //! and must not be sent the variants that are marked as protocol 2.
 
 use std::collections::BTreeSet;
@@ -48,22 +48,23 @@ pub(super) enum Request {
     /// To a node without data, in the given run: a snapshot chunk.
     Restore(u64, InstallSnapshotRequest<Types>),
     /// To the leader: admit a joining node.
-    Join(Applicant),
+    Join(JoinRequest),
     /// To the leader: remove this node.
     Remove(u32),
     /// Protocol 2: store these bytes of a large request, at this offset.
-    Chunk(Body, usize, Value),
+    Chunk(MessageId, usize, Value),
     /// Protocol 2: serve the large request whose chunks have been sent.
-    Large(Body),
+    Large(MessageId),
     /// Protocol 2: return the bytes of a large response, at this offset and of this length.
-    Fetch(Body, usize, usize),
+    Fetch(MessageId, usize, usize),
     /// Protocol 2: a piece of a snapshot.
     Piece(Box<Piece>),
 }
 
 /// Identifies a large message by its content, so that a retry resumes its transfer.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-pub(super) struct Body {
+#[serde(rename = "Body")]
+pub(super) struct MessageId {
     pub(super) hash: u128,
     pub(super) len: usize,
 }
@@ -86,7 +87,8 @@ pub(super) struct Piece {
 
 /// The response to a [`Piece`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Received {
+#[serde(rename = "Received")]
+pub(super) enum PieceStatus {
     /// The piece is stored. If it is the last, the snapshot is installed.
     Stored,
     /// The node is still processing an earlier request.
@@ -97,7 +99,8 @@ pub(super) enum Received {
 
 /// Information that accompanies every message of protocol 2. New fields can be appended.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Note {
+#[serde(rename = "Note")]
+pub(super) struct Metadata {
     /// With a granted vote or pre-vote: whether the voter is suspect; see `ballot.rs`.
     pub(super) is_suspect: bool,
     /// From a leader: whether a voter is not responding; see `mark.rs`.
@@ -110,7 +113,8 @@ pub(super) struct Note {
 
 /// A joining node.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Applicant {
+#[serde(rename = "Applicant")]
+pub(super) struct JoinRequest {
     pub(super) node: u32,
     /// Whether it has data of the cluster.
     pub(super) has_data: bool,
@@ -120,7 +124,8 @@ pub(super) struct Applicant {
 
 /// The role of a joining node in the cluster.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) enum Admitted {
+#[serde(rename = "Admitted")]
+pub(super) enum JoinStatus {
     Learner,
     Voter,
     /// The node was a member and has been removed.
@@ -191,7 +196,7 @@ pub(super) enum Response {
     Lease(Result<Option<LeaseInfo>, RpcError>),
     PreVote(bool),
     InitialVoters(BTreeSet<u32>),
-    Joined(Result<Admitted, RpcError>),
+    Joined(Result<JoinStatus, RpcError>),
     /// The inner error is the reason why the node cannot be removed.
     Removed(Result<Result<(), String>, RpcError>),
     /// Protocol 2: the request cannot be served. The first protocol sends an empty message.
@@ -199,11 +204,11 @@ pub(super) enum Response {
     /// Protocol 2: the node has this many bytes from the start of the large request.
     Chunk(usize),
     /// Protocol 2: the response is large, and must be fetched.
-    Large(Body),
+    Large(MessageId),
     /// Protocol 2: bytes of a large response.
     Fetched(Value),
     /// Protocol 2.
-    Piece(Received),
+    Piece(PieceStatus),
 }
 
 /// Defines methods that return the result in one variant of [`Response`]. Any other variant
@@ -244,8 +249,10 @@ pub(super) enum RpcError {
     Applied,
 }
 
-/// Decodes a message and its note, if it has one.
-pub(super) fn decode_noted<T: DeserializeOwned>(bytes: &[u8]) -> Option<(T, Option<Note>)> {
+/// Decodes a message and its metadata, if it has one.
+pub(super) fn decode_with_metadata<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Option<(T, Option<Metadata>)> {
     let (message, rest) = postcard::take_from_bytes(bytes).ok()?;
     Some((message, decode(rest)))
 }
@@ -266,7 +273,7 @@ mod tests {
     use crate::testing::read_damaged;
 
     #[test]
-    fn steps_and_noted_messages_are_readable_by_the_first_protocol() {
+    fn steps_and_messages_with_metadata_are_readable_by_the_first_protocol() {
         let stamp = machine::Stamp {
             session: machine::SessionId(3),
             serial: 2,
@@ -277,14 +284,17 @@ mod tests {
             let proposal = Proposal { stamp, command };
             assert_eq!(encode(&Step::from(proposal.clone())), encode(&proposal));
         }
-        let noted = encode(&(Response::PreVote(true), Note::default()));
-        assert!(matches!(decode(&noted), Some(Response::PreVote(true))));
-        let plain = decode_noted(&encode(&Response::PreVote(true)));
+        let with_metadata = encode(&(Response::PreVote(true), Metadata::default()));
+        assert!(matches!(
+            decode(&with_metadata),
+            Some(Response::PreVote(true))
+        ));
+        let plain = decode_with_metadata(&encode(&Response::PreVote(true)));
         assert!(matches!(plain, Some((Response::PreVote(true), None))));
     }
 
     #[test]
-    fn damaged_messages_are_refused_or_read_without_a_panic() {
+    fn damaged_messages_cause_no_panic() {
         let log_id = LogId::new(CommittedLeaderId::new(3, 1), 7);
         let put = Command::Transact(Transaction::of([Operation::put("key", "value")]));
         let append = AppendEntriesRequest::<Types> {

@@ -12,7 +12,7 @@ use openraft::{EmptyNode, Instant as _, ServerState};
 
 use super::async_runtime::RaftInstant;
 use super::cluster::{Affiliation, Identity};
-use super::consensus::{Batch, Consensus, LogId, Membership, Types, Vote};
+use super::consensus::{Batch, LogId, Membership, RaftHandle, Types, Vote};
 use super::current_runtime::{Host, WithRuntime};
 use super::files::Files;
 use super::health::Health;
@@ -22,13 +22,13 @@ use super::log_events::LogEvents;
 use super::log_reader::LogReader;
 use super::network::Peers;
 use super::options::Timeouts;
-use super::peer_client::PeerClient;
+use super::peer_client::Transport;
 use super::proposals::Proposals;
 use super::quorum::{is_majority, is_majority_without};
 use super::rpc::RpcError;
 use super::snapshot_file::SnapshotFiles;
 use super::snapshot_receiver::Incoming;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::failure::Severity;
 use crate::process::Node;
 use crate::runtime::{AnyRuntime, Clock, Identity as _, NodeId, StorageError, timeout};
@@ -46,11 +46,11 @@ const BACKLOG_MAX: u64 = 64;
 
 /// This node's member of the store during one *run*: the time from a start of the store process
 /// to its exit.
-pub(super) struct Running {
+pub(super) struct Replica {
     pub(super) node: Node,
-    pub(super) raft: Consensus,
+    pub(super) raft: RaftHandle,
     pub(super) host: Arc<dyn Host>,
-    pub(super) requester: PeerClient,
+    pub(super) transport: Transport,
     pub(super) identity: Identity,
     /// The configured initial voters.
     pub(super) initial_voters: BTreeSet<u32>,
@@ -58,7 +58,7 @@ pub(super) struct Running {
     pub(super) joining: Option<Joining>,
     /// On the leader: the learners that have requested promotion.
     pub(super) candidates: Candidates,
-    pub(super) shared: Shared,
+    pub(super) shared: SharedState,
     pub(super) proposals: Proposals,
     pub(super) peers: Peers,
     pub(super) health: Health,
@@ -71,7 +71,7 @@ pub(super) struct Running {
     pub(super) timeouts: Timeouts,
 }
 
-impl Running {
+impl Replica {
     /// Returns this node's ID in openraft.
     pub(super) fn id(&self) -> u32 {
         self.runtime().node().0
@@ -137,8 +137,8 @@ impl Running {
     pub(super) fn has_quorum(&self) -> bool {
         let limit = self.timeouts.election * 2;
         if !self.is_leader() {
-            let (heard, now) = (self.leadership.last_heard(), self.runtime().now());
-            return heard.is_some_and(|heard| now.since(heard) < limit);
+            let (contact, now) = (self.leadership.last_contact(), self.runtime().now());
+            return contact.is_some_and(|contact| now.since(contact) < limit);
         }
         let members = self.membership();
         is_majority(
@@ -150,7 +150,7 @@ impl Running {
     /// On the leader, returns this node and those that have responded within `limit`.
     pub(super) fn responding(&self, limit: Duration) -> BTreeSet<u32> {
         let since = self.runtime().now() - limit;
-        let mut nodes = self.peers.followers.heard_since(since);
+        let mut nodes = self.peers.followers.responded_since(since);
         nodes.insert(self.id());
         nodes
     }
@@ -185,20 +185,20 @@ impl Running {
     /// On the leader of a cluster upgraded from a release without cluster IDs, finalizes
     /// the new ID once all members have it. If finalized earlier, an offline member would
     /// belong to no cluster on its return.
-    pub(super) async fn settle_identity(&self) -> Result<(), StorageError> {
+    pub(super) async fn finalize_identity(&self) -> Result<(), StorageError> {
         let Affiliation::Upgrading(id) = self.identity.get() else {
             return Ok(());
         };
         let all = {
             let metrics = self.raft.metrics();
             let metrics = metrics.borrow();
-            metrics.replication.as_ref().is_some_and(|followed| {
+            metrics.replication.as_ref().is_some_and(|progress| {
                 let mut members = metrics.membership_config.nodes().map(|(node, _)| *node);
                 members.all(|node| {
-                    let theirs = self.requester.affiliation(NodeId(node));
-                    let follows = followed.get(&node).is_some_and(Option::is_some);
-                    let took = theirs.and_then(Affiliation::cluster) == Some(id);
-                    node == self.id() || (follows && took)
+                    let theirs = self.transport.affiliation(NodeId(node));
+                    let is_replicating = progress.get(&node).is_some_and(Option::is_some);
+                    let has_adopted = theirs.and_then(Affiliation::cluster) == Some(id);
+                    node == self.id() || (is_replicating && has_adopted)
                 })
             })
         };
@@ -209,7 +209,7 @@ impl Running {
     }
 
     /// Reports a storage error. The peer retries its request.
-    pub(super) fn stored(&self, written: Result<(), StorageError>) -> Option<()> {
+    pub(super) fn ok_or_report(&self, written: Result<(), StorageError>) -> Option<()> {
         match written {
             Ok(()) => Some(()),
             Err(error) => {
@@ -223,12 +223,12 @@ impl Running {
     pub(super) async fn read_index(&self) -> Result<u64, RpcError> {
         let confirmed = self.enter(self.raft.get_read_log_id());
         let (mut confirmed, runtime) = (pin!(confirmed), self.runtime());
-        let alone = || Some(self.committed_if_indispensable()?.index);
+        let without_quorum = || Some(self.committed_if_indispensable()?.index);
         let index = loop {
-            match timeout(runtime, self.timeouts.answer, confirmed.as_mut()).await {
+            match timeout(runtime, self.timeouts.heartbeat, confirmed.as_mut()).await {
                 Ok(index) => break index,
                 Err(_) => {
-                    if let Some(index) = alone() {
+                    if let Some(index) = without_quorum() {
                         return Ok(index);
                     }
                 }
@@ -240,7 +240,7 @@ impl Running {
                 Err(RpcError::NotLeader(forward.leader_id))
             }
             Err(RaftError::APIError(CheckIsLeaderError::QuorumNotEnough(_))) => {
-                alone().ok_or(RpcError::NotLeader(None))
+                without_quorum().ok_or(RpcError::NotLeader(None))
             }
             Err(RaftError::Fatal(_)) => Err(RpcError::NotLeader(None)),
         }
@@ -250,8 +250,8 @@ impl Running {
     /// openraft has stopped.
     pub(super) async fn time_since_leader(&self) -> Option<Duration> {
         let time = self.raft.with_raft_state(|state| {
-            let heard = state.vote_last_modified();
-            heard.map_or(Duration::MAX, |heard| RaftInstant::now() - heard)
+            let contact = state.vote_last_modified();
+            contact.map_or(Duration::MAX, |contact| RaftInstant::now() - contact)
         });
         time.await.ok()
     }
@@ -266,8 +266,8 @@ impl Running {
             let members = metrics.membership_config.clone();
             (metrics.vote, metrics.last_log_index, members)
         };
-        let leads = vote.is_committed() && vote.leader_id().voted_for() == Some(self.id());
-        if !leads || self.log.vote() != Some(vote) {
+        let is_leader = vote.is_committed() && vote.leader_id().voted_for() == Some(self.id());
+        if !is_leader || self.log.vote() != Some(vote) {
             return None;
         }
         let mut voters = self.log.voters_since(last.map_or(0, |last| last + 1));

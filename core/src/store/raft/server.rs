@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use super::cluster::{Affiliation, Relation};
 use super::codec::{decode, encode, encoded_len};
-use super::rpc::{self, Note, PIECE_ELECTIONS_MAX, Response, RpcError, decode_noted};
-use super::running::Running;
+use super::rpc::{self, Metadata, PIECE_ELECTIONS_MAX, Response, RpcError, decode_with_metadata};
+use super::running::Replica;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{
@@ -26,9 +26,9 @@ const ELECTIONS_MAX: u32 = 5;
 const ENVELOPE_LEN_MAX: usize = 128;
 
 /// Serves requests, each in its own task, until the runtime closes the port.
-pub(super) async fn run(running: Arc<Running>, port: Port) -> ExitReason {
-    let opened = Responder::open(running.runtime(), port, WORK_MAX);
-    let mut responder = match opened.map_err(|error| running.node.failure(error)) {
+pub(super) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
+    let opened = Responder::open(replica.runtime(), port, WORK_MAX);
+    let mut responder = match opened.map_err(|error| replica.node.failure(error)) {
         Ok(responder) => responder,
         Err(failure) => return failure.escalate(),
     };
@@ -36,71 +36,73 @@ pub(super) async fn run(running: Arc<Running>, port: Port) -> ExitReason {
     while let Some(request) = responder.receive().await {
         match permits.try_acquire(WORK_MAX) {
             Some(permit) => {
-                let work = answer(running.clone(), request, permit);
-                running.host.spawn(Box::pin(work));
+                let work = handle(replica.clone(), request, permit);
+                replica.host.spawn(Box::pin(work));
             }
-            None => settle(&running, request.decline()),
+            None => report_unsent(&replica, request.decline()),
         }
     }
     ExitReason::failed("the port of the store was closed")
 }
 
-async fn answer(running: Arc<Running>, request: Request<AnyRuntime>, _permit: Permit) {
-    let peers = &running.requester;
-    let Some((theirs, message)) = peers.open(request.from, &request.payload) else {
-        return settle(&running, request.decline());
+async fn handle(replica: Arc<Replica>, request: Request<AnyRuntime>, _permit: Permit) {
+    let transport = &replica.transport;
+    let Some((theirs, message)) = transport.open(request.from, &request.payload) else {
+        return report_unsent(&replica, request.decline());
     };
-    let Some((message, note)) = decode_noted(message) else {
-        return settle(&running, request.answer(&peers.wrap(&[], None)));
+    let Some((message, metadata)) = decode_with_metadata(message) else {
+        return report_unsent(&replica, request.answer(&transport.wrap(&[], None)));
     };
-    peers.noted(request.from, note);
-    let answered = respond(&running, request.from, theirs, message, note).await;
+    transport.record_protocol(request.from, metadata);
+    let response = respond(&replica, request.from, theirs, message, metadata).await;
     // Reply even without a response, so that the peer receives this node's affiliation.
-    let answer = match answered {
-        Some((bytes, own)) => peers.wrap(&bytes, Some(own)),
-        None if note.is_some() => peers.wrap(&encode(&Response::Declined), Some(Note::default())),
-        None => peers.wrap(&[], None),
+    let reply = match response {
+        Some((bytes, own)) => transport.wrap(&bytes, Some(own)),
+        None if metadata.is_some() => {
+            transport.wrap(&encode(&Response::Declined), Some(Metadata::default()))
+        }
+        None => transport.wrap(&[], None),
     };
-    settle(&running, request.answer(&answer));
+    report_unsent(&replica, request.answer(&reply));
 }
 
-/// Returns the encoded response to a request, with its note.
+/// Returns the encoded response to a request, with its metadata.
 async fn respond(
-    running: &Running,
+    replica: &Replica,
     from: NodeId,
     theirs: Affiliation,
     mut request: rpc::Request,
-    note: Option<Note>,
-) -> Option<(Vec<u8>, Note)> {
-    let (peers, runtime) = (&running.requester, running.runtime());
-    let is_foreign = || running.identity.get().relation(theirs) == Relation::Foreign;
-    if let rpc::Request::Chunk(body, offset, chunk) = request {
+    metadata: Option<Metadata>,
+) -> Option<(Vec<u8>, Metadata)> {
+    let (transport, runtime) = (&replica.transport, replica.runtime());
+    let is_foreign = || replica.identity.get().relation(theirs) == Relation::Foreign;
+    if let rpc::Request::Chunk(id, offset, chunk) = request {
         if is_foreign() {
             return None;
         }
-        let arrived = peers
-            .bodies()
-            .add((from, body), offset, chunk, runtime.now());
-        return Some((encode(&Response::Chunk(arrived)), Note::default()));
+        let arrived = transport
+            .buffers()
+            .add((from, id), offset, chunk, runtime.now());
+        return Some((encode(&Response::Chunk(arrived)), Metadata::default()));
     }
-    if let rpc::Request::Fetch(body, offset, len) = request {
-        let chunk = peers
-            .bodies()
-            .fetch((from, body), offset, len, runtime.now())?;
-        return Some((encode(&Response::Fetched(chunk)), Note::default()));
+    if let rpc::Request::Fetch(id, offset, len) = request {
+        let chunk = transport
+            .buffers()
+            .fetch((from, id), offset, len, runtime.now())?;
+        return Some((encode(&Response::Fetched(chunk)), Metadata::default()));
     }
-    if let rpc::Request::Large(body) = request {
-        let bytes = peers.bodies().whole((from, body))?;
+    if let rpc::Request::Large(id) = request {
+        let bytes = transport.buffers().whole((from, id))?;
         request = decode(&bytes)?;
     }
-    let own = Note {
+    let own = Metadata {
         is_suspect: request
             .candidate_log()
-            .is_some_and(|last| running.log.is_suspect_for(last)),
-        ..Note::default()
+            .is_some_and(|last| replica.log.is_suspect_for(last)),
+        ..Metadata::default()
     };
     // A candidate of the first protocol would count the vote like any other.
-    if own.is_suspect && note.is_none() {
+    if own.is_suspect && metadata.is_none() {
         return None;
     }
     let elections = if matches!(request, rpc::Request::Piece(_)) {
@@ -109,23 +111,25 @@ async fn respond(
         ELECTIONS_MAX
     };
     let is_read = is_read(&request);
-    let answered = running.answer(theirs, request, note);
-    let response = timeout(runtime, running.timeouts.election * elections, answered).await;
+    let response = replica.handle_peer_request(theirs, request, metadata);
+    let response = timeout(runtime, replica.timeouts.election * elections, response).await;
     let response = response.ok()??;
     let len = encoded_len(&response);
-    let is_large = match note {
-        Some(_) => len > peers.links.bounds.small(),
+    let is_large = match metadata {
+        Some(_) => len > transport.links.bounds.small(),
         None => len > runtime.payload_len_max() - ENVELOPE_LEN_MAX,
     };
     // A member applies the proposal itself, which is faster than a transfer. A read is
     // proposed only by a node that cannot do that.
-    let has_copy = || !is_read && running.is_member(from.0);
+    let has_copy = || !is_read && replica.is_member(from.0);
     let is_applied = matches!(response, Response::Proposed(Ok(_)));
-    let bytes = if is_large && is_applied && (note.is_none() || has_copy()) {
+    let bytes = if is_large && is_applied && (metadata.is_none() || has_copy()) {
         encode(&Response::Proposed(Err(RpcError::Applied)))
-    } else if is_large && note.is_some() {
-        let body = peers.bodies().offer(from, encode(&response), runtime.now());
-        encode(&Response::Large(body))
+    } else if is_large && metadata.is_some() {
+        let id = transport
+            .buffers()
+            .offer(from, encode(&response), runtime.now());
+        encode(&Response::Large(id))
     } else {
         encode(&response)
     };
@@ -145,8 +149,8 @@ fn is_read(request: &rpc::Request) -> bool {
 }
 
 /// Reports a response that could not be sent. The peer retries its request.
-fn settle(running: &Running, sent: Result<(), SendError>) {
+fn report_unsent(replica: &Replica, sent: Result<(), SendError>) {
     if let Err(error) = sent {
-        running.node.failure(error).report(Severity::Warning);
+        replica.node.failure(error).report(Severity::Warning);
     }
 }

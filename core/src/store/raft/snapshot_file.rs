@@ -14,7 +14,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::consensus::Meta;
 use super::files::Files;
-use super::gate::Gate;
+use super::gate::Semaphore;
 use super::snapshot_progress::{SavedSnapshots, SnapshotProgress};
 use crate::runtime::file_format::{self, FormatError};
 use crate::runtime::{FileName, Storage, StorageError};
@@ -48,7 +48,7 @@ struct Manifest {
 }
 
 /// A snapshot that was read from disk.
-pub(super) struct Loaded {
+pub(super) struct LoadedSnapshot {
     pub(super) meta: Meta,
     pub(super) machine: Machine,
     /// `None` in format 1.
@@ -75,7 +75,7 @@ pub(super) struct SnapshotFiles {
     piece_len: usize,
     progress: SnapshotProgress,
     state: Arc<Mutex<State>>,
-    manifests: Gate,
+    manifests: Semaphore,
 }
 
 impl SnapshotFiles {
@@ -85,7 +85,7 @@ impl SnapshotFiles {
             piece_len,
             progress: SnapshotProgress::default(),
             state: Arc::default(),
-            manifests: Gate::default(),
+            manifests: Semaphore::default(),
         }
     }
 
@@ -104,7 +104,7 @@ impl SnapshotFiles {
     }
 
     /// Loads the newest snapshot, if any.
-    pub(super) async fn load(&self) -> Result<Option<Loaded>, SnapshotFileError> {
+    pub(super) async fn load(&self) -> Result<Option<LoadedSnapshot>, SnapshotFileError> {
         let Some(file) = self.files.list("snapshot-").await?.pop() else {
             return Ok(None);
         };
@@ -129,7 +129,7 @@ impl SnapshotFiles {
         }
         let added = assembler.add(&manifest.last_piece, None);
         let machine = added.and_then(|()| assembler.finish());
-        Ok(Some(Loaded {
+        Ok(Some(LoadedSnapshot {
             meta: manifest.meta.clone(),
             machine: machine.map_err(|_error| damaged(&file))?,
             manifest: Some(manifest),
@@ -138,7 +138,7 @@ impl SnapshotFiles {
 
     /// Makes a loaded snapshot the current one. Its manifest is written again: data that an
     /// earlier run failed to sync may be readable but not durable.
-    pub(super) async fn adopt(&self, loaded: &Loaded) -> Result<(), StorageError> {
+    pub(super) async fn adopt(&self, loaded: &LoadedSnapshot) -> Result<(), StorageError> {
         match &loaded.manifest {
             Some(manifest) => self.commit(manifest).await,
             None => self.save(loaded.meta.clone(), loaded.machine.clone()).await,
@@ -183,7 +183,7 @@ impl SnapshotFiles {
 
     /// Makes a manifest durable and removes all others, unless a newer one has been saved.
     async fn commit(&self, manifest: &Manifest) -> Result<(), StorageError> {
-        let _exclusive = self.manifests.enter().await;
+        let _exclusive = self.manifests.acquire().await;
         let last = manifest.meta.last_log_id;
         if self.current().is_some_and(|it| it.last_log_id > last) {
             return Ok(());
@@ -241,12 +241,12 @@ impl SnapshotFiles {
 }
 
 /// Decodes a file of format 1 whose checksum is valid.
-fn load_whole(file: FileName, bytes: &[u8]) -> Result<Loaded, SnapshotFileError> {
+fn load_whole(file: FileName, bytes: &[u8]) -> Result<LoadedSnapshot, SnapshotFileError> {
     let Ok((meta, state)) = postcard::from_bytes::<(Meta, &[u8])>(&bytes[8..]) else {
         return Err(SnapshotFileError::Damaged { file });
     };
     match Machine::from_snapshot(state) {
-        Ok(machine) => Ok(Loaded {
+        Ok(machine) => Ok(LoadedSnapshot {
             meta,
             machine,
             manifest: None,

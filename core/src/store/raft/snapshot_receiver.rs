@@ -7,9 +7,9 @@ use std::sync::Arc;
 use openraft::Snapshot;
 
 use super::current_runtime::{Weight, discard};
-use super::gate::Gate;
-use super::rpc::{Piece, Received};
-use super::running::Running;
+use super::gate::Semaphore;
+use super::rpc::{Piece, PieceStatus};
+use super::running::Replica;
 use super::snapshot_file::SnapshotWriter;
 use crate::failure::Severity;
 use crate::runtime::{Clock, Timestamp};
@@ -56,7 +56,7 @@ struct State {
 #[derive(Clone, Default)]
 pub(super) struct Incoming {
     state: Arc<Mutex<State>>,
-    receiver: Gate,
+    receiver: Semaphore,
 }
 
 impl Incoming {
@@ -89,13 +89,13 @@ impl Incoming {
 
 /// Stores a piece, and installs the snapshot after the last one. Returns `None` if the sender
 /// must start again.
-pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received> {
-    if let Some(own) = running.log.vote().filter(|own| *own > piece.vote) {
-        return Some(Received::HigherVote(own));
+pub(super) async fn receive(replica: &Replica, piece: Piece) -> Option<PieceStatus> {
+    if let Some(own) = replica.log.vote().filter(|own| *own > piece.vote) {
+        return Some(PieceStatus::HigherVote(own));
     }
-    let incoming = &running.incoming;
-    let Some(_exclusive) = incoming.receiver.try_enter(1) else {
-        return Some(Received::Busy);
+    let incoming = &replica.incoming;
+    let Some(_exclusive) = incoming.receiver.try_acquire(1) else {
+        return Some(PieceStatus::Busy);
     };
     let expected = {
         let state = incoming.state.lock();
@@ -106,7 +106,7 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
     };
     // Taking the transfer out abandons it if this future is dropped or fails.
     let mut unfinished = match expected {
-        Some(expected) if piece.number < expected => return Some(Received::Stored),
+        Some(expected) if piece.number < expected => return Some(PieceStatus::Stored),
         Some(expected) if piece.number == expected => incoming.state.lock().unfinished.take()?,
         None if piece.number == 0 => {
             incoming.reset();
@@ -114,30 +114,30 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
                 transfer: piece.transfer,
                 pieces: 0,
                 assembler: Assembler::new(),
-                writer: running.snapshots.writer(),
+                writer: replica.snapshots.writer(),
             }
         }
         Some(_) | None => return None,
     };
     let added = {
-        let state = running.shared.lock();
+        let state = replica.shared.lock();
         unfinished.assembler.add(&piece.data, Some(&state.machine))
     };
-    decoded(running, added)?;
+    decoded(replica, added)?;
     if piece.is_last {
-        let installed = install(running, unfinished, piece).await;
+        let installed = install(replica, unfinished, piece).await;
         incoming.reset();
         return installed;
     }
-    running.stored(unfinished.writer.add(&piece.data).await)?;
+    replica.ok_or_report(unfinished.writer.add(&piece.data).await)?;
     unfinished.pieces += 1;
     let before = incoming.progress().map_or(0, |progress| progress.received);
     let received = before + piece.data.len() as u64;
     let total = piece.total_len.max(received);
     if before == 0 || before / LOGGED_EVERY < received / LOGGED_EVERY {
-        running.events.receiving(received, total);
+        replica.events.receiving(received, total);
     }
-    let updated = running.runtime().now();
+    let updated = replica.runtime().now();
     let mut state = incoming.state.lock();
     state.unfinished = Some(unfinished);
     state.progress = Some(Progress {
@@ -145,23 +145,23 @@ pub(super) async fn receive(running: &Running, piece: Piece) -> Option<Received>
         total,
         updated,
     });
-    Some(Received::Stored)
+    Some(PieceStatus::Stored)
 }
 
 /// Reports a snapshot that cannot be decoded.
-fn decoded<T>(running: &Running, outcome: Result<T, SnapshotError>) -> Option<T> {
-    let report = |error| running.node.failure(error).report(Severity::Error);
+fn decoded<T>(replica: &Replica, outcome: Result<T, SnapshotError>) -> Option<T> {
+    let report = |error| replica.node.failure(error).report(Severity::Error);
     outcome.map_err(report).ok()
 }
 
-async fn install(running: &Running, unfinished: Unfinished, piece: Piece) -> Option<Received> {
+async fn install(replica: &Replica, unfinished: Unfinished, piece: Piece) -> Option<PieceStatus> {
     let complete = Complete {
-        machine: decoded(running, unfinished.assembler.finish())?,
+        machine: decoded(replica, unfinished.assembler.finish())?,
         writer: unfinished.writer,
         last_piece: piece.data,
     };
     let data = piece.transfer.to_le_bytes();
-    running
+    replica
         .incoming
         .state
         .lock()
@@ -171,16 +171,16 @@ async fn install(running: &Running, unfinished: Unfinished, piece: Piece) -> Opt
         meta: piece.meta,
         snapshot: Box::new(Cursor::new(data.to_vec())),
     };
-    let installed = running
+    let installed = replica
         .raft
         .install_full_snapshot(piece.vote, snapshot)
         .await;
     // openraft ignores a snapshot that is not newer than its state.
-    discard(running.incoming.take(&data), Weight(piece.total_len));
+    discard(replica.incoming.take(&data), Weight(piece.total_len));
     let own = installed.ok()?.vote;
     Some(if own > piece.vote {
-        Received::HigherVote(own)
+        PieceStatus::HigherVote(own)
     } else {
-        Received::Stored
+        PieceStatus::Stored
     })
 }

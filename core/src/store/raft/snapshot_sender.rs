@@ -6,7 +6,7 @@ use super::consensus::{Meta, Vote};
 use super::current_runtime::{Weight, current, discard, offload};
 use super::network::{PeerError, Peers};
 use super::peer_client::PeerMismatch;
-use super::rpc::{PIECE_ELECTIONS_MAX, Piece, Received, Request, Response};
+use super::rpc::{PIECE_ELECTIONS_MAX, Piece, PieceStatus, Request, Response};
 use crate::runtime::{Clock, NodeId, RequestError};
 use crate::store::machine::{Machine, Pieces};
 
@@ -17,7 +17,7 @@ const WHOLE_CHUNK_LEN: usize = 1 << 18;
 const ATTEMPTS_MAX: u32 = 8;
 
 /// A snapshot transfer.
-pub(super) struct Transfer<'a> {
+pub(super) struct SnapshotTransfer<'a> {
     pub(super) peers: &'a Peers,
     pub(super) target: NodeId,
     pub(super) vote: Vote,
@@ -27,11 +27,11 @@ pub(super) struct Transfer<'a> {
     pub(super) resumes_after: Option<u64>,
 }
 
-impl Transfer<'_> {
+impl SnapshotTransfer<'_> {
     /// Sends the state. Returns a higher vote if the target or this node has one.
     pub(super) async fn run(self) -> Result<Option<Vote>, PeerError> {
         let (meta, machine) = self.peers.shared.lock().checkpoint();
-        if self.peers.requester.is_current(self.target) == Some(false) {
+        if self.peers.transport.uses_protocol_2(self.target) == Some(false) {
             return self.send_whole(meta, machine).await;
         }
         let total_len = machine.snapshot_len() as u64;
@@ -64,7 +64,7 @@ impl Transfer<'_> {
         let node = self.target;
         if machine.is_upgraded() {
             let mismatch = PeerMismatch::Downgraded { node };
-            self.peers.requester.report_once(node, mismatch);
+            self.peers.transport.report_once(node, mismatch);
             return Err(PeerError::Abandoned);
         }
         let state = offload(move || machine.snapshot()).await;
@@ -92,7 +92,7 @@ impl Transfer<'_> {
     /// Sends one request, retrying until it is stored.
     async fn send(&self, request: &Request, meta: &Meta) -> Result<Option<Vote>, PeerError> {
         let (peers, runtime) = (self.peers, self.peers.node.runtime());
-        let (election, pause) = (peers.timeouts.election, peers.timeouts.answer);
+        let (election, delay) = (peers.timeouts.election, peers.timeouts.heartbeat);
         let end = meta.last_log_id.map_or(0, |log_id| log_id.index);
         let needed = self.resumes_after.unwrap_or(end);
         // Only a node of protocol 2 reports that it is still busy with an earlier attempt.
@@ -106,21 +106,21 @@ impl Transfer<'_> {
             peers
                 .followers
                 .hold(self.vote, self.target.0, needed, runtime.now());
-            match peers.requester.request(self.target, request, limit).await {
-                Ok(Response::Piece(Received::Stored)) => return Ok(None),
-                Ok(Response::Piece(Received::HigherVote(higher))) => return Ok(Some(higher)),
-                Ok(Response::Piece(Received::Busy)) => (failures, busy) = (0, busy + 1),
-                Ok(Response::Snapshot(Ok(taken))) => {
-                    return Ok(Some(taken.vote).filter(|theirs| *theirs > self.vote));
+            match peers.transport.request(self.target, request, limit).await {
+                Ok(Response::Piece(PieceStatus::Stored)) => return Ok(None),
+                Ok(Response::Piece(PieceStatus::HigherVote(higher))) => return Ok(Some(higher)),
+                Ok(Response::Piece(PieceStatus::Busy)) => (failures, busy) = (0, busy + 1),
+                Ok(Response::Snapshot(Ok(response))) => {
+                    return Ok(Some(response.vote).filter(|theirs| *theirs > self.vote));
                 }
-                Ok(_) => return Err(PeerError::Stray),
+                Ok(_) => return Err(PeerError::UnexpectedResponse),
                 Err(error @ RequestError::Declined { .. }) if is_piece => return Err(error.into()),
                 Err(error) => {
                     peers.node.failure(error).into_error();
                     failures += 1;
                 }
             }
-            runtime.sleep(pause).await;
+            runtime.sleep(delay).await;
         }
         Err(PeerError::Abandoned)
     }

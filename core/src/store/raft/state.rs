@@ -17,7 +17,7 @@ use crate::store::watchers::Watchers;
 use crate::sync::Mutex;
 
 /// The state of one node.
-pub(super) struct State {
+pub(super) struct ReplicaState {
     pub(super) machine: Machine,
     pub(super) applied: Option<LogId>,
     pub(super) membership: Membership,
@@ -34,12 +34,12 @@ pub(super) struct State {
     pub(super) halted: Option<Halt>,
     /// Tasks waiting for an index to be applied, keyed by waiter number.
     waiting: BTreeMap<u64, (u64, Waker)>,
-    waits: u64,
+    last_waiter: u64,
     /// The task that waits for deadlines to change.
-    pub(super) expiry: Option<Waker>,
+    pub(super) expiry_waker: Option<Waker>,
 }
 
-impl State {
+impl ReplicaState {
     fn new(limits: Limits) -> Self {
         Self {
             machine: Machine::new(limits),
@@ -53,8 +53,8 @@ impl State {
             hashes: StateHashes::default(),
             halted: None,
             waiting: BTreeMap::new(),
-            waits: 0,
-            expiry: None,
+            last_waiter: 0,
+            expiry_waker: None,
         }
     }
 
@@ -101,8 +101,8 @@ impl State {
     ) -> Vec<Waker> {
         let mut woken = Vec::new();
         if let Some(clock) = self.clock.as_mut().filter(|_| !leases.is_empty()) {
-            clock.follow(leases, now);
-            woken.extend(self.expiry.take());
+            clock.apply_changes(leases, now);
+            woken.extend(self.expiry_waker.take());
         }
         woken.extend(self.watchers.advance(&self.machine, before));
         woken.extend(self.advance(at));
@@ -129,14 +129,14 @@ impl State {
 
 /// The shared state.
 #[derive(Clone)]
-pub(super) struct Shared(Arc<Mutex<State>>);
+pub(super) struct SharedState(Arc<Mutex<ReplicaState>>);
 
-impl Shared {
+impl SharedState {
     pub(super) fn new(limits: Limits) -> Self {
-        Self(Arc::new(Mutex::new(State::new(limits))))
+        Self(Arc::new(Mutex::new(ReplicaState::new(limits))))
     }
 
-    pub(super) fn lock(&self) -> MutexGuard<'_, State> {
+    pub(super) fn lock(&self) -> MutexGuard<'_, ReplicaState> {
         self.0.lock()
     }
 
@@ -200,7 +200,7 @@ impl Shared {
             state.hashes = StateHashes::default();
             let mut woken = state.watchers.wake_all();
             woken.extend(applied.map(|at| state.advance(at)).unwrap_or_default());
-            woken.extend(state.expiry.take());
+            woken.extend(state.expiry_waker.take());
             (before, woken)
         };
         woken.into_iter().for_each(Waker::wake);
@@ -255,8 +255,8 @@ impl Shared {
                 return Poll::Ready(true);
             }
             let number = *wait.number.get_or_insert_with(|| {
-                state.waits += 1;
-                state.waits
+                state.last_waiter += 1;
+                state.last_waiter
             });
             state
                 .waiting
@@ -268,7 +268,7 @@ impl Shared {
 }
 
 struct Wait<'a> {
-    shared: &'a Shared,
+    shared: &'a SharedState,
     number: Option<u64>,
 }
 

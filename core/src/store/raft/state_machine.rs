@@ -13,20 +13,20 @@ use super::consensus::{
 };
 use super::current_runtime::offload;
 use super::log_events::LogEvents;
-use super::mark::Marks;
+use super::mark::MarkWriter;
 use super::snapshot_file::SnapshotFiles;
 use super::snapshot_receiver::Incoming;
-use super::state::Shared;
+use super::state::SharedState;
 use crate::runtime::{AnyRuntime, Clock};
 use crate::store::machine::Machine;
 
 /// Applies committed entries.
 pub(super) struct StateMachine {
     pub(super) runtime: AnyRuntime,
-    pub(super) shared: Shared,
+    pub(super) shared: SharedState,
     pub(super) files: SnapshotFiles,
     pub(super) incoming: Incoming,
-    pub(super) marks: Marks,
+    pub(super) marks: MarkWriter,
     pub(super) identity: Identity,
     pub(super) events: LogEvents,
 }
@@ -51,7 +51,7 @@ impl StateMachine {
     }
 }
 
-fn fault(error: &(impl std::error::Error + 'static)) -> RaftStorageError {
+fn snapshot_error(error: &(impl std::error::Error + 'static)) -> RaftStorageError {
     StorageIOError::write_snapshot(None, AnyError::new(error)).into()
 }
 
@@ -74,8 +74,8 @@ impl RaftStateMachine<Types> for StateMachine {
             .last()
             .is_some_and(|it| it.log_id.leader_id.term > 0)
         {
-            let decided = self.identity.committed().await;
-            decided.map_err(|error| fault(&error))?;
+            let finalized = self.identity.committed().await;
+            finalized.map_err(|error| snapshot_error(&error))?;
         }
         // Emit the event before waking any waiter.
         if let (Some(first), Some(last)) = (entries.first(), entries.last()) {
@@ -123,19 +123,19 @@ impl RaftStateMachine<Types> for StateMachine {
             None => {
                 let decoded = offload(move || Machine::from_snapshot(&data)).await;
                 let decoded = decoded.ok_or_else(interrupted)?;
-                let machine = decoded.map_err(|error| fault(&error))?;
+                let machine = decoded.map_err(|error| snapshot_error(&error))?;
                 (
                     self.files.save(meta.clone(), machine.clone()).await,
                     machine,
                 )
             }
         };
-        saved.map_err(|error| fault(&error))?;
+        saved.map_err(|error| snapshot_error(&error))?;
         if let Some(last) = meta.last_log_id {
             self.events.installed(last);
             // The log does not show yet that it depends on this snapshot.
             let marked = self.marks.snapshot_saved(last.index).await;
-            marked.map_err(|error| fault(&error))?;
+            marked.map_err(|error| snapshot_error(&error))?;
         }
         let members = meta.last_membership.clone();
         self.shared.install(machine, meta.last_log_id, members);
@@ -173,7 +173,7 @@ impl RaftSnapshotBuilder<Types> for Builder {
     async fn build_snapshot(&mut self) -> Result<Snapshot<Types>, RaftStorageError> {
         let (meta, machine) = self.checkpoint.take().ok_or_else(interrupted)?;
         let saved = self.files.save(meta.clone(), machine).await;
-        saved.map_err(|error| fault(&error))?;
+        saved.map_err(|error| snapshot_error(&error))?;
         Ok(without_data(meta))
     }
 }

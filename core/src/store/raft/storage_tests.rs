@@ -7,8 +7,8 @@ use super::consensus::{Entry, LogId, Meta, Vote};
 use super::files::Files;
 use super::log_events::LogEvents;
 use super::log_store::{AddError, LogContext, LogStore};
-use super::mark::Marks;
-use super::recovery::{Found, Loss, load};
+use super::mark::MarkWriter;
+use super::recovery::{Loss, Recovered, load};
 use super::snapshot_file::SnapshotFiles;
 use crate::process::Node;
 use crate::runtime::{Entropy as _, Spawner as _, Storage as _};
@@ -40,7 +40,7 @@ fn files(node: &Node) -> Files {
     Files::new(node.runtime().clone(), "store".into())
 }
 
-async fn find(node: &Node) -> (Found, Identity, SnapshotFiles) {
+async fn recover(node: &Node) -> (Recovered, Identity, SnapshotFiles) {
     let files = files(node);
     let identity = Identity::new(files.storage.clone(), files.name("cluster").unwrap(), 0);
     let snapshots = SnapshotFiles::new(files.clone(), 20);
@@ -50,11 +50,11 @@ async fn find(node: &Node) -> (Found, Identity, SnapshotFiles) {
 
 /// Opens the log and snapshots from disk, as on startup.
 async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
-    let (found, identity, snapshots) = find(node).await;
+    let (found, identity, snapshots) = recover(node).await;
     let data = match found {
-        Found::Data(data) => data,
-        Found::Lost { loss, .. } => return Err(loss),
-        Found::Waiting(_) => panic!("the node has an affiliation"),
+        Recovered::Data(data) => data,
+        Recovered::Lost { loss, .. } => return Err(loss),
+        Recovered::Waiting(_) => panic!("the node has an affiliation"),
     };
     let (runtime, mut entropy) = (node.runtime().clone(), node.runtime().stream("id"));
     identity
@@ -65,7 +65,7 @@ async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
         snapshots.adopt(loaded).await.unwrap();
     }
     let context = LogContext {
-        marks: Marks::new(runtime.clone(), files(node).name("mark").unwrap(), identity),
+        marks: MarkWriter::new(runtime.clone(), files(node).name("mark").unwrap(), identity),
         runtime,
         snapshots: snapshots.progress(),
         events: LogEvents::of(node, "store".into()),
@@ -164,17 +164,17 @@ fn any_damage_to_one_file_is_detected_or_loses_nothing() {
         for file in names {
             let whole = storage.read(&file).await.unwrap();
             let mut variants = vec![None];
-            for place in 0..whole.len() {
+            for offset in 0..whole.len() {
                 let mut flipped = whole.clone();
-                flipped[place] ^= 1;
-                variants.extend([Some(flipped), Some(whole[..place].to_vec())]);
+                flipped[offset] ^= 1;
+                variants.extend([Some(flipped), Some(whole[..offset].to_vec())]);
             }
             for damaged in variants {
                 match &damaged {
                     Some(bytes) => storage.replace(&file, bytes).await.unwrap(),
                     None => storage.remove(&file).await.unwrap(),
                 }
-                let Found::Data(data) = find(&node).await.0 else {
+                let Recovered::Data(data) = recover(&node).await.0 else {
                     detected += 1;
                     continue;
                 };

@@ -18,7 +18,7 @@ use crate::label::Label;
 use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError};
 use crate::runtime::{AnyRuntime, BoxFuture, NodeId, Runtime};
 use crate::store::handle::Store;
-use crate::store::service::{Body, Restarts};
+use crate::store::readiness::{Body, Restartable};
 use crate::supervision::{Backoff, ChildSpec};
 
 /// A handle to the local member of a Raft-replicated store. Cheap to clone.
@@ -254,10 +254,10 @@ fn start(
     options.check()?;
     let engine = Arc::new(RaftEngine::new(node.runtime().clone(), options));
     let served = engine.clone();
-    engine.service.begin();
+    engine.readiness.begin();
     let spec = ProcessSpec::new(name).trap_exit(true).system(true);
     node.start(spec, |context| {
-        driver::run(context, driver::Closing(served))
+        driver::run(context, driver::CloseOnDrop(served))
     })?;
     Ok(engine)
 }
@@ -266,24 +266,24 @@ fn start(
 fn restartable(runtime: AnyRuntime, options: RaftOptions) -> (Arc<dyn DynRaftEngine>, Body) {
     let engine = Arc::new(RaftEngine::new(runtime, options));
     let served = engine.clone();
-    let restarts = Restarts::of(&engine.service);
+    let restarts = Restartable::of(&engine.readiness);
     let body = move |context: Context| -> BoxFuture<'static, ExitReason> {
         restarts.begin();
-        Box::pin(driver::run(context, driver::Closing(served.clone())))
+        Box::pin(driver::run(context, driver::CloseOnDrop(served.clone())))
     };
     (engine, Box::new(body))
 }
 
 fn status(engine: &RaftEngine) -> Option<RaftStatus> {
-    let running = engine.running().ok()?;
-    let (term, leader) = running.term_and_leader();
-    let has_quorum = running.has_quorum();
-    let problem = health::problem(&running).map(|problem| problem.to_string());
+    let replica = engine.replica().ok()?;
+    let (term, leader) = replica.term_and_leader();
+    let has_quorum = replica.has_quorum();
+    let problem = health::problem(&replica).map(|problem| problem.to_string());
     let (bytes, bytes_max) = {
-        let state = running.shared.lock();
+        let state = replica.shared.lock();
         (state.machine.bytes(), state.machine.limits().bytes_max)
     };
-    let metrics = running.raft.metrics();
+    let metrics = replica.raft.metrics();
     let metrics = metrics.borrow();
     let members = metrics.membership_config.membership();
     let changing_to = changing_to(members);
@@ -295,10 +295,10 @@ fn status(engine: &RaftEngine) -> Option<RaftStatus> {
         learners: members.learner_ids().map(NodeId).collect(),
         last_index: metrics.last_log_index,
         applied_index: metrics.last_applied.map(|log_id| log_id.index),
-        replicated: replicated(running.id(), &metrics),
+        replicated: replicated(replica.id(), &metrics),
         snapshot_index: metrics.snapshot.map(|log_id| log_id.index),
         purged_index: metrics.purged.map(|log_id| log_id.index),
-        cluster: match running.identity.get() {
+        cluster: match replica.identity.get() {
             Affiliation::Member(id) => Some(id),
             Affiliation::New { .. } | Affiliation::Bootstrapping(_) | Affiliation::Upgrading(_) => {
                 None
@@ -337,14 +337,14 @@ mod tests {
 
     const LIMIT: Duration = Duration::from_secs(5);
 
-    fn alone() -> RaftOptions {
+    fn single_voter() -> RaftOptions {
         RaftOptions::new([NodeId(1)])
     }
 
     #[test]
-    fn a_store_works_with_options_that_are_as_long_as_can_be() {
+    fn store_works_with_maximal_options() {
         run(0, async |node| {
-            let mut options = alone().snapshot_after(u64::MAX, u64::MAX);
+            let mut options = single_voter().snapshot_after(u64::MAX, u64::MAX);
             options.election = Duration::MAX;
             let store = RaftStore::start(&node, "store", options).unwrap().store();
             let store = store.within(Duration::MAX);
@@ -357,19 +357,19 @@ mod tests {
     }
 
     #[test]
-    fn two_stores_of_a_node_never_share_files() {
+    fn second_store_with_the_same_files_or_port_does_not_start() {
         run(0, async |node| {
             let start = |name: &str, port: u16, files: &str| {
-                let mut options = alone();
+                let mut options = single_voter();
                 (options.port, options.files) = (Port(port), files.into());
                 RaftStore::start(&node, name, options).unwrap().store()
             };
             let first = start("first", 700, "store");
             first.put("a", "1").await.unwrap();
             let (same, port) = (start("same", 800, "store"), start("port", 700, "other"));
-            for refused in [same, port] {
-                let answer = refused.get("a").await.unwrap_err();
-                assert_eq!(answer, Unavailable::NotRunning.into());
+            for rejected in [same, port] {
+                let error = rejected.get("a").await.unwrap_err();
+                assert_eq!(error, Unavailable::NotRunning.into());
             }
             let other = start("other", 800, "other");
             assert_eq!(other.get("a").await.unwrap(), None);
@@ -379,26 +379,26 @@ mod tests {
     }
 
     #[test]
-    fn a_store_with_an_option_that_cannot_work_does_not_start_and_says_which() {
+    fn invalid_option_fails_the_start_and_is_named() {
         run(0, async |node| {
             let options = || {
-                let mut options = alone();
+                let mut options = single_voter();
                 options.election = Duration::ZERO;
                 options
             };
-            let refused = RaftStore::start(&node, "store", options()).unwrap_err();
-            assert!(refused.to_string().contains("`election`"), "{refused}");
+            let rejected = RaftStore::start(&node, "store", options()).unwrap_err();
+            assert!(rejected.to_string().contains("`election`"), "{rejected}");
             let (child, _) = RaftStore::child_spec(node.runtime(), "store", options());
             let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
-            let refused = Supervisor::start(&node, "top", spec).await.unwrap_err();
-            assert!(refused.to_string().contains("`election`"), "{refused}");
+            let rejected = Supervisor::start(&node, "top", spec).await.unwrap_err();
+            assert!(rejected.to_string().contains("`election`"), "{rejected}");
         });
     }
 
     #[test]
-    fn whoever_asks_waits_for_a_store_that_is_started_again_but_not_for_one_that_was_stopped() {
+    fn requests_wait_for_a_restart_but_fail_immediately_after_a_stop() {
         run(0, async |node| {
-            let (child, raft) = RaftStore::child_spec(node.runtime(), "store", alone());
+            let (child, raft) = RaftStore::child_spec(node.runtime(), "store", single_voter());
             let spec =
                 SupervisorSpec::new(Strategy::OneForOne).intensity(10, Duration::from_secs(1));
             let (spec, store) = (spec.child(child), raft.store());
@@ -414,8 +414,8 @@ mod tests {
             }
             assert!(node.stop(Duration::from_secs(1)).await);
             let stopped = node.runtime().now();
-            let answer = store.get("a").await.unwrap_err();
-            assert_eq!(answer, Unavailable::NotRunning.into());
+            let error = store.get("a").await.unwrap_err();
+            assert_eq!(error, Unavailable::NotRunning.into());
             assert_eq!(node.runtime().now(), stopped);
         });
     }
@@ -424,7 +424,7 @@ mod tests {
     fn overwriting_one_key_keeps_the_files_small_and_a_restart_finds_it() {
         run(0, async |node| {
             let node = node.erased();
-            let options = alone()
+            let options = single_voter()
                 .limits(Limits::default().history_len_max(2))
                 .snapshot_bytes(1 << 16);
             let store = RaftStore::start(&node, "store", options.clone())
@@ -452,7 +452,7 @@ mod tests {
     #[test]
     fn wide_read_and_delete_work_on_a_copy_with_the_same_results() {
         run(0, async |node| {
-            let options = alone();
+            let options = single_voter();
             let store = RaftStore::start(&node, "store", options).unwrap().store();
             for batch in 0..170 {
                 let puts = (0..128).map(|key| Operation::put(format!("{batch:03}/{key:03}"), ""));

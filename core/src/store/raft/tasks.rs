@@ -14,7 +14,7 @@ use super::current_runtime::Work;
 use crate::sync::Mutex;
 
 /// The number of polls after which the runner yields to other tasks on its thread.
-const TURN: usize = 64;
+const POLL_BUDGET: usize = 64;
 
 struct Queue {
     open: bool,
@@ -70,7 +70,7 @@ impl Tasks {
 
     /// Starts a task. If the process has exited, the task is dropped.
     pub(super) fn start(&self, work: Work) {
-        let (runner, refused) = {
+        let (runner, rejected) = {
             let mut queue = self.0.lock();
             if queue.open {
                 queue.started += 1;
@@ -81,7 +81,7 @@ impl Tasks {
                 (None, Some(work))
             }
         };
-        drop(refused);
+        drop(rejected);
         if let Some(runner) = runner {
             runner.wake();
         }
@@ -139,7 +139,7 @@ impl Future for Runner {
     type Output = ();
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
-        for _ in 0..TURN {
+        for _ in 0..POLL_BUDGET {
             let Some(number) = self.next(context.waker()) else {
                 return Poll::Pending;
             };
@@ -202,7 +202,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_is_polled_when_it_is_woken_and_only_then() {
+    fn task_is_polled_only_when_woken() {
         let tasks = Tasks::new();
         let mut runner = tasks.run();
         let [one, other] = [(); 2].map(|()| (Arc::default(), Arc::default()));
@@ -223,7 +223,7 @@ mod tests {
     }
 
     #[test]
-    fn a_task_that_starts_another_has_it_run() {
+    fn task_started_by_another_task_runs() {
         let tasks = Tasks::new();
         let mut runner = tasks.run();
         let (polls, waker) = (Arc::default(), Arc::default());
@@ -234,7 +234,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_started_after_the_end_is_dropped() {
+    fn task_started_after_the_runner_exits_is_dropped() {
         let tasks = Tasks::new();
         let mut runner = tasks.run();
         let kept = Arc::new(());

@@ -11,7 +11,7 @@ use openraft::raft::VoteRequest;
 
 use super::consensus::Vote;
 use super::rpc::{Request, Response};
-use super::running::Running;
+use super::running::Replica;
 use crate::process::ends_a_process;
 use crate::runtime::{Clock, NodeId, Timestamp, timeout};
 use crate::store::error::Unavailable;
@@ -53,101 +53,109 @@ pub enum TransferError {
 ends_a_process!(TransferError);
 
 /// The progress of a transfer.
-enum Step {
+enum TransferState {
     /// The transferee has the whole log.
     Ready,
     /// The transferee is the leader.
     Done,
     /// Another node is the leader, or none.
-    Lost(Option<u32>),
+    OtherLeader(Option<u32>),
     /// The transferee lacks entries.
     CatchingUp,
 }
 
 pub(super) async fn transfer(
-    running: &Running,
+    replica: &Replica,
     to: NodeId,
     deadline: Timestamp,
     limit: Duration,
 ) -> Result<(), TransferError> {
-    let leader = running.leader();
-    if leader != Some(running.id()) {
-        return Err(not_leader(running, leader));
+    let leader = replica.leader();
+    if leader != Some(replica.id()) {
+        return Err(not_leader(replica, leader));
     }
-    if to.0 == running.id() {
+    if to.0 == replica.id() {
         return Ok(());
     }
-    if !running.is_voter(to.0) {
+    if !replica.is_voter(to.0) {
         return Err(TransferError::NoVoter { node: to });
     }
-    let transfer = running.leadership.begin_transfer(to.0);
+    let transfer = replica.leadership.begin_transfer(to.0);
     let _transfer = transfer.map_err(|other| TransferError::UnderWay {
         heir: NodeId(other),
     })?;
-    let late = TransferError::TimedOut { node: to, limit };
-    let caught_up = |step: &Step| !matches!(step, Step::CatchingUp);
-    match wait_until(running, to.0, deadline, caught_up).await {
-        Some(Step::Ready) => {}
-        Some(Step::Done) => return Ok(()),
-        Some(Step::Lost(leader)) => return Err(not_leader(running, leader)),
-        Some(Step::CatchingUp) | None => return Err(late),
+    let timed_out = TransferError::TimedOut { node: to, limit };
+    let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
+    match wait_until(replica, to.0, deadline, has_caught_up).await {
+        Some(TransferState::Ready) => {}
+        Some(TransferState::Done) => return Ok(()),
+        Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
+        Some(TransferState::CatchingUp) | None => return Err(timed_out),
     }
-    let vote = running.raft.server_metrics().borrow().vote;
-    let rest = deadline.since(running.runtime().now());
+    let vote = replica.raft.server_metrics().borrow().vote;
+    let remaining = deadline.since(replica.runtime().now());
     let request = Request::TimeoutNow(vote);
     // The target may start an election even if no response arrives.
-    drop(running.requester.try_ask(to.0, &request, rest).await);
-    let settled = |step: &Step| matches!(step, Step::Done | Step::Lost(Some(_)));
-    match wait_until(running, to.0, deadline, settled).await {
-        Some(Step::Done) => Ok(()),
-        Some(Step::Lost(leader)) => Err(not_leader(running, leader)),
-        Some(Step::Ready | Step::CatchingUp) | None => Err(late),
+    drop(replica.transport.try_call(to.0, &request, remaining).await);
+    let settled = |state: &TransferState| {
+        matches!(
+            state,
+            TransferState::Done | TransferState::OtherLeader(Some(_))
+        )
+    };
+    match wait_until(replica, to.0, deadline, settled).await {
+        Some(TransferState::Done) => Ok(()),
+        Some(TransferState::OtherLeader(leader)) => Err(not_leader(replica, leader)),
+        Some(TransferState::Ready | TransferState::CatchingUp) | None => Err(timed_out),
     }
 }
 
-fn not_leader(running: &Running, leader: Option<u32>) -> TransferError {
-    let node = NodeId(running.id());
+fn not_leader(replica: &Replica, leader: Option<u32>) -> TransferError {
+    let node = NodeId(replica.id());
     let leader = leader.map(NodeId);
     Unavailable::NotLeader { node, leader }.into()
 }
 
-fn step(running: &Running, transferee: u32) -> Step {
-    let metrics = running.raft.metrics();
+fn current_state(replica: &Replica, transferee: u32) -> TransferState {
+    let metrics = replica.raft.metrics();
     let metrics = metrics.borrow();
     match metrics.current_leader {
-        Some(leader) if leader == running.id() => {
+        Some(leader) if leader == replica.id() => {
             let followers = metrics.replication.as_ref();
             let matched = followers.and_then(|all| all.get(&transferee));
             let matched = matched.copied().flatten().map(|log_id| log_id.index);
             if matched >= metrics.last_log_index {
-                Step::Ready
+                TransferState::Ready
             } else {
-                Step::CatchingUp
+                TransferState::CatchingUp
             }
         }
-        Some(leader) if leader == transferee => Step::Done,
-        other => Step::Lost(other),
+        Some(leader) if leader == transferee => TransferState::Done,
+        other => TransferState::OtherLeader(other),
     }
 }
 
 /// Waits until the transfer's progress satisfies `enough`. Returns `None` if the deadline
 /// passes or openraft stops.
 async fn wait_until(
-    running: &Running,
+    replica: &Replica,
     transferee: u32,
     deadline: Timestamp,
-    enough: impl Fn(&Step) -> bool,
-) -> Option<Step> {
-    let runtime = running.runtime();
-    let mut metrics = running.raft.metrics();
+    enough: impl Fn(&TransferState) -> bool,
+) -> Option<TransferState> {
+    let runtime = replica.runtime();
+    let mut metrics = replica.raft.metrics();
     loop {
         metrics.borrow_and_update();
-        let step = step(running, transferee);
-        if enough(&step) {
-            return Some(step);
+        let state = current_state(replica, transferee);
+        if enough(&state) {
+            return Some(state);
         }
-        let rest = deadline.since(runtime.now());
-        if !matches!(timeout(runtime, rest, metrics.changed()).await, Ok(Ok(()))) {
+        let remaining = deadline.since(runtime.now());
+        if !matches!(
+            timeout(runtime, remaining, metrics.changed()).await,
+            Ok(Ok(()))
+        ) {
             return None;
         }
     }
@@ -155,21 +163,21 @@ async fn wait_until(
 
 /// Starts an election in place of the leader with this vote, if this node still follows it.
 /// `None` if openraft has stopped.
-pub(super) async fn timeout_now(running: &Running, leader: Vote) -> Option<Response> {
-    let followed = running.raft.server_metrics().borrow().vote;
-    if followed == leader && leader.committed && running.is_voter(running.id()) {
-        let until = running.runtime().now() + running.timeouts.election;
-        running.leadership.replace(leader, until);
-        running.raft.trigger().elect().await.ok()?;
+pub(super) async fn timeout_now(replica: &Replica, leader: Vote) -> Option<Response> {
+    let followed = replica.raft.server_metrics().borrow().vote;
+    if followed == leader && leader.committed && replica.is_voter(replica.id()) {
+        let until = replica.runtime().now() + replica.timeouts.election;
+        replica.leadership.replace(leader, until);
+        replica.raft.trigger().elect().await.ok()?;
     }
     Some(Response::TimeoutNow)
 }
 
 /// Allows this node to vote for the target of a leadership transfer by its leader, which
 /// may be this node.
-pub(super) fn release_leader(running: &Running, rpc: &VoteRequest<u32>, leader: Vote) {
+pub(super) fn release_leader(replica: &Replica, rpc: &VoteRequest<u32>, leader: Vote) {
     let (followed, last) = {
-        let metrics = running.raft.metrics();
+        let metrics = replica.raft.metrics();
         let metrics = metrics.borrow();
         (metrics.vote, metrics.last_log_index)
     };
@@ -179,5 +187,5 @@ pub(super) fn release_leader(running: &Running, rpc: &VoteRequest<u32>, leader: 
         return;
     }
     // openraft grants no vote during the leader lease.
-    running.leadership.advance_clock(running.timeouts.election);
+    replica.leadership.advance_clock(replica.timeouts.election);
 }

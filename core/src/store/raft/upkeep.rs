@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use super::consensus::Step;
 use super::engine::RaftEngine;
-use super::proposals::Queued;
-use super::running::Running;
+use super::proposals::PendingProposal;
+use super::running::Replica;
 use crate::failure::Severity;
 use crate::process::ExitReason;
 use crate::runtime::{Clock, NodeId, StorageError};
@@ -19,42 +19,42 @@ const ABANDONED_AFTER: u32 = 50;
 const CATCH_UP_ELECTIONS: u32 = 25;
 
 /// Runs the periodic work until the disk fails. `quota` is the configured one.
-pub(super) async fn run(running: Arc<Running>, quota: Option<usize>) -> ExitReason {
-    let Err(error) = keep_up(&running, quota).await;
-    running.node.failure(error).escalate()
+pub(super) async fn run(replica: Arc<Replica>, quota: Option<usize>) -> ExitReason {
+    let Err(error) = maintain(&replica, quota).await;
+    replica.node.failure(error).escalate()
 }
 
-async fn keep_up(running: &Running, quota: Option<usize>) -> Result<Infallible, StorageError> {
-    let (runtime, election) = (running.runtime(), running.timeouts.election);
+async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible, StorageError> {
+    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
     let (mut is_halt_saved, mut proposed) = (false, None);
     loop {
         runtime.sleep(election / 2).await;
-        running.peers.marks.catch_up().await?;
+        replica.peers.marks.catch_up().await?;
         let since = runtime.now() - election * ABANDONED_AFTER;
-        running.requester.bodies().expire(since);
-        running.incoming.expire(since);
-        let halted = running.shared.lock().halted;
+        replica.transport.buffers().expire(since);
+        replica.incoming.expire(since);
+        let halted = replica.shared.lock().halted;
         if let Some(halt) = halted.filter(|_| !std::mem::replace(&mut is_halt_saved, true)) {
-            running.node.failure(halt).report(Severity::Error);
-            halt.write(&running.files).await?;
+            replica.node.failure(halt).report(Severity::Error);
+            halt.write(&replica.files).await?;
         }
         // One proposal at a time; a failed one is repeated in the next round.
-        proposed.take_if(Queued::is_settled);
+        proposed.take_if(PendingProposal::is_settled);
         if proposed.is_none()
-            && let Some(control) = next_setting(running, quota)
+            && let Some(control) = next_setting(replica, quota)
         {
-            proposed = running.proposals.enqueue(Step::Control(control)).ok();
+            proposed = replica.proposals.enqueue(Step::Control(control)).ok();
         }
     }
 }
 
 /// On the leader, returns the command that brings the replicated settings up to date.
-fn next_setting(running: &Running, quota: Option<usize>) -> Option<Control> {
-    if !running.is_leader() {
+fn next_setting(replica: &Replica, quota: Option<usize>) -> Option<Control> {
+    if !replica.is_leader() {
         return None;
     }
     let (is_upgraded, bytes_max) = {
-        let machine = &running.shared.lock().machine;
+        let machine = &replica.shared.lock().machine;
         (machine.is_upgraded(), machine.limits().bytes_max)
     };
     if is_upgraded {
@@ -62,26 +62,26 @@ fn next_setting(running: &Running, quota: Option<usize>) -> Option<Control> {
             .filter(|quota| *quota != bytes_max)
             .map(Control::Quota);
     }
-    let is_current = |node: u32| {
-        node == running.id() || running.requester.is_current(NodeId(node)) == Some(true)
+    let uses_protocol_2 = |node: u32| {
+        node == replica.id() || replica.transport.uses_protocol_2(NodeId(node)) == Some(true)
     };
-    let members = running.membership();
-    let all = members.nodes().all(|(node, _)| is_current(*node));
+    let members = replica.membership();
+    let all = members.nodes().all(|(node, _)| uses_protocol_2(*node));
     all.then_some(Control::Upgrade)
 }
 
 /// Ends the suspicion of a node by applying an entry that was proposed after its start. Every
 /// entry that it may have acknowledged and lost precedes that one, or can no longer be
 /// committed.
-pub(super) async fn clear_suspicion(running: Arc<Running>, engine: Arc<RaftEngine>) -> ExitReason {
-    let (runtime, election) = (running.runtime(), running.timeouts.election);
+pub(super) async fn clear_suspicion(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitReason {
+    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
     let limit = election * CATCH_UP_ELECTIONS;
     // The second entry makes the log record the outcome.
     for _ in 0..2 {
         while !engine.barrier(limit).await {
             runtime.sleep(election).await;
         }
-        running.log.clear_suspicion();
+        replica.log.clear_suspicion();
     }
     ExitReason::Normal
 }

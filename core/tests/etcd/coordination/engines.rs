@@ -9,10 +9,10 @@ use steadfast::store::Store;
 use steadfast::store::etcd::{EtcdCluster, EtcdOptions, EtcdStore};
 use steadfast::supervision::ChildSpec;
 
-use crate::server::{Server, is_missing, run};
+use crate::server::{Server, is_etcd_missing, run};
 
 /// Number of concurrent cases. Cases mostly wait.
-const AT_ONCE: usize = 5;
+const CONCURRENCY: usize = 5;
 
 /// Timeout for stopping the processes that a case leaves running.
 const STOP_LIMIT: Duration = Duration::from_secs(20);
@@ -54,7 +54,7 @@ impl Engine {
 }
 
 /// Runs a case on a server of its own.
-pub(super) fn on_a_server<F>(case: impl FnOnce(Bench, Engine) -> F)
+pub(super) fn with_server<F>(case: impl FnOnce(Bench, Engine) -> F)
 where
     F: Future<Output = ()>,
 {
@@ -67,12 +67,12 @@ where
 }
 
 /// Runs the cases, several at a time. A case fails by panicking.
-pub(super) fn all_hold(cases: &[(&str, fn())]) {
-    if is_missing() {
+pub(super) fn run_cases(cases: &[(&str, fn())]) {
+    if is_etcd_missing() {
         return;
     }
     let mut broken = Vec::new();
-    for some in cases.chunks(AT_ONCE) {
+    for some in cases.chunks(CONCURRENCY) {
         std::thread::scope(|scope| {
             let running = some
                 .iter()
@@ -85,18 +85,18 @@ pub(super) fn all_hold(cases: &[(&str, fn())]) {
             }
         });
     }
-    assert!(broken.is_empty(), "these do not hold: {broken:?}");
+    assert!(broken.is_empty(), "failed cases: {broken:?}");
 }
 
 /// Generates one test that runs the named cases.
 macro_rules! coordination_cases {
     ($($case:ident),+ $(,)?) => {
         #[test]
-        fn all_cases_hold_over_a_real_etcd() {
-            use $crate::coordination::engines::{all_hold, on_a_server};
-            all_hold(&[$(
+        fn cases_pass_on_etcd() {
+            use $crate::coordination::engines::{run_cases, with_server};
+            run_cases(&[$(
                 (stringify!($case), || {
-                    on_a_server(|bench, engine| async {
+                    with_server(|bench, engine| async {
                         $case(Fixture::open(bench, engine).await).await;
                     });
                 }),

@@ -7,7 +7,7 @@ use etcd_client::{Certificate, ConnectOptions, Identity, TlsOptions};
 
 /// Upper bound for durations. The client adds them to instants, which could otherwise
 /// overflow.
-const LONGEST: Duration = Duration::from_secs(365 * 86_400);
+const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// Connection settings for an etcd cluster: endpoints, credentials and TLS. Requires etcd
 /// 3.4 or later.
@@ -88,8 +88,8 @@ impl EtcdCluster {
     pub(super) fn options(&self) -> ConnectOptions {
         let (interval, limit) = self.probe;
         let mut options = ConnectOptions::new()
-            .with_connect_timeout(self.connect_limit.min(LONGEST))
-            .with_keep_alive(interval.min(LONGEST), limit.min(LONGEST))
+            .with_connect_timeout(self.connect_limit.min(DURATION_MAX))
+            .with_keep_alive(interval.min(DURATION_MAX), limit.min(DURATION_MAX))
             .with_keep_alive_while_idle(false)
             // A member that is partitioned from its cluster must fail its watches, not
             // stall them.

@@ -8,16 +8,16 @@
 //! |---|---|
 //! | `cluster.rs` | endpoints, credentials and TLS |
 //! | `wire.rs` | connections and calls |
-//! | `request.rs`, `answer.rs` | conversion of requests and responses |
+//! | `request.rs`, `response.rs` | conversion of requests and responses |
 //! | `refusal.rs` | error classification |
-//! | `renewed.rs` | a shared client and its token |
+//! | `single_flight.rs` | a shared client and its token |
 //! | `watch.rs` | a watch on one stream |
 
-mod answer;
 mod cluster;
 mod refusal;
-mod renewed;
 mod request;
+mod response;
+mod single_flight;
 mod watch;
 mod wire;
 

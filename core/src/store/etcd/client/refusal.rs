@@ -2,7 +2,7 @@
 //!
 //! Errors are classified by the messages in etcd's `rpctypes`, not by gRPC code: codes vary
 //! between releases, and errors that a member does not translate have the code "unknown".
-//! [`MEANINGS`] lists every message whose meaning differs from that of its code.
+//! [`CLASSES`] lists every message whose class differs from that of its code.
 
 use std::error::Error as StdError;
 
@@ -13,7 +13,7 @@ use crate::store::etcd::wire::{WireError, WireRefusal};
 
 /// The implication of an error message for the request.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Meaning {
+enum Class {
     LeaseNotFound,
     LeaseExists,
     Compacted,
@@ -32,53 +32,53 @@ enum Meaning {
 }
 
 /// Known error messages, each identified by a unique substring.
-const MEANINGS: &[(&str, Meaning)] = &[
-    ("lease not found", Meaning::LeaseNotFound),
-    ("lease already exists", Meaning::LeaseExists),
-    ("revision has been compacted", Meaning::Compacted),
-    ("is a future revision", Meaning::Future),
-    ("database space exceeded", Meaning::Full),
+const CLASSES: &[(&str, Class)] = &[
+    ("lease not found", Class::LeaseNotFound),
+    ("lease already exists", Class::LeaseExists),
+    ("revision has been compacted", Class::Compacted),
+    ("is a future revision", Class::Future),
+    ("database space exceeded", Class::Full),
     (
         "corrupt cluster",
-        Meaning::Refused("replace the member whose data differs, then disarm the alarm CORRUPT"),
+        Class::Refused("replace the member whose data differs, then disarm the alarm CORRUPT"),
     ),
     (
         "too many operations in txn",
-        Meaning::Refused("raise --max-txn-ops of the members, or lower `transaction_len_max`"),
+        Class::Refused("raise --max-txn-ops of the members, or lower `transaction_len_max`"),
     ),
     (
         "request is too large",
-        Meaning::Refused(
+        Class::Refused(
             "raise --max-request-bytes of the members, or lower `transaction_bytes_max`",
         ),
     ),
     (
         "received message larger than max",
-        Meaning::Refused(
+        Class::Refused(
             "raise --max-request-bytes of the members, or lower `transaction_bytes_max`",
         ),
     ),
-    ("too large lease TTL", Meaning::Refused("")),
+    ("too large lease TTL", Class::Refused("")),
     // Rejected before the request is proposed to the cluster.
-    ("too many requests", Meaning::NotTaken),
-    ("raft proposal dropped", Meaning::NotTaken),
+    ("too many requests", Class::NotTaken),
+    ("raft proposal dropped", Class::NotTaken),
     // Rejected before the request is read.
-    ("no leader", Meaning::NotTaken),
-    ("not leader", Meaning::NotTaken),
-    ("not capable", Meaning::NotTaken),
-    ("not supported for learner", Meaning::NotTaken),
-    ("invalid auth token", Meaning::OldToken),
-    ("revision of auth store is old", Meaning::OldToken),
+    ("no leader", Class::NotTaken),
+    ("not leader", Class::NotTaken),
+    ("not capable", Class::NotTaken),
+    ("not supported for learner", Class::NotTaken),
+    ("invalid auth token", Class::OldToken),
+    ("revision of auth store is old", Class::OldToken),
     // The same, untranslated.
-    ("revision in header is old", Meaning::OldToken),
-    ("user name is empty", Meaning::NoToken),
+    ("revision in header is old", Class::OldToken),
+    ("user name is empty", Class::NoToken),
 ];
 
-fn meaning(text: &str) -> Option<Meaning> {
-    let mut known = MEANINGS.iter();
+fn class(text: &str) -> Option<Class> {
+    let mut known = CLASSES.iter();
     known
         .find(|(part, _)| text.contains(part))
-        .map(|(_, meaning)| *meaning)
+        .map(|(_, class)| *class)
 }
 
 /// The cause of a failed call.
@@ -105,7 +105,7 @@ impl From<WireRefusal> for Failure {
     }
 }
 
-impl Meaning {
+impl Class {
     fn of(self, text: &str) -> Failure {
         let not_taken = || WireError::NotTaken {
             reason: text.to_owned(),
@@ -139,13 +139,13 @@ fn lost(reason: String) -> Failure {
 }
 
 /// Returns the error for a response that does not match the request.
-pub(super) fn stray(what: &str) -> WireError {
+pub(super) fn unexpected(what: &str) -> WireError {
     let reason = format!("unexpected response from etcd: {what}");
     WireError::Lost { reason }
 }
 
 /// Classifies the error of a call.
-pub(super) fn failed(error: &Error) -> Failure {
+pub(super) fn classify(error: &Error) -> Failure {
     match error {
         Error::GRpcStatus(status) => of_status(status),
         // The crate returns this for a response without a TTL.
@@ -170,22 +170,22 @@ pub(super) fn failed(error: &Error) -> Failure {
 /// Classifies a connection or authentication error, which occurs before the request is
 /// sent.
 pub(super) fn not_connected(error: &Error) -> WireError {
-    match failed(error).into() {
+    match classify(error).into() {
         WireError::Lost { reason } => WireError::NotTaken { reason },
         certain @ (WireError::NotTaken { .. } | WireError::Refused(_)) => certain,
     }
 }
 
 /// Returns `true` if the error indicates that authentication is disabled.
-pub(super) fn knows_no_users(error: &Error) -> bool {
+pub(super) fn is_auth_disabled(error: &Error) -> bool {
     matches!(error, Error::GRpcStatus(status)
         if status.message().contains("authentication is not enabled"))
 }
 
 /// Classifies the reason for which a member canceled a watch.
-pub(super) fn ended(reason: &str) -> Failure {
-    match meaning(reason) {
-        Some(meaning) => meaning.of(reason),
+pub(super) fn classify_cancellation(reason: &str) -> Failure {
+    match class(reason) {
+        Some(class) => class.of(reason),
         None if reason.is_empty() => lost("the member canceled the watch".to_owned()),
         None => refused(reason),
     }
@@ -197,8 +197,8 @@ fn of_status(status: &Status) -> Failure {
         let reason = text.to_owned();
         return Failure::Error(WireError::NotTaken { reason });
     }
-    if let Some(meaning) = meaning(text) {
-        return meaning.of(text);
+    if let Some(class) = class(text) {
+        return class.of(text);
     }
     match status.code() {
         Code::InvalidArgument

@@ -9,7 +9,7 @@ use super::*;
 
 /// The classification of an error.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Is {
+enum Expected {
     Compacted,
     Future,
     Full,
@@ -29,29 +29,29 @@ enum Is {
 
 /// The errors in etcd's `rpctypes` from 3.4 to 3.7, without their common prefix. An error
 /// whose code has changed is listed under both codes.
-const ERRORS: &[(Is, &[(Code, &str)])] = &[
+const ERRORS: &[(Expected, &[(Code, &str)])] = &[
     (
-        Is::Compacted,
+        Expected::Compacted,
         &[(OutOfRange, "mvcc: required revision has been compacted")],
     ),
     (
-        Is::Future,
+        Expected::Future,
         &[(OutOfRange, "mvcc: required revision is a future revision")],
     ),
     (
-        Is::Full,
+        Expected::Full,
         &[(ResourceExhausted, "mvcc: database space exceeded")],
     ),
     (
-        Is::LeaseNotFound,
+        Expected::LeaseNotFound,
         &[(NotFound, "requested lease not found")],
     ),
     (
-        Is::LeaseExists,
+        Expected::LeaseExists,
         &[(FailedPrecondition, "lease already exists")],
     ),
     (
-        Is::Elsewhere,
+        Expected::Elsewhere,
         &[
             (ResourceExhausted, "too many requests"),
             // Members do not translate it.
@@ -65,15 +65,18 @@ const ERRORS: &[(Is, &[(Code, &str)])] = &[
         ],
     ),
     (
-        Is::OldToken,
+        Expected::OldToken,
         &[
             (Unauthenticated, "invalid auth token"),
             (InvalidArgument, "revision of auth store is old"),
         ],
     ),
-    (Is::NoToken, &[(InvalidArgument, "user name is empty")]),
     (
-        Is::Unknown,
+        Expected::NoToken,
+        &[(InvalidArgument, "user name is empty")],
+    ),
+    (
+        Expected::Unknown,
         &[
             (Unavailable, "leader changed"),
             (Unavailable, "server stopped"),
@@ -97,7 +100,7 @@ const ERRORS: &[(Is, &[(Code, &str)])] = &[
         ],
     ),
     (
-        Is::Final,
+        Expected::Final,
         &[
             (InvalidArgument, "key is not provided"),
             (InvalidArgument, "key not found"),
@@ -158,49 +161,49 @@ const ERRORS: &[(Is, &[(Code, &str)])] = &[
 ];
 
 /// Other errors from members and the layers below them.
-const OTHERS: &[(Is, Code, &str)] = &[
-    (Is::Elsewhere, Code::Unknown, "raft proposal dropped"),
-    (Is::Unknown, Code::Unknown, "raft: stopped"),
-    (Is::Unknown, Code::Unknown, "not a primary lessor"),
+const OTHERS: &[(Expected, Code, &str)] = &[
+    (Expected::Elsewhere, Code::Unknown, "raft proposal dropped"),
+    (Expected::Unknown, Code::Unknown, "raft: stopped"),
+    (Expected::Unknown, Code::Unknown, "not a primary lessor"),
     (
-        Is::OldToken,
+        Expected::OldToken,
         Code::Unknown,
         "auth: revision in header is old",
     ),
     (
-        Is::Final,
+        Expected::Final,
         ResourceExhausted,
         "grpc: received message larger than max (9 vs. 8)",
     ),
     // Raised by the client while handling the response to an applied request.
     (
-        Is::Unknown,
+        Expected::Unknown,
         OutOfRange,
         "Error, decoded message length too large: found 9 bytes, the limit is: 8 bytes",
     ),
-    (Is::Unknown, Internal, "h2 protocol error"),
-    (Is::Unknown, Unavailable, "transport is closing"),
+    (Expected::Unknown, Internal, "h2 protocol error"),
+    (Expected::Unknown, Unavailable, "transport is closing"),
 ];
 
-fn is(failure: &Failure) -> Is {
+fn category(failure: &Failure) -> Expected {
     match failure {
         Failure::Error(WireError::Refused(refusal)) => match refusal {
-            WireRefusal::LeaseNotFound => Is::LeaseNotFound,
-            WireRefusal::LeaseExists => Is::LeaseExists,
-            WireRefusal::Compacted => Is::Compacted,
-            WireRefusal::Future => Is::Future,
-            WireRefusal::Full => Is::Full,
-            WireRefusal::Other { .. } => Is::Final,
+            WireRefusal::LeaseNotFound => Expected::LeaseNotFound,
+            WireRefusal::LeaseExists => Expected::LeaseExists,
+            WireRefusal::Compacted => Expected::Compacted,
+            WireRefusal::Future => Expected::Future,
+            WireRefusal::Full => Expected::Full,
+            WireRefusal::Other { .. } => Expected::Final,
         },
-        Failure::Error(WireError::NotTaken { .. }) => Is::Elsewhere,
-        Failure::Error(WireError::Lost { .. }) => Is::Unknown,
-        Failure::Token(WireError::NotTaken { .. }) => Is::OldToken,
-        Failure::Token(_) => Is::NoToken,
+        Failure::Error(WireError::NotTaken { .. }) => Expected::Elsewhere,
+        Failure::Error(WireError::Lost { .. }) => Expected::Unknown,
+        Failure::Token(WireError::NotTaken { .. }) => Expected::OldToken,
+        Failure::Token(_) => Expected::NoToken,
     }
 }
 
 #[test]
-fn every_error_of_etcd_says_what_was_done() {
+fn every_etcd_error_is_classified() {
     let listed = ERRORS.iter().flat_map(|(expected, errors)| {
         let errors = errors.iter();
         errors.map(|(code, text)| (*expected, *code, format!("etcdserver: {text}")))
@@ -209,38 +212,45 @@ fn every_error_of_etcd_says_what_was_done() {
     let others = others.map(|(expected, code, text)| (*expected, *code, (*text).to_owned()));
     for (expected, code, text) in listed.chain(others) {
         let status = Status::new(code, text.as_str());
-        let found = failed(&Error::GRpcStatus(status));
-        assert_eq!(is(&found), expected, "{code:?} {text}");
+        let found = classify(&Error::GRpcStatus(status));
+        assert_eq!(category(&found), expected, "{code:?} {text}");
     }
 }
 
 #[test]
-fn no_text_has_two_meanings() {
-    for (index, (text, _)) in MEANINGS.iter().enumerate() {
-        let first = MEANINGS.iter().position(|(part, _)| text.contains(part));
+fn no_message_matches_two_classes() {
+    for (index, (text, _)) in CLASSES.iter().enumerate() {
+        let first = CLASSES.iter().position(|(part, _)| text.contains(part));
         assert_eq!(first, Some(index), "{text}");
     }
 }
 
 #[test]
-fn what_found_no_connection_was_not_taken() {
+fn connect_error_is_not_taken() {
     let refused = ConnectError("connection refused".into());
     let status = Status::from_error(Box::new(refused));
-    assert_eq!(is(&failed(&Error::GRpcStatus(status))), Is::Elsewhere);
+    assert_eq!(
+        category(&classify(&Error::GRpcStatus(status))),
+        Expected::Elsewhere
+    );
 }
 
 #[test]
-fn watches_are_ended_in_the_same_words() {
+fn watch_cancellations_are_classified_like_errors() {
     let code = "rpc error: code = InvalidArgument desc = etcdserver:";
     for (reason, expected) in [
         (
             format!("{code} revision of auth store is old"),
-            Is::OldToken,
+            Expected::OldToken,
         ),
-        (format!("{code} permission denied"), Is::Final),
-        ("etcdserver: no leader".to_owned(), Is::Elsewhere),
-        (String::new(), Is::Unknown),
+        (format!("{code} permission denied"), Expected::Final),
+        ("etcdserver: no leader".to_owned(), Expected::Elsewhere),
+        (String::new(), Expected::Unknown),
     ] {
-        assert_eq!(is(&ended(&reason)), expected, "{reason}");
+        assert_eq!(
+            category(&classify_cancellation(&reason)),
+            expected,
+            "{reason}"
+        );
     }
 }

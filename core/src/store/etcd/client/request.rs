@@ -149,7 +149,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_are_said_in_the_words_of_etcd() {
+    fn ranges_convert_to_etcd_bounds() {
         assert_eq!(bounds(&KeyRange::key("a")), (b"a".to_vec(), None));
         assert_eq!(bounds(&KeyRange::between("a", "b")), pair(b"a", b"b"));
         assert_eq!(bounds(&KeyRange::prefix("a/")), pair(b"a/", b"a0"));
@@ -159,14 +159,14 @@ mod tests {
     }
 
     #[test]
-    fn a_revision_that_etcd_cannot_have_is_one_to_come() {
+    fn oversized_revision_is_clamped_to_a_future_one() {
         // A negative revision would select the current or a past one.
         assert_eq!(number(Revision(u64::MAX)), i64::MAX);
         assert_eq!(number(Revision(7)), 7);
     }
 
     #[test]
-    fn a_range_without_keys_stays_one() {
+    fn empty_range_stays_empty() {
         // etcd would interpret these ends as "unbounded" and "single key".
         for end in ["\0", "", "a", "b"] {
             assert_eq!(

@@ -6,9 +6,9 @@ use std::task::{Context, Poll, ready};
 
 use etcd_client::{Client, WatchResponse, WatchStream};
 
-use super::answer::{changes, revision};
-use super::refusal::{Failure, ended, failed, stray};
+use super::refusal::{Failure, classify, classify_cancellation, unexpected};
 use super::request;
+use super::response::{changes, revision};
 use crate::store::entry::Revision;
 use crate::store::etcd::wire::{WireError, WireEvent, WireWatch};
 use crate::store::range::KeyRange;
@@ -22,29 +22,33 @@ pub(super) async fn begin(
 ) -> Result<Box<dyn WireWatch>, Failure> {
     if range.bounds().is_none() {
         // A member would reject an empty range.
-        return Ok(Box::new(Silent));
+        return Ok(Box::new(EmptyWatch));
     }
     let (key, options) = request::watch(range, from);
     let mut watches = client.watch_client().max_decoding_message_size(bytes_max);
     let stream = watches.watch(key, Some(options)).await;
-    let mut stream = stream.map_err(|error| failed(&error))?;
-    let answer = stream.message().await.map_err(|error| failed(&error))?;
-    let answer = answer
-        .ok_or_else(|| Failure::Error(stray("stream closed before the watch was created")))?;
-    let mut told = VecDeque::new();
-    if answer.canceled() {
-        told.push_back(over(&answer).map_err(|failure| refused(&answer, failure))?);
-    } else if !answer.created() {
-        return Err(Failure::Error(stray("expected a watch creation response")));
+    let mut stream = stream.map_err(|error| classify(&error))?;
+    let response = stream.message().await.map_err(|error| classify(&error))?;
+    let response = response
+        .ok_or_else(|| Failure::Error(unexpected("stream closed before the watch was created")))?;
+    let mut pending = VecDeque::new();
+    if response.canceled() {
+        pending.push_back(
+            final_event(&response).map_err(|failure| classify_denial(&response, failure))?,
+        );
+    } else if !response.created() {
+        return Err(Failure::Error(unexpected(
+            "expected a watch creation response",
+        )));
     }
-    Ok(Box::new(ClientWatch { stream, told }))
+    Ok(Box::new(ClientWatch { stream, pending }))
 }
 
 /// Treats "permission denied" as a token error: early etcd 3.4 releases return it for a
 /// stale token.
-fn refused(answer: &WatchResponse, failure: Failure) -> Failure {
+fn classify_denial(response: &WatchResponse, failure: Failure) -> Failure {
     match failure {
-        Failure::Error(error) if answer.cancel_reason().contains("permission denied") => {
+        Failure::Error(error) if response.cancel_reason().contains("permission denied") => {
             Failure::Token(error)
         }
         failure @ (Failure::Error(_) | Failure::Token(_)) => failure,
@@ -52,47 +56,47 @@ fn refused(answer: &WatchResponse, failure: Failure) -> Failure {
 }
 
 /// Returns the final event of a watch that the member canceled.
-fn over(answer: &WatchResponse) -> Result<WireEvent, Failure> {
-    match answer.compact_revision().unsigned_abs() {
-        0 => Err(ended(answer.cancel_reason())),
+fn final_event(response: &WatchResponse) -> Result<WireEvent, Failure> {
+    match response.compact_revision().unsigned_abs() {
+        0 => Err(classify_cancellation(response.cancel_reason())),
         compacted => Ok(WireEvent::Compacted(Revision(compacted))),
     }
 }
 
 struct ClientWatch {
     stream: WatchStream,
-    told: VecDeque<WireEvent>,
+    pending: VecDeque<WireEvent>,
 }
 
 impl WireWatch for ClientWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
-        if let Some(told) = self.told.pop_front() {
-            return Poll::Ready(Ok(told));
+        if let Some(pending) = self.pending.pop_front() {
+            return Poll::Ready(Ok(pending));
         }
         // Dropping this future loses no message.
         let next = pin!(self.stream.message());
-        let answer = match ready!(next.poll(context)) {
-            Ok(Some(answer)) => answer,
+        let response = match ready!(next.poll(context)) {
+            Ok(Some(response)) => response,
             Ok(None) => {
                 let reason = "the member closed the stream".to_owned();
                 return Poll::Ready(Err(WireError::Lost { reason }));
             }
-            Err(error) => return Poll::Ready(Err(failed(&error).into())),
+            Err(error) => return Poll::Ready(Err(classify(&error).into())),
         };
-        if answer.canceled() {
-            return Poll::Ready(over(&answer).map_err(WireError::from));
+        if response.canceled() {
+            return Poll::Ready(final_event(&response).map_err(WireError::from));
         }
-        if answer.events().is_empty() {
-            return Poll::Ready(revision(answer.header()).map(WireEvent::Progress));
+        if response.events().is_empty() {
+            return Poll::Ready(revision(response.header()).map(WireEvent::Progress));
         }
-        Poll::Ready(changes(answer.events()).map(WireEvent::Changes))
+        Poll::Ready(changes(response.events()).map(WireEvent::Changes))
     }
 }
 
 /// A watch of an empty range.
-struct Silent;
+struct EmptyWatch;
 
-impl WireWatch for Silent {
+impl WireWatch for EmptyWatch {
     fn poll_next(&mut self, _context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
         Poll::Pending
     }

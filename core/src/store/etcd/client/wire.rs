@@ -7,9 +7,9 @@ use std::time::Duration;
 use etcd_client::{Client, Error, KvClient, LeaseGrantOptions, LeaseTimeToLiveOptions};
 
 use super::cluster::EtcdCluster;
-use super::refusal::{Failure, failed, knows_no_users, not_connected, stray};
-use super::renewed::Renewed;
-use super::{answer, request, watch};
+use super::refusal::{Failure, classify, is_auth_disabled, not_connected, unexpected};
+use super::single_flight::SingleFlight;
+use super::{request, response, watch};
 use crate::store::entry::Revision;
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
 use crate::store::lease::{Granted, LeaseId, LeaseInfo};
@@ -18,13 +18,13 @@ use crate::store::read::{Read, Reading};
 use crate::store::transaction::{Transacted, Transaction};
 
 /// The maximum response size, in bytes.
-const ANSWER_BYTES_MAX: usize = 1 << 28;
+const RESPONSE_BYTES_MAX: usize = 1 << 28;
 
 /// A client for a single endpoint, so that each call is one request to one member. Connects
 /// lazily.
 struct Connection {
     endpoint: usize,
-    client: Renewed<Client>,
+    client: SingleFlight<Client>,
 }
 
 /// Sends requests to a real cluster.
@@ -49,7 +49,7 @@ impl ClientWire {
             let endpoints = 0..cluster.endpoints.len();
             let connections = endpoints.map(|endpoint| Connection {
                 endpoint,
-                client: Renewed::default(),
+                client: SingleFlight::default(),
             });
             connections.collect()
         };
@@ -61,11 +61,11 @@ impl ClientWire {
     }
 
     /// Returns the connection's client and the number of its token. Reauthenticates if that
-    /// number is `refused`.
+    /// number is `rejected`.
     async fn client(
         &self,
         connection: &Connection,
-        refused: Option<u64>,
+        rejected: Option<u64>,
     ) -> Result<(Client, u64), WireError> {
         let cluster = &self.cluster;
         let make = |known: Option<Client>| async move {
@@ -81,43 +81,43 @@ impl ClientWire {
                 return Ok(client);
             };
             let mut given = client.update_user(Some(user.clone())).await;
-            if given.as_ref().is_err_and(knows_no_users) {
+            if given.as_ref().is_err_and(is_auth_disabled) {
                 // Members reject unknown tokens even without authentication.
                 given = client.update_user(None).await;
             }
             given.map_err(|error| not_connected(&error))?;
             Ok(client)
         };
-        connection.client.get(refused, make).await
+        connection.client.get(rejected, make).await
     }
 
     /// Sends a request to a member, retrying once with a new token if the token is
     /// rejected.
-    async fn ask<T, F>(
+    async fn send<T, F>(
         &self,
         connection: &Connection,
-        ask: impl Fn(Client) -> F + Send + Sync,
+        send: impl Fn(Client) -> F + Send + Sync,
     ) -> Result<T, WireError>
     where
         F: Future<Output = Result<T, Failure>> + Send,
     {
-        let mut refused = None;
+        let mut rejected = None;
         loop {
-            let (client, token) = self.client(connection, refused).await?;
-            match ask(client).await {
-                Ok(answer) => return Ok(answer),
-                Err(Failure::Token(_)) if refused.is_none() => refused = Some(token),
+            let (client, token) = self.client(connection, rejected).await?;
+            match send(client).await {
+                Ok(response) => return Ok(response),
+                Err(Failure::Token(_)) if rejected.is_none() => rejected = Some(token),
                 Err(failure) => return Err(failure.into()),
             }
         }
     }
 
-    /// Makes one call: `ask` sends the request and `told` converts the response.
+    /// Makes one call: `send` sends the request and `convert` converts the response.
     fn call<'a, A, T, F>(
         &'a self,
         connection: &'a Connection,
-        ask: impl Fn(Client) -> F + Send + Sync + 'a,
-        told: impl FnOnce(A) -> Result<T, WireError> + Send + 'a,
+        send: impl Fn(Client) -> F + Send + Sync + 'a,
+        convert: impl FnOnce(A) -> Result<T, WireError> + Send + 'a,
     ) -> Call<'a, T>
     where
         F: Future<Output = Result<A, Error>> + Send + 'a,
@@ -125,11 +125,11 @@ impl ClientWire {
         T: 'a,
     {
         Box::pin(async move {
-            let ask = |client| {
-                let asked = ask(client);
-                async { asked.await.map_err(|error| failed(&error)) }
+            let send = |client| {
+                let sent = send(client);
+                async { sent.await.map_err(|error| classify(&error)) }
             };
-            told(self.ask(connection, ask).await?)
+            convert(self.send(connection, send).await?)
         })
     }
 }
@@ -140,14 +140,14 @@ async fn keep_alive(client: Client, lease: LeaseId) -> Result<Option<i64>, Error
     let number = request::lease_number(lease);
     let (mut keeper, mut stream) = client.lease_client().keep_alive(number).await?;
     keeper.keep_alive().await?;
-    let answer = stream.message().await?;
-    Ok(answer.map(|answer| answer.ttl()))
+    let message = stream.message().await?;
+    Ok(message.map(|response| response.ttl()))
 }
 
 fn kv_client(client: &Client) -> KvClient {
     client
         .kv_client()
-        .max_decoding_message_size(ANSWER_BYTES_MAX)
+        .max_decoding_message_size(RESPONSE_BYTES_MAX)
 }
 
 impl Wire for ClientWire {
@@ -163,7 +163,12 @@ impl Wire for ClientWire {
                 let (key, options) = (key.clone(), options.clone());
                 async move { kv_client(&client).get(key, Some(options)).await }
             },
-            |found| Ok(answer::reading(&found, answer::revision(found.header())?)),
+            |found| {
+                Ok(response::reading(
+                    &found,
+                    response::revision(found.header())?,
+                ))
+            },
         )
     }
 
@@ -174,7 +179,7 @@ impl Wire for ClientWire {
                 let transaction = request::txn(&transaction);
                 async move { kv_client(&client).txn(transaction).await }
             },
-            |done| answer::transacted(&done),
+            |done| response::transacted(&done),
         )
     }
 
@@ -199,9 +204,9 @@ impl Wire for ClientWire {
             },
             |granted| {
                 Ok(Granted {
-                    lease: answer::lease(granted.id()),
-                    ttl: answer::seconds(granted.ttl()),
-                    revision: answer::revision(granted.header())?,
+                    lease: response::lease(granted.id()),
+                    ttl: response::seconds(granted.ttl()),
+                    revision: response::revision(granted.header())?,
                 })
             },
         )
@@ -212,9 +217,9 @@ impl Wire for ClientWire {
             &self.renewals[endpoint],
             move |client| keep_alive(client, lease),
             |ttl| match ttl {
-                Some(ttl) if ttl > 0 => Ok(answer::seconds(ttl)),
+                Some(ttl) if ttl > 0 => Ok(response::seconds(ttl)),
                 Some(_) => Err(WireRefusal::LeaseNotFound.into()),
-                None => Err(stray("stream closed before the lease was renewed")),
+                None => Err(unexpected("stream closed before the lease was renewed")),
             },
         )
     }
@@ -224,7 +229,7 @@ impl Wire for ClientWire {
         self.call(
             &self.connections[endpoint],
             move |client| async move { client.lease_client().revoke(number).await },
-            |revoked| answer::revision(revoked.header()),
+            |revoked| response::revision(revoked.header()),
         )
     }
 
@@ -237,7 +242,7 @@ impl Wire for ClientWire {
                 let mut leases = client.lease_client();
                 leases.time_to_live(number, Some(options)).await
             },
-            |told| answer::info(&told).ok_or_else(|| WireRefusal::LeaseNotFound.into()),
+            |received| response::info(&received).ok_or_else(|| WireRefusal::LeaseNotFound.into()),
         )
     }
 
@@ -245,9 +250,9 @@ impl Wire for ClientWire {
         self.call(
             &self.connections[endpoint],
             |client| async move { client.lease_client().leases().await },
-            |told| {
-                let leases = told.leases().iter();
-                Ok(leases.map(|status| answer::lease(status.id())).collect())
+            |received| {
+                let leases = received.leases().iter();
+                Ok(leases.map(|status| response::lease(status.id())).collect())
             },
         )
     }
@@ -259,8 +264,8 @@ impl Wire for ClientWire {
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>> {
         Box::pin(async move {
-            let begin = |client| watch::begin(client, ANSWER_BYTES_MAX, &range, from);
-            self.ask(&self.connections[endpoint], begin).await
+            let begin = |client| watch::begin(client, RESPONSE_BYTES_MAX, &range, from);
+            self.send(&self.connections[endpoint], begin).await
         })
     }
 

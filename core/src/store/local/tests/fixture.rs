@@ -75,7 +75,7 @@ impl<R: Runtime> Harness for Fixture<R> {
 }
 
 /// Waits until the store serves.
-pub(super) async fn serves<R: Runtime>(fixture: &Fixture<R>) {
+pub(super) async fn wait_until_serving<R: Runtime>(fixture: &Fixture<R>) {
     let clock = fixture.clock();
     let serving = async {
         while fixture.store.get("any").await.is_err() {

@@ -1,6 +1,6 @@
 //! Tests of the local store.
 
 mod fixture;
+mod lifecycle;
 mod planted;
-mod stories;
 mod suite;

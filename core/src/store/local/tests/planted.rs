@@ -20,7 +20,7 @@ enum Bug {
     IgnoresCompares,
     LosesPuts,
     RepeatsWrites,
-    ReadsThePast,
+    StaleReads,
     RenewsAnything,
     NeverRenews,
     ShortensGrants,
@@ -28,20 +28,20 @@ enum Bug {
     DoublesChanges,
     WatchesEverything,
     BeginsTooLate,
-    ForgetsToCompact,
-    RevokesOnly,
+    IgnoresCompaction,
+    KeepsRevokedKeys,
 }
 
 #[derive(Debug)]
-struct Faulty(Bug, Arc<dyn Engine>);
+struct FaultyEngine(Bug, Arc<dyn Engine>);
 
-impl Between for Faulty {
+impl Between for FaultyEngine {
     fn inner(&self) -> &dyn Engine {
         &*self.1
     }
 
     fn read(&self, mut read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
-        if self.0 == Bug::ReadsThePast && read.revision.is_none() {
+        if self.0 == Bug::StaleReads && read.revision.is_none() {
             return Box::pin(async move {
                 let now = self
                     .1
@@ -104,15 +104,15 @@ impl Between for Faulty {
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
-        if self.0 == Bug::RevokesOnly {
+        if self.0 == Bug::KeepsRevokedKeys {
             return Box::pin(async move {
                 let info = self.1.lease(lease, limit).await?;
                 let found = info
                     .keys
                     .iter()
-                    .map(|key| self.1.transact(moved(key), limit));
-                for moved in found {
-                    moved.await.expect("a key can be put without its lease");
+                    .map(|key| self.1.transact(detach(key), limit));
+                for detach in found {
+                    detach.await.expect("a key can be put without its lease");
                 }
                 self.1.revoke(lease, limit).await
             });
@@ -132,14 +132,14 @@ impl Between for Faulty {
             Ok(Watch::new(FaultyWatch {
                 bug: self.0,
                 watch,
-                told: 0,
-                again: None,
+                delivered: 0,
+                duplicate: None,
             }))
         })
     }
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
-        if self.0 == Bug::ForgetsToCompact {
+        if self.0 == Bug::IgnoresCompaction {
             return Box::pin(std::future::ready(Ok(())));
         }
         self.1.compact(revision, limit)
@@ -147,35 +147,35 @@ impl Between for Faulty {
 }
 
 /// Puts a key once more, without a lease.
-fn moved(key: &Key) -> Transaction {
+fn detach(key: &Key) -> Transaction {
     Transaction::of([Operation::put(key, "left")])
 }
 
 struct FaultyWatch {
     bug: Bug,
     watch: Watch,
-    told: usize,
-    again: Option<Changes>,
+    delivered: usize,
+    duplicate: Option<Changes>,
 }
 
 impl WatchSource for FaultyWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
-        if let Some(again) = self.again.take() {
-            return Poll::Ready(Ok(again));
+        if let Some(duplicate) = self.duplicate.take() {
+            return Poll::Ready(Ok(duplicate));
         }
         loop {
             let next = std::pin::pin!(self.watch.next());
-            let Poll::Ready(told) = next.poll(context) else {
+            let Poll::Ready(changes) = next.poll(context) else {
                 return Poll::Pending;
             };
-            self.told += 1;
-            if self.bug == Bug::SkipsChanges && self.told == 2 {
+            self.delivered += 1;
+            if self.bug == Bug::SkipsChanges && self.delivered == 2 {
                 continue;
             }
-            if self.bug == Bug::DoublesChanges && self.told == 1 {
-                self.again = told.as_ref().ok().cloned();
+            if self.bug == Bug::DoublesChanges && self.delivered == 1 {
+                self.duplicate = changes.as_ref().ok().cloned();
             }
-            return Poll::Ready(told);
+            return Poll::Ready(changes);
         }
     }
 
@@ -198,45 +198,45 @@ fn broken_by(wrap: Wrap) -> Vec<&'static str> {
     broken
 }
 
-macro_rules! plants {
+macro_rules! detects {
     ($($name:ident: $bug:ident breaks $($case:literal),+;)*) => {$(
         #[test]
         fn $name() {
-            let broken = broken_by(|engine| Arc::new(Faulty(Bug::$bug, engine)));
+            let broken = broken_by(|engine| Arc::new(FaultyEngine(Bug::$bug, engine)));
             for case in [$($case),+] {
-                assert!(broken.contains(&case), "{case} was kept; broken: {broken:?}");
+                assert!(broken.contains(&case), "{case} passed; failed: {broken:?}");
             }
         }
     )*};
 }
 
-plants! {
-    an_engine_that_ignores_comparisons_is_caught: IgnoresCompares breaks
+detects! {
+    ignored_comparisons_are_detected: IgnoresCompares breaks
         "contention.one_wins", "contention.g21_conflict", "contention.g21_increments";
-    an_engine_that_loses_a_step_is_caught: LosesPuts breaks "transactions.one_revision";
-    an_engine_that_writes_twice_is_caught: RepeatsWrites breaks "keys.revisions";
-    an_engine_that_reads_the_past_is_caught: ReadsThePast breaks
+    lost_operation_is_detected: LosesPuts breaks "transactions.one_revision";
+    repeated_write_is_detected: RepeatsWrites breaks "keys.revisions";
+    stale_read_is_detected: StaleReads breaks
         "contention.order", "keys.put";
-    an_engine_that_renews_what_is_gone_is_caught: RenewsAnything breaks
+    renewal_of_a_missing_lease_is_detected: RenewsAnything breaks
         "leases.e21_unknown", "leases.e26_over", "expiry.e26_race", "expiry.e21_gone";
-    an_engine_that_does_not_renew_is_caught: NeverRenews breaks
+    ignored_renewal_is_detected: NeverRenews breaks
         "expiry.e20_renewed", "expiry.e22_slow_holder";
-    an_engine_that_ends_leases_early_is_caught: ShortensGrants breaks "expiry.e20_time";
-    a_watch_with_a_gap_is_caught: SkipsChanges breaks "watches.now", "watches.past";
-    a_watch_that_tells_twice_is_caught: DoublesChanges breaks "watches.now", "watches.past";
-    a_watch_of_everything_is_caught: WatchesEverything breaks "watches.range";
-    a_watch_that_begins_too_late_is_caught: BeginsTooLate breaks
+    early_expiry_is_detected: ShortensGrants breaks "expiry.e20_time";
+    skipped_change_is_detected: SkipsChanges breaks "watches.now", "watches.past";
+    duplicated_change_is_detected: DoublesChanges breaks "watches.now", "watches.past";
+    ignored_watch_range_is_detected: WatchesEverything breaks "watches.range";
+    late_watch_start_is_detected: BeginsTooLate breaks
         "watches.past", "watches.future", "watches.reading";
-    an_engine_that_does_not_compact_is_caught: ForgetsToCompact breaks
+    ignored_compaction_is_detected: IgnoresCompaction breaks
         "history.reads", "history.watches", "history.twice";
-    an_engine_whose_leases_let_go_of_their_keys_is_caught: RevokesOnly breaks
+    revocation_that_keeps_keys_is_detected: KeepsRevokedKeys breaks
         "leases.e27_revoked", "leases.detached", "expiry.e30_closed";
 }
 
 #[test]
-fn a_faulty_engine_without_a_bug_is_none() {
+fn cases_that_do_not_reach_the_bug_pass() {
     // `LosesPuts` does not affect single-step cases, so the wrapper itself is correct.
-    let broken = broken_by(|engine| Arc::new(Faulty(Bug::LosesPuts, engine)));
+    let broken = broken_by(|engine| Arc::new(FaultyEngine(Bug::LosesPuts, engine)));
     assert!(!broken.contains(&"keys.put"), "{broken:?}");
     assert!(!broken.contains(&"watches.now"), "{broken:?}");
 }

@@ -14,9 +14,9 @@ use crate::testing::{TestRuntime, run};
 const SEEDS: u64 = 10;
 
 #[test]
-fn the_promises_are_kept_under_any_interleaving() {
+fn contract_holds_under_any_interleaving() {
     let count = cases::<Fixture<TestRuntime>>().len();
-    assert!(count >= 30, "only {count} promises");
+    assert!(count >= 30, "only {count} cases");
     for index in 0..count {
         for seed in 0..SEEDS {
             run(seed, |node| async move {
@@ -33,7 +33,7 @@ fn the_promises_are_kept_under_any_interleaving() {
 }
 
 #[test]
-fn the_promises_are_kept_in_real_time() {
+fn contract_holds_in_real_time() {
     let executor = tokio::runtime::Builder::new_multi_thread()
         .worker_threads(2)
         .enable_all()
@@ -47,7 +47,7 @@ fn the_promises_are_kept_in_real_time() {
 }
 
 #[test]
-fn every_case_has_a_name_of_its_own() {
+fn case_ids_are_unique() {
     let mut ids: Vec<_> = cases::<Fixture<TestRuntime>>()
         .iter()
         .map(contract::Case::id)

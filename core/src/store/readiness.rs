@@ -17,21 +17,21 @@ const RESTART_LIMIT: Duration = Duration::from_secs(1);
 struct State {
     open: bool,
     /// Whether the store process is running.
-    runs: bool,
+    is_running: bool,
     /// Whether a supervisor may restart the process.
     restarts: bool,
     /// The deadline for that restart, if the supervisor stopped the process.
     until: Option<Timestamp>,
     changes: u64,
-    waits: u64,
+    last_waiter: u64,
     waiting: BTreeMap<u64, Waker>,
 }
 
 /// The readiness state of one store, shared by its process and its clients.
 #[derive(Clone, Default)]
-pub(super) struct Service(Arc<Mutex<State>>);
+pub(super) struct Readiness(Arc<Mutex<State>>);
 
-impl Service {
+impl Readiness {
     fn change(&self, change: impl FnOnce(&mut State)) {
         let woken = {
             let mut state = self.0.lock();
@@ -44,7 +44,7 @@ impl Service {
 
     /// Records that the store process has started.
     pub(super) fn begin(&self) {
-        self.change(|state| (state.runs, state.until) = (true, None));
+        self.change(|state| (state.is_running, state.until) = (true, None));
     }
 
     /// Records that the store is serving requests.
@@ -53,13 +53,13 @@ impl Service {
     }
 
     /// Records that the process is exiting on request.
-    pub(super) fn retire(&self, now: Timestamp) {
+    pub(super) fn stopping(&self, now: Timestamp) {
         self.change(|state| state.until = Some(now + RESTART_LIMIT));
     }
 
     /// Records that the process has exited.
     pub(super) fn end(&self) {
-        self.change(|state| (state.open, state.runs) = (false, false));
+        self.change(|state| (state.open, state.is_running) = (false, false));
     }
 
     /// Waits up to `limit` until the store is serving. Fails immediately if it has stopped
@@ -80,17 +80,17 @@ impl Service {
                 if state.open {
                     return Ok(());
                 }
-                if !state.runs && !state.restarts {
+                if !state.is_running && !state.restarts {
                     return Err(Unavailable::NotRunning);
                 }
-                (state.until.filter(|_| !state.runs), state.changes)
+                (state.until.filter(|_| !state.is_running), state.changes)
             };
             let now = clock.now();
             let deadline = *deadline.get_or_insert(now + limit);
-            let rest = until
+            let remaining = until
                 .map_or(deadline, |until| until.min(deadline))
                 .since(now);
-            if timeout(clock, rest, self.changed(seen)).await.is_err() {
+            if timeout(clock, remaining, self.changed(seen)).await.is_err() {
                 return Err(Unavailable::NotRunning);
             }
         }
@@ -99,7 +99,7 @@ impl Service {
     /// Waits until the change counter differs from `seen`.
     async fn changed(&self, seen: u64) {
         let mut wait = Wait {
-            service: self,
+            readiness: self,
             number: None,
         };
         std::future::poll_fn(|task| {
@@ -108,8 +108,8 @@ impl Service {
                 return Poll::Ready(());
             }
             let number = *wait.number.get_or_insert_with(|| {
-                state.waits += 1;
-                state.waits
+                state.last_waiter += 1;
+                state.last_waiter
             });
             state.waiting.insert(number, task.waker().clone());
             Poll::Pending
@@ -119,14 +119,14 @@ impl Service {
 }
 
 struct Wait<'a> {
-    service: &'a Service,
+    readiness: &'a Readiness,
     number: Option<u64>,
 }
 
 impl Drop for Wait<'_> {
     fn drop(&mut self) {
         if let Some(number) = self.number {
-            self.service.0.lock().waiting.remove(&number);
+            self.readiness.0.lock().waiting.remove(&number);
         }
     }
 }
@@ -136,12 +136,12 @@ pub(super) type Body = Box<dyn Fn(Context) -> BoxFuture<'static, ExitReason> + S
 
 /// A guard held by a store's child spec. While it exists, a supervisor may restart the
 /// process.
-pub(super) struct Restarts(Service);
+pub(super) struct Restartable(Readiness);
 
-impl Restarts {
-    pub(super) fn of(service: &Service) -> Self {
-        service.change(|state| state.restarts = true);
-        Self(service.clone())
+impl Restartable {
+    pub(super) fn of(readiness: &Readiness) -> Self {
+        readiness.change(|state| state.restarts = true);
+        Self(readiness.clone())
     }
 
     /// Records that the process has started.
@@ -150,7 +150,7 @@ impl Restarts {
     }
 }
 
-impl Drop for Restarts {
+impl Drop for Restartable {
     fn drop(&mut self) {
         self.0.change(|state| state.restarts = false);
     }
@@ -165,71 +165,71 @@ mod tests {
     const LIMIT: Duration = Duration::from_secs(5);
 
     #[test]
-    fn a_store_that_starts_or_restarts_is_waited_for_within_the_limit() {
+    fn starting_store_is_awaited_until_the_timeout() {
         run(0, async |node| {
-            let (clock, service) = (node.runtime(), Service::default());
-            let restarts = Restarts::of(&service);
-            let begun = clock.now();
-            let late = service.opened(clock, LIMIT).await;
-            assert_eq!(late, Err(Unavailable::NotRunning));
-            assert_eq!(clock.now().since(begun), LIMIT);
+            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let restarts = Restartable::of(&readiness);
+            let started_at = clock.now();
+            let timed_out = readiness.opened(clock, LIMIT).await;
+            assert_eq!(timed_out, Err(Unavailable::NotRunning));
+            assert_eq!(clock.now().since(started_at), LIMIT);
 
             for _ in 0..2 {
                 restarts.begin();
-                let opening = service.clone();
+                let opening = readiness.clone();
                 let sleep = clock.sleep(LIMIT / 2);
                 let opens = clock.spawn("opens".into(), async move {
                     sleep.await;
                     opening.open();
                 });
-                assert_eq!(service.opened(clock, LIMIT).await, Ok(()));
+                assert_eq!(readiness.opened(clock, LIMIT).await, Ok(()));
                 drop(opens);
-                service.end();
+                readiness.end();
             }
         });
     }
 
     #[test]
-    fn a_store_that_nobody_starts_again_answers_at_once() {
+    fn stopped_store_without_a_supervisor_fails_immediately() {
         run(0, async |node| {
-            let (clock, service) = (node.runtime(), Service::default());
-            let at_once = async |service: &Service| {
-                let begun = clock.now();
-                let answer = service.opened(clock, LIMIT).await;
-                answer == Err(Unavailable::NotRunning) && clock.now() == begun
+            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let fails_immediately = async |readiness: &Readiness| {
+                let started_at = clock.now();
+                let result = readiness.opened(clock, LIMIT).await;
+                result == Err(Unavailable::NotRunning) && clock.now() == started_at
             };
             // Without a supervisor, after its only run.
-            service.begin();
-            service.open();
-            service.end();
-            assert!(at_once(&service).await);
+            readiness.begin();
+            readiness.open();
+            readiness.end();
+            assert!(fails_immediately(&readiness).await);
             // After its supervisor stops restarting it.
-            let restarts = Restarts::of(&service);
+            let restarts = Restartable::of(&readiness);
             restarts.begin();
-            service.end();
+            readiness.end();
             drop(restarts);
-            assert!(at_once(&service).await);
+            assert!(fails_immediately(&readiness).await);
         });
     }
 
     #[test]
-    fn a_store_that_its_supervisor_stopped_is_waited_for_as_long_as_a_restart_takes() {
+    fn store_stopped_by_its_supervisor_is_awaited_for_the_restart_limit() {
         run(0, async |node| {
-            let (clock, service) = (node.runtime(), Service::default());
-            let restarts = Restarts::of(&service);
+            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let restarts = Restartable::of(&readiness);
             restarts.begin();
-            service.open();
-            service.retire(clock.now());
-            service.end();
+            readiness.open();
+            readiness.stopping(clock.now());
+            readiness.end();
             for wait in [RESTART_LIMIT, Duration::ZERO] {
-                let begun = clock.now();
-                let answer = service.opened(clock, LIMIT).await;
-                assert_eq!(answer, Err(Unavailable::NotRunning));
-                assert_eq!(clock.now().since(begun), wait);
+                let started_at = clock.now();
+                let result = readiness.opened(clock, LIMIT).await;
+                assert_eq!(result, Err(Unavailable::NotRunning));
+                assert_eq!(clock.now().since(started_at), wait);
             }
             restarts.begin();
-            service.open();
-            assert_eq!(service.opened(clock, LIMIT).await, Ok(()));
+            readiness.open();
+            assert_eq!(readiness.opened(clock, LIMIT).await, Ok(()));
         });
     }
 }

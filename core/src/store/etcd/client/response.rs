@@ -7,7 +7,7 @@ use etcd_client::{
     TxnOpResponse, TxnResponse,
 };
 
-use super::refusal::stray;
+use super::refusal::unexpected;
 use crate::store::entry::{Entry, Revision};
 use crate::store::etcd::wire::WireError;
 use crate::store::lease::{LeaseId, LeaseInfo};
@@ -21,7 +21,7 @@ fn unsigned(number: i64) -> u64 {
 }
 
 pub(super) fn revision(header: Option<&ResponseHeader>) -> Result<Revision, WireError> {
-    let header = header.ok_or_else(|| stray("missing header"))?;
+    let header = header.ok_or_else(|| unexpected("missing header"))?;
     Ok(Revision(unsigned(header.revision())))
 }
 
@@ -54,9 +54,9 @@ pub(super) fn reading(found: &GetResponse, revision: Revision) -> Reading {
     }
 }
 
-pub(super) fn transacted(answer: &TxnResponse) -> Result<Transacted, WireError> {
-    let revision = revision(answer.header())?;
-    let done = answer.op_responses().into_iter().map(|done| match done {
+pub(super) fn transacted(response: &TxnResponse) -> Result<Transacted, WireError> {
+    let revision = revision(response.header())?;
+    let done = response.op_responses().into_iter().map(|done| match done {
         TxnOpResponse::Put(put) => Ok(Done::Put {
             previous: put.prev_key().map(entry),
         }),
@@ -64,32 +64,32 @@ pub(super) fn transacted(answer: &TxnResponse) -> Result<Transacted, WireError> 
         TxnOpResponse::Delete(deleted) => Ok(Done::Deleted {
             count: unsigned(deleted.deleted()) as usize,
         }),
-        TxnOpResponse::Txn(_) => Err(stray("nested transaction")),
+        TxnOpResponse::Txn(_) => Err(unexpected("nested transaction")),
     });
     Ok(Transacted {
-        succeeded: answer.succeeded(),
+        succeeded: response.succeeded(),
         revision,
         done: done.collect::<Result<_, _>>()?,
     })
 }
 
 /// Returns the remaining TTL and the keys of a lease, or `None` if it no longer exists.
-pub(super) fn info(answer: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
-    (answer.ttl() >= 0).then(|| LeaseInfo {
-        lease: lease(answer.id()),
-        ttl: seconds(answer.granted_ttl()),
-        remaining: seconds(answer.ttl()),
-        keys: answer.keys().iter().map(|key| key[..].into()).collect(),
+pub(super) fn info(response: &LeaseTimeToLiveResponse) -> Option<LeaseInfo> {
+    (response.ttl() >= 0).then(|| LeaseInfo {
+        lease: lease(response.id()),
+        ttl: seconds(response.granted_ttl()),
+        remaining: seconds(response.ttl()),
+        keys: response.keys().iter().map(|key| key[..].into()).collect(),
     })
 }
 
 /// Groups watch events by revision.
 pub(super) fn changes(events: &[Event]) -> Result<Vec<Changes>, WireError> {
-    let mut told: Vec<Changes> = Vec::new();
+    let mut grouped: Vec<Changes> = Vec::new();
     for event in events {
         let found = event
             .kv()
-            .ok_or_else(|| stray("watch event without a key"))?;
+            .ok_or_else(|| unexpected("watch event without a key"))?;
         let revision = Revision(unsigned(found.mod_revision()));
         let previous = event.prev_kv().map(entry);
         let change = match event.event_type() {
@@ -102,13 +102,13 @@ pub(super) fn changes(events: &[Event]) -> Result<Vec<Changes>, WireError> {
                 previous,
             },
         };
-        match told.last_mut() {
+        match grouped.last_mut() {
             Some(last) if last.revision == revision => last.changes.push(change),
-            _ => told.push(Changes {
+            _ => grouped.push(Changes {
                 revision,
                 changes: vec![change],
             }),
         }
     }
-    Ok(told)
+    Ok(grouped)
 }

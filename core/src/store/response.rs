@@ -6,42 +6,42 @@ use super::machine::{Refusal, Response};
 use super::transaction::Transacted;
 
 /// Returns the error for a response that does not match the command.
-fn stray(found: &impl std::fmt::Debug) -> Unavailable {
+fn unexpected(found: &impl std::fmt::Debug) -> Unavailable {
     Unavailable::Failed {
         reason: format!("unexpected state machine response: {found:?}"),
     }
 }
 
 /// Converts the response to a transaction.
-pub(super) fn transacted(answer: Result<Response, Refusal>) -> Result<Transacted, TransactError> {
-    match answer {
+pub(super) fn transacted(response: Result<Response, Refusal>) -> Result<Transacted, TransactError> {
+    match response {
         Ok(Response::Transacted(transacted)) => Ok(transacted),
         Err(Refusal::LeaseNotFound(lease)) => Err(TransactError::LeaseNotFound { lease }),
         Err(Refusal::Full { bytes, bytes_max }) => Err(TransactError::Full { bytes, bytes_max }),
         Err(Refusal::SessionForgotten) => Err(Unknown::Forgotten.into()),
-        other => Err(stray(&other).into()),
+        other => Err(unexpected(&other).into()),
     }
 }
 
 /// Converts the response to a grant.
-pub(super) fn granted(answer: Result<Response, Refusal>) -> Result<Granted, LeaseError> {
-    match answer {
+pub(super) fn granted(response: Result<Response, Refusal>) -> Result<Granted, LeaseError> {
+    match response {
         Ok(Response::Granted(granted)) => Ok(granted),
         other => Err(lease(other)),
     }
 }
 
 /// Converts the response to a revocation.
-pub(super) fn revoked(answer: Result<Response, Refusal>) -> Result<Revoked, LeaseError> {
-    match answer {
+pub(super) fn revoked(response: Result<Response, Refusal>) -> Result<Revoked, LeaseError> {
+    match response {
         Ok(Response::Revoked(revoked)) => Ok(revoked),
         other => Err(lease(other)),
     }
 }
 
 /// Converts the response to a compaction.
-pub(super) fn compacted(answer: Result<Response, Refusal>) -> Result<(), CompactError> {
-    match answer {
+pub(super) fn compacted(response: Result<Response, Refusal>) -> Result<(), CompactError> {
+    match response {
         Ok(Response::Compacted) => Ok(()),
         Err(Refusal::Compacted {
             requested,
@@ -54,16 +54,16 @@ pub(super) fn compacted(answer: Result<Response, Refusal>) -> Result<(), Compact
             Err(CompactError::Future { requested, current })
         }
         Err(Refusal::SessionForgotten) => Err(Unknown::Forgotten.into()),
-        other => Err(stray(&other).into()),
+        other => Err(unexpected(&other).into()),
     }
 }
 
-fn lease(answer: Result<Response, Refusal>) -> LeaseError {
-    match answer {
+fn lease(response: Result<Response, Refusal>) -> LeaseError {
+    match response {
         Err(Refusal::LeaseNotFound(lease)) => LeaseError::NotFound { lease },
         Err(Refusal::LeaseExists(lease)) => LeaseError::Exists { lease },
         Err(Refusal::TooManyLeases(limit)) => LeaseError::TooMany { limit },
         Err(Refusal::SessionForgotten) => Unknown::Forgotten.into(),
-        other => stray(&other).into(),
+        other => unexpected(&other).into(),
     }
 }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::fixture::{Fixture, TTL, serves};
+use super::fixture::{Fixture, TTL, wait_until_serving};
 use crate::process::{ExitReason, Node};
 use crate::runtime::{Clock, timeout};
 use crate::store::contract::Harness;
@@ -15,13 +15,13 @@ use crate::testing::{self, TestRuntime};
 
 const SEEDS: u64 = 20;
 
-fn story<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
+fn for_each_seed<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
     testing::story(SEEDS, Duration::from_secs(5), body);
 }
 
 #[test]
-fn a_store_that_is_stopped_refuses_everything_and_says_that_nothing_happened() {
-    story(|node| async move {
+fn stopped_store_fails_every_operation_as_unavailable() {
+    for_each_seed(|node| async move {
         let store = LocalStore::start(&node, "store", LocalOptions::default()).unwrap();
         store.put("a", "1").await.unwrap();
         let mut watch = store.watch(KeyRange::all()).await.unwrap();
@@ -37,8 +37,8 @@ fn a_store_that_is_stopped_refuses_everything_and_says_that_nothing_happened() {
 }
 
 #[test]
-fn a_wait_for_a_change_ends_when_the_store_stops() {
-    story(|node| async move {
+fn pending_watch_fails_when_the_store_stops() {
+    for_each_seed(|node| async move {
         let store = LocalStore::start(&node, "store", LocalOptions::default()).unwrap();
         let mut watch = store.watch(KeyRange::all()).await.unwrap();
         let clock = node.runtime().clone();
@@ -46,14 +46,14 @@ fn a_wait_for_a_change_ends_when_the_store_stops() {
             clock.sleep(Duration::from_millis(10)).await;
             node.stop(Duration::from_secs(1)).await
         };
-        let (told, _) = join(watch.next(), stopping).await;
-        assert_eq!(told, Err(WatchError::from(Unavailable::NotRunning)));
+        let (next, _) = join(watch.next(), stopping).await;
+        assert_eq!(next, Err(WatchError::from(Unavailable::NotRunning)));
     });
 }
 
 #[test]
-fn e20_a_lease_ends_at_its_deadline_to_the_nanosecond_where_time_is_virtual() {
-    story(|node| async move {
+fn lease_expires_exactly_at_its_deadline() {
+    for_each_seed(|node| async move {
         let fixture = Fixture::new(node).await;
         let clock = fixture.clock();
         let granted = fixture.store.grant(TTL).await.unwrap();
@@ -68,22 +68,22 @@ fn e20_a_lease_ends_at_its_deadline_to_the_nanosecond_where_time_is_virtual() {
 }
 
 #[test]
-fn e24_a_restart_of_the_store_gives_leases_their_full_time_again() {
-    story(|node| async move {
+fn restart_resets_leases_to_their_full_ttl() {
+    for_each_seed(|node| async move {
         let fixture = Fixture::new(node).await;
         let clock = fixture.clock();
         let granted = fixture.store.grant(TTL).await.unwrap();
         clock.sleep(TTL - Duration::from_nanos(1)).await;
         fixture.depose().await;
-        serves(&fixture).await;
+        wait_until_serving(&fixture).await;
         let info = fixture.store.lease(granted.lease).await.unwrap();
         assert!(info.remaining > TTL / 2, "{:?} is left", info.remaining);
     });
 }
 
 #[test]
-fn a_holder_gives_up_before_the_store_does() {
-    story(|node| async move {
+fn lease_lapses_at_its_deadline_when_renewals_fail() {
+    for_each_seed(|node| async move {
         let fixture = Fixture::new(node.clone()).await;
         let clock = fixture.clock();
         let renewed = KeepAlive::grant(&fixture.store, clock.clone(), TTL)
@@ -103,14 +103,14 @@ fn a_holder_gives_up_before_the_store_does() {
 }
 
 #[test]
-fn watches_are_bounded_in_number_and_dropping_one_makes_room() {
-    story(|node| async move {
+fn watches_are_limited_and_dropping_one_frees_its_slot() {
+    for_each_seed(|node| async move {
         let options = LocalOptions::default().watches_max(2);
         let store = LocalStore::start(&node, "store", options).unwrap();
         let first = store.watch(KeyRange::all()).await.unwrap();
         let _second = store.watch(KeyRange::all()).await.unwrap();
-        let refused = store.watch(KeyRange::all()).await.unwrap_err();
-        assert_eq!(refused, WatchError::TooMany { limit: 2 });
+        let rejected = store.watch(KeyRange::all()).await.unwrap_err();
+        assert_eq!(rejected, WatchError::TooMany { limit: 2 });
         drop(first);
         store.watch(KeyRange::all()).await.unwrap();
     });

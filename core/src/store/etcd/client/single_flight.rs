@@ -9,25 +9,25 @@ struct State<T> {
     value: Option<(T, u64)>,
     /// The number of attempts.
     attempts: u64,
-    making: bool,
+    in_progress: bool,
     /// The error of the last attempt.
     failed: Option<WireError>,
 }
 
 /// A value that one task creates while the others wait. A member takes about 100 ms to
 /// check a password, and hundreds of requests may need a new token at once.
-pub(super) struct Renewed<T> {
+pub(super) struct SingleFlight<T> {
     state: Mutex<State<T>>,
     attempt_ended: Notify,
 }
 
-impl<T> Default for Renewed<T> {
+impl<T> Default for SingleFlight<T> {
     fn default() -> Self {
         Self {
             state: Mutex::new(State {
                 value: None,
                 attempts: 0,
-                making: false,
+                in_progress: false,
                 failed: None,
             }),
             attempt_ended: Notify::default(),
@@ -35,8 +35,8 @@ impl<T> Default for Renewed<T> {
     }
 }
 
-impl<T: Clone> Renewed<T> {
-    /// Returns the value and its number. If there is no value, or its number is `refused`,
+impl<T: Clone> SingleFlight<T> {
+    /// Returns the value and its number. If there is no value, or its number is `rejected`,
     /// calls `make` with the old value to create a new one. All tasks waiting on an attempt
     /// share its error.
     ///
@@ -45,7 +45,7 @@ impl<T: Clone> Renewed<T> {
     /// If the future is dropped, the next waiting task creates the value.
     pub(super) async fn get<F>(
         &self,
-        refused: Option<u64>,
+        rejected: Option<u64>,
         make: impl FnOnce(Option<T>) -> F,
     ) -> Result<(T, u64), WireError>
     where
@@ -54,12 +54,12 @@ impl<T: Clone> Renewed<T> {
         let mut awaited = None;
         let known = self.attempt_ended.wait_for(|| {
             let mut state = self.state.lock();
-            if state.making {
+            if state.in_progress {
                 awaited = Some(state.attempts);
                 return None;
             }
             if let Some((value, number)) = &state.value
-                && refused != Some(*number)
+                && rejected != Some(*number)
             {
                 return Some(Some(Ok((value.clone(), *number))));
             }
@@ -68,7 +68,7 @@ impl<T: Clone> Renewed<T> {
             {
                 return Some(Some(Err(error.clone())));
             }
-            state.making = true;
+            state.in_progress = true;
             state.attempts += 1;
             state.failed = None;
             Some(None)
@@ -76,7 +76,7 @@ impl<T: Clone> Renewed<T> {
         if let Some(known) = known.await {
             return known;
         }
-        let _making = Making(self);
+        let _guard = AttemptGuard(self);
         let before = self
             .state
             .lock()
@@ -104,11 +104,11 @@ impl<T: Clone> Renewed<T> {
 }
 
 /// A guard held while a task creates the value.
-struct Making<'a, T>(&'a Renewed<T>);
+struct AttemptGuard<'a, T>(&'a SingleFlight<T>);
 
-impl<T> Drop for Making<'_, T> {
+impl<T> Drop for AttemptGuard<'_, T> {
     fn drop(&mut self) {
-        self.0.state.lock().making = false;
+        self.0.state.lock().in_progress = false;
         self.0.attempt_ended.notify_all();
     }
 }
@@ -127,7 +127,7 @@ mod tests {
 
     const WORK: Duration = Duration::from_millis(100);
 
-    type Got = Result<(u64, u64), WireError>;
+    type Outcome = Result<(u64, u64), WireError>;
 
     fn wrong() -> WireError {
         let reason = "wrong password".to_owned();
@@ -135,65 +135,65 @@ mod tests {
     }
 
     /// Makes ten concurrent calls and counts the creations, which fail if `fail` is set.
-    async fn ten(
+    async fn call_concurrently(
         clock: &TestRuntime,
-        renewed: &Renewed<u64>,
-        refused: Option<u64>,
+        cell: &SingleFlight<u64>,
+        rejected: Option<u64>,
         made: &AtomicU64,
         fail: bool,
-    ) -> Vec<Got> {
-        let ask = || {
-            renewed.get(refused, |_| async {
+    ) -> Vec<Outcome> {
+        let request = || {
+            cell.get(rejected, |_| async {
                 clock.sleep(WORK).await;
                 let number = made.fetch_add(1, Ordering::Relaxed) + 1;
                 if fail { Err(wrong()) } else { Ok(number) }
             })
         };
-        join_all((0..10).map(|_| ask())).await
+        join_all((0..10).map(|_| request())).await
     }
 
     #[test]
-    fn all_who_need_a_new_value_have_it_made_once() {
+    fn concurrent_callers_share_one_attempt() {
         run(1, |node| async move {
-            let (clock, renewed) = (node.runtime().clone(), Renewed::default());
+            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
             let made = AtomicU64::new(0);
-            let first = ten(&clock, &renewed, None, &made, false).await;
+            let first = call_concurrently(&clock, &cell, None, &made, false).await;
             assert_eq!(first, vec![Ok((1, 1)); 10]);
-            let again = ten(&clock, &renewed, Some(1), &made, false).await;
+            let again = call_concurrently(&clock, &cell, Some(1), &made, false).await;
             assert_eq!(again, vec![Ok((2, 2)); 10]);
             // The rejected value has already been replaced.
-            let late = ten(&clock, &renewed, Some(1), &made, false).await;
+            let late = call_concurrently(&clock, &cell, Some(1), &made, false).await;
             assert_eq!(late, vec![Ok((2, 2)); 10]);
         });
     }
 
     #[test]
-    fn all_who_waited_for_an_attempt_share_its_error() {
+    fn waiters_share_the_error_of_an_attempt() {
         run(1, |node| async move {
-            let (clock, renewed) = (node.runtime().clone(), Renewed::default());
+            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
             let made = AtomicU64::new(0);
-            let got = ten(&clock, &renewed, None, &made, true).await;
-            assert_eq!(got, vec![Err(wrong()); 10]);
+            let results = call_concurrently(&clock, &cell, None, &made, true).await;
+            assert_eq!(results, vec![Err(wrong()); 10]);
             assert_eq!(made.load(Ordering::Relaxed), 1);
-            let next = ten(&clock, &renewed, None, &made, false).await;
+            let next = call_concurrently(&clock, &cell, None, &made, false).await;
             assert_eq!(next, vec![Ok((2, 2)); 10]);
         });
     }
 
     #[test]
-    fn one_who_gives_up_leaves_the_making_to_the_next() {
+    fn cancelled_attempt_is_taken_over_by_the_next_waiter() {
         run(1, |node| async move {
-            let (clock, renewed) = (node.runtime().clone(), Renewed::default());
-            let never = renewed.get(None, |_| std::future::pending());
+            let (clock, cell) = (node.runtime().clone(), SingleFlight::default());
+            let never = cell.get(None, |_| std::future::pending());
             let mut never = pin!(timeout(&clock, WORK, never));
-            let mut next = pin!(renewed.get(None, |_| async { Ok(7_u64) }));
-            let mut gave_up = false;
-            let got = std::future::poll_fn(|task| {
-                gave_up = gave_up || never.as_mut().poll(task).is_ready();
+            let mut next = pin!(cell.get(None, |_| async { Ok(7_u64) }));
+            let mut timed_out = false;
+            let results = std::future::poll_fn(|task| {
+                timed_out = timed_out || never.as_mut().poll(task).is_ready();
                 next.as_mut().poll(task)
             });
-            assert_eq!(got.await, Ok((7, 2)));
-            assert!(gave_up, "two make it at once");
+            assert_eq!(results.await, Ok((7, 2)));
+            assert!(timed_out, "two attempts ran concurrently");
         });
     }
 }

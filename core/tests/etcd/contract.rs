@@ -8,19 +8,19 @@ use steadfast::runtime::tokio::TokioRuntime;
 use steadfast::store::Store;
 use steadfast::store::contract::{Harness, cases};
 
-use super::server::{Server, is_missing, node, over, run, serves};
+use super::server::{Server, connect, is_etcd_missing, node, run, wait_until_serving};
 
-struct Real {
+struct EtcdHarness {
     server: Mutex<Server>,
     node: Node<TokioRuntime>,
     store: Store,
 }
 
-impl Real {
+impl EtcdHarness {
     async fn start() -> Self {
         let (server, node) = (Server::start(), node());
-        let store = over(&node, [&server]);
-        serves(&node, &store).await;
+        let store = connect(&node, [&server]);
+        wait_until_serving(&node, &store).await;
         Self {
             server: Mutex::new(server),
             node,
@@ -29,7 +29,7 @@ impl Real {
     }
 }
 
-impl Harness for Real {
+impl Harness for EtcdHarness {
     type Clock = TokioRuntime;
 
     async fn store(&self) -> Store {
@@ -57,20 +57,25 @@ impl Harness for Real {
 }
 
 /// Number of concurrent contract cases. Cases mostly wait.
-const AT_ONCE: usize = 6;
+const CONCURRENCY: usize = 6;
 
 #[test]
-fn a_real_etcd_keeps_the_promises() {
-    if is_missing() {
+fn contract_holds_on_etcd() {
+    if is_etcd_missing() {
         return;
     }
     let broken = Mutex::new(Vec::new());
     std::thread::scope(|scope| {
-        for share in 0..AT_ONCE {
+        for share in 0..CONCURRENCY {
             let broken = &broken;
             scope.spawn(move || {
-                for case in cases::<Real>().iter().skip(share).step_by(AT_ONCE) {
-                    let verdict = run(async { case.run(Arc::new(Real::start().await)).await });
+                for case in cases::<EtcdHarness>()
+                    .iter()
+                    .skip(share)
+                    .step_by(CONCURRENCY)
+                {
+                    let verdict =
+                        run(async { case.run(Arc::new(EtcdHarness::start().await)).await });
                     if let Err(found) = verdict {
                         let found = format!("{}: {} But: {found}", case.id(), case.claim());
                         broken.lock().unwrap().push(found);
