@@ -24,7 +24,7 @@ struct Timer {
 /// A lease whose deadline has passed is *due*. It cannot be renewed, because its expiry may
 /// already have been proposed.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub(super) struct LeaseClock {
+pub(crate) struct LeaseClock {
     timers: BTreeMap<LeaseId, Timer>,
     deadlines: BTreeSet<(Timestamp, LeaseId)>,
 }

@@ -29,7 +29,7 @@ struct State {
 
 /// The readiness state of one store, shared by its process and its clients.
 #[derive(Clone, Default)]
-pub(super) struct Readiness(Arc<Mutex<State>>);
+pub(crate) struct Readiness(Arc<Mutex<State>>);
 
 impl Readiness {
     fn change(&self, change: impl FnOnce(&mut State)) {

@@ -19,7 +19,7 @@ struct Watcher {
 /// The watches of one state machine. A watch is a position in the shared, bounded history.
 /// Per-watcher queues would need their own limits and a way to resynchronize.
 #[derive(Default)]
-pub(super) struct Watchers {
+pub(crate) struct Watchers {
     watchers: BTreeMap<u64, Watcher>,
     last_id: u64,
 }

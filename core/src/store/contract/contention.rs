@@ -9,8 +9,7 @@ use super::Harness;
 use super::verdict::{Verdict, broken, has_keys, has_value, same, succeeds, text};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
-use crate::store::handle::Store;
-use crate::store::transaction::{Compare, Operation, Transaction};
+use crate::store::{Compare, Operation, Store, Transaction};
 
 promises! {
     "contention.one_wins" "Exactly one of several concurrent creates of a key succeeds." one_wins;

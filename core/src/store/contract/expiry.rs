@@ -8,12 +8,9 @@ use super::verdict::{TIMEOUT, Verdict, broken, delivers, ensure, has_keys, put_l
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
 use crate::runtime::{Clock, Timestamp, timeout};
-use crate::store::error::{LeaseError, ReadError, WatchError};
-use crate::store::handle::Store;
-use crate::store::keep_alive::KeepAlive;
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::renewal::{LeaseEnd, LeaseState};
+use crate::store::{
+    KeepAlive, KeyRange, LeaseEnd, LeaseError, LeaseId, LeaseState, ReadError, Store, WatchError,
+};
 use crate::sync::join;
 
 promises! {

@@ -6,11 +6,9 @@ use super::Harness;
 use super::verdict::{TIMEOUT, Verdict, delivers, has_keys, same, text};
 use crate::runtime::contract::case::promises;
 use crate::runtime::timeout;
-use crate::store::entry::Revision;
-use crate::store::error::{CompactError, ReadError, TransactError, WatchError};
-use crate::store::handle::Store;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
+use crate::store::{
+    CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, WatchError,
+};
 
 promises! {
     "history.reads" "Revisions before a compaction cannot be read; later ones can." reads;

@@ -5,11 +5,7 @@ use std::sync::Arc;
 use super::Harness;
 use super::verdict::{Verdict, broken, ensure, has_keys, has_value, same};
 use crate::runtime::contract::case::promises;
-use crate::store::bytes::{Key, Value};
-use crate::store::entry::Revision;
-use crate::store::error::{Invalid, ReadError, TransactError};
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
+use crate::store::{Invalid, Key, KeyRange, Read, ReadError, Revision, TransactError, Value};
 
 promises! {
     "keys.put" "A written value is visible through every handle." put;

@@ -6,9 +6,7 @@ use std::time::Duration;
 use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::case::promises;
-use crate::store::error::{Invalid, LeaseError, TransactError};
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
+use crate::store::{Invalid, KeyRange, LeaseError, LeaseId, TransactError};
 
 promises! {
     "leases.distinct" "Every grant creates a distinct lease." distinct;

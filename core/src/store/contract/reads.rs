@@ -5,11 +5,7 @@ use std::sync::Arc;
 use super::Harness;
 use super::verdict::{Verdict, reads_keys, same, text};
 use crate::runtime::contract::case::promises;
-use crate::store::entry::Revision;
-use crate::store::error::{ReadError, TransactError};
-use crate::store::handle::Store;
-use crate::store::range::KeyRange;
-use crate::store::read::{Consistency, Order, Read};
+use crate::store::{Consistency, KeyRange, Order, Read, ReadError, Revision, Store, TransactError};
 
 promises! {
     "reads.range" "A range is read in the order of keys, its end excluded." range;

@@ -5,12 +5,10 @@ use std::sync::Arc;
 use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, same, succeeds, text};
 use crate::runtime::contract::case::promises;
-use crate::store::entry::Revision;
-use crate::store::error::{Invalid, TransactError};
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Compare, Done, Operand, Operation, Relation, Transaction};
+use crate::store::{
+    Compare, Done, Invalid, KeyRange, LeaseId, Operand, Operation, Read, Relation, Revision,
+    TransactError, Transaction,
+};
 
 promises! {
     "transactions.branches" "The success branch runs if all comparisons hold, otherwise the \

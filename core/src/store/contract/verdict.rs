@@ -6,14 +6,10 @@ use std::time::Duration;
 use super::Harness;
 use crate::runtime::contract::Broken;
 use crate::runtime::timeout;
-use crate::store::entry::{Entry, Revision};
-use crate::store::error::{CompactError, LeaseError, ReadError, TransactError, WatchError};
-use crate::store::handle::Store;
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Operation, Transaction};
-use crate::store::watch::{Changes, Watch};
+use crate::store::{
+    Changes, CompactError, Entry, KeyRange, LeaseError, LeaseId, Operation, Read, ReadError,
+    Revision, Store, TransactError, Transaction, Watch, WatchError,
+};
 
 /// The result of a case.
 pub(super) type Verdict = Result<(), Broken>;

@@ -7,11 +7,7 @@ use std::task::{Context, Waker};
 use super::Harness;
 use super::verdict::{Verdict, broken, delivers, ensure, next, put_leased, same, silent, text};
 use crate::runtime::contract::case::promises;
-use crate::store::entry::Revision;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Operation, Transaction};
-use crate::store::watch::Change;
+use crate::store::{Change, KeyRange, Operation, Read, Revision, Transaction};
 
 promises! {
     "watches.now" "A watch delivers every change after its start and none before." now;

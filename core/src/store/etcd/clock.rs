@@ -1,6 +1,5 @@
 //! A type-erased clock, so that the engine is compiled only once, in this crate.
 
-use std::future::Future;
 use std::sync::Arc;
 use std::time::Duration;
 

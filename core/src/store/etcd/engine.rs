@@ -9,11 +9,8 @@ use super::clock::AnyClock;
 use super::store::EtcdOptions;
 use super::wire::{Call, Wire, WireError, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
-use crate::store::entry::Revision;
-use crate::store::error::{Unavailable, Unknown};
 use crate::store::permit::{Permit, Permits};
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
+use crate::store::{KeyRange, Read, Revision, Unavailable, Unknown};
 
 /// The cause of a failed or indeterminate request.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -6,17 +6,11 @@ use super::engine::{EtcdEngine, RequestFailure, Retry, first_of, quota_exceeded,
 use super::watch::EtcdWatch;
 use super::wire::{WireError, WireEvent, WireRefusal};
 use crate::runtime::{Clock, Timestamp, timeout};
-use crate::store::engine::{Engine, Pending};
-use crate::store::entry::Revision;
-use crate::store::error::{
-    CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError,
+use crate::store::{
+    CompactError, Engine, Granted, KeyRange, LeaseError, LeaseId, LeaseInfo, Limits, Operation,
+    Pending, Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction,
+    Unavailable, Watch, WatchError, WatchFrom,
 };
-use crate::store::lease::{Granted, LeaseId, LeaseInfo, Revoked};
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::read::{Read, Reading};
-use crate::store::transaction::{Operation, Transacted, Transaction};
-use crate::store::watch::{Watch, WatchFrom};
 
 macro_rules! failures {
     ($($error:ty),+) => {$(

@@ -7,8 +7,7 @@ use super::clock::AnyClock;
 use super::engine::EtcdEngine;
 use super::wire::Wire;
 use crate::runtime::Clock;
-use crate::store::handle::Store;
-use crate::store::limits::Limits;
+use crate::store::{Limits, Store};
 
 /// Options for an etcd-backed store.
 #[derive(Debug, Clone, PartialEq, Eq)]

@@ -9,11 +9,8 @@ use super::engine::{Endpoints, EtcdEngine, refusal_error, timeout_error};
 use super::store::EtcdOptions;
 use super::wire::{Wire, WireError, WireEvent, WireWatch};
 use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
-use crate::store::entry::Revision;
-use crate::store::error::WatchError;
 use crate::store::permit::Permit;
-use crate::store::range::KeyRange;
-use crate::store::watch::{Changes, WatchSource};
+use crate::store::{Changes, KeyRange, Revision, WatchError, WatchSource};
 
 /// An endpoint and the result of connecting to it.
 type Connected = (usize, Result<Box<dyn WireWatch>, WireError>);

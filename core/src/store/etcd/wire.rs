@@ -1,19 +1,16 @@
 //! The trait for requests to an etcd cluster.
 
 use std::fmt;
-use std::future::Future;
 use std::pin::Pin;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::entry::Revision;
-use crate::store::lease::{Granted, LeaseId, LeaseInfo};
-use crate::store::range::KeyRange;
-use crate::store::read::{Read, Reading};
-use crate::store::transaction::{Transacted, Transaction};
-use crate::store::watch::Changes;
+use crate::store::{
+    Changes, Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted,
+    Transaction,
+};
 
 /// The future of a member's response.
 pub type Call<'a, T> = Pin<Box<dyn Future<Output = Result<T, WireError>> + Send + 'a>>;

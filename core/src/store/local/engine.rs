@@ -8,21 +8,15 @@ use std::time::Duration;
 
 use super::store::LocalOptions;
 use crate::runtime::{AnyRuntime, Clock, Observer as _, Timestamp};
-use crate::store::engine::{Engine, Pending};
-use crate::store::entry::Revision;
-use crate::store::error::{
-    CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError,
-};
-use crate::store::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use crate::store::lease_clock::LeaseClock;
-use crate::store::limits::Limits;
 use crate::store::machine::{Applied, Command, Machine, Refusal, Response};
-use crate::store::read::{Read, Reading};
 use crate::store::readiness::Readiness;
-use crate::store::response;
-use crate::store::transaction::{Transacted, Transaction};
-use crate::store::watch::{Changes, Watch, WatchFrom, WatchSource};
 use crate::store::watchers::Watchers;
+use crate::store::{
+    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, Pending, Read,
+    ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction, Unavailable,
+    Watch, WatchError, WatchFrom, WatchSource, response,
+};
 use crate::sync::Mutex;
 
 /// The maximum number of leases expired in one step.

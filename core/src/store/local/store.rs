@@ -8,9 +8,8 @@ use super::engine::LocalEngine;
 use crate::label::Label;
 use crate::process::{Context, ExitReason, Node, ProcessSpec, SpawnError};
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
-use crate::store::handle::Store;
-use crate::store::limits::Limits;
 use crate::store::readiness::{Body, Restartable};
+use crate::store::{Limits, Store};
 use crate::supervision::ChildSpec;
 
 /// Options for an in-memory store.

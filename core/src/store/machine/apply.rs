@@ -10,15 +10,10 @@ use super::key_space::KeySpace;
 use super::leases::Leases;
 use super::sessions::{Lookup, Sessions};
 use super::snapshot::{self, SnapshotError};
-use crate::store::bytes::Key;
-use crate::store::entry::Revision;
-use crate::store::error::ReadError;
-use crate::store::lease::{Granted, LeaseId, Revoked};
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::read::{Read, Reading};
-use crate::store::transaction::{Done, Operation, Transacted, Transaction};
-use crate::store::watch::Changes;
+use crate::store::{
+    Changes, Done, Granted, Key, KeyRange, LeaseId, Limits, Operation, Read, ReadError, Reading,
+    Revision, Revoked, Transacted, Transaction,
+};
 
 /// The deterministic state machine of a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

@@ -4,9 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::store::entry::Revision;
-use crate::store::lease::{Granted, LeaseId, Revoked};
-use crate::store::transaction::{Transacted, Transaction};
+use crate::store::{Granted, LeaseId, Revision, Revoked, Transacted, Transaction};
 
 /// A command of the state machine.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

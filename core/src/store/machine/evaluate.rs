@@ -3,11 +3,9 @@
 use std::cmp::{Ordering, Reverse};
 
 use super::key_space::KeySpace;
-use crate::store::entry::{Entry, Revision};
-use crate::store::error::ReadError;
-use crate::store::limits::Limits;
-use crate::store::read::{Order, Read, Reading};
-use crate::store::transaction::{Compare, Operand, Relation};
+use crate::store::{
+    Compare, Entry, Limits, Operand, Order, Read, ReadError, Reading, Relation, Revision,
+};
 
 /// Returns `true` if the comparison holds at a revision.
 pub(super) fn holds(keys: &KeySpace, compare: &Compare, revision: Revision) -> bool {

@@ -8,12 +8,7 @@ use xxhash_rust::xxh3::xxh3_64_with_seed;
 use super::paged_map::PagedMap;
 #[cfg(feature = "raft")]
 use super::pieces::Item;
-use crate::store::bytes::{Key, Value};
-use crate::store::entry::{Entry, Revision};
-use crate::store::lease::LeaseId;
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::watch::{Change, Changes};
+use crate::store::{Change, Changes, Entry, Key, KeyRange, LeaseId, Limits, Revision, Value};
 
 /// A version of a key, or a tombstone if it has no value.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

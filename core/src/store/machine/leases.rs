@@ -9,8 +9,7 @@ use serde::{Deserialize, Serialize};
 use super::paged_map::PagedMap;
 #[cfg(feature = "raft")]
 use super::pieces::Item;
-use crate::store::bytes::Key;
-use crate::store::lease::LeaseId;
+use crate::store::{Key, LeaseId};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Lease {

@@ -5,15 +5,10 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use super::command::{Command, Refusal, Response};
-use crate::store::bytes::Key;
-use crate::store::entry::{Entry, Revision};
-use crate::store::lease::{Granted, LeaseId, Revoked};
-use crate::store::range::KeyRange;
-use crate::store::read::Reading;
-use crate::store::transaction::{
-    Compare, Done, Operand, Operation, Relation, Transacted, Transaction,
+use crate::store::{
+    Change, Changes, Compare, Done, Entry, Granted, Key, KeyRange, LeaseId, Operand, Operation,
+    Reading, Relation, Revision, Revoked, Transacted, Transaction,
 };
-use crate::store::watch::{Change, Changes};
 
 type Keys = BTreeMap<Key, Entry>;
 

@@ -8,14 +8,10 @@ use proptest::prelude::*;
 
 use super::model::Model;
 use super::{Command, Machine};
-use crate::store::check;
-use crate::store::entry::Revision;
-use crate::store::lease::LeaseId;
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Compare, Operand, Operation, Relation, Transaction};
-use crate::store::watch::{Change, Changes};
+use crate::store::{
+    Change, Changes, Compare, KeyRange, LeaseId, Limits, Operand, Operation, Read, Relation,
+    Revision, Transaction, check,
+};
 
 fn key() -> impl Strategy<Value = String> {
     "[ab]{1,2}"

@@ -13,10 +13,7 @@ use super::command::SessionId;
 use super::key_space::Version;
 use super::sessions::CachedResponse;
 use super::snapshot::SnapshotError;
-use crate::store::bytes::Key;
-use crate::store::entry::Revision;
-use crate::store::lease::LeaseId;
-use crate::store::limits::Limits;
+use crate::store::{Key, LeaseId, Limits, Revision};
 
 /// The maximum number of items in a piece, which bounds the time to decode it.
 const ITEMS_MAX: usize = 4_096;

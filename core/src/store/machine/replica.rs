@@ -7,9 +7,7 @@ use xxhash_rust::xxh3::xxh3_64;
 
 use super::apply::Machine;
 use super::command::Command;
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::transaction::Operation;
+use crate::store::{KeyRange, LeaseId, Operation};
 
 /// The number of keys above which an operation takes too long for the thread that sends
 /// heartbeats.

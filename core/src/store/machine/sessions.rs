@@ -11,7 +11,7 @@ use serde::{Deserialize, Serialize};
 use super::command::{Refusal, Response, SessionId, Stamp};
 #[cfg(feature = "raft")]
 use super::pieces::Item;
-use crate::store::limits::Limits;
+use crate::store::Limits;
 
 pub(super) type CachedResponse = Result<Response, Refusal>;
 

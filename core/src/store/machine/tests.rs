@@ -5,12 +5,7 @@ use std::time::Duration;
 use super::{
     Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, SessionId, Stamp,
 };
-use crate::store::entry::Revision;
-use crate::store::lease::LeaseId;
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Operation, Transaction};
+use crate::store::{KeyRange, LeaseId, Limits, Operation, Read, Revision, Transaction};
 
 fn machine() -> Machine {
     Machine::new(Limits::default())

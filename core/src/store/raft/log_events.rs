@@ -3,7 +3,7 @@
 use openraft::EntryPayload;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::consensus::{Entry, LogId, Vote};
+use super::adapter::{Entry, LogId, Vote};
 use crate::event::{Event, LogEntry, LogPosition, StoreEvent};
 use crate::label::Label;
 use crate::process::Node;
@@ -11,13 +11,13 @@ use crate::runtime::{Identity as _, NodeId};
 
 /// Emits the log events of one store.
 #[derive(Clone)]
-pub(super) struct LogEvents {
+pub(crate) struct LogEvents {
     store: Label,
     node: Node,
 }
 
 impl LogEvents {
-    pub(super) fn of(node: &Node, store: Label) -> Self {
+    pub(crate) fn of(node: &Node, store: Label) -> Self {
         let node = node.clone();
         Self { store, node }
     }
@@ -26,7 +26,7 @@ impl LogEvents {
         self.node.announce(&Event::Store(event));
     }
 
-    pub(super) fn opened(
+    pub(crate) fn opened(
         &self,
         vote: Option<Vote>,
         snapshot: Option<LogId>,
@@ -40,7 +40,7 @@ impl LogEvents {
         });
     }
 
-    pub(super) fn voted(&self, vote: &Vote) {
+    pub(crate) fn voted(&self, vote: &Vote) {
         // A committed vote was not cast by this node: it records a leader that others
         // elected.
         let candidate = vote.leader_id().voted_for();
@@ -54,13 +54,13 @@ impl LogEvents {
         });
     }
 
-    pub(super) fn led(&self, term: u64) {
+    pub(crate) fn led(&self, term: u64) {
         let store = self.store.clone();
         self.emit(StoreEvent::Led { store, term });
     }
 
     /// Reports the leader that the node follows, unless it equals `last`.
-    pub(super) fn follow(
+    pub(crate) fn follow(
         &self,
         own: u32,
         (term, leader): (u64, Option<u32>),
@@ -76,17 +76,17 @@ impl LogEvents {
         }
     }
 
-    pub(super) fn stored(&self, entries: Vec<LogEntry>) {
+    pub(crate) fn stored(&self, entries: Vec<LogEntry>) {
         let store = self.store.clone();
         self.emit(StoreEvent::Stored { store, entries });
     }
 
-    pub(super) fn truncated(&self, since: u64) {
+    pub(crate) fn truncated(&self, since: u64) {
         let store = self.store.clone();
         self.emit(StoreEvent::Truncated { store, since });
     }
 
-    pub(super) fn installed(&self, last: LogId) {
+    pub(crate) fn installed(&self, last: LogId) {
         self.emit(StoreEvent::Installed {
             store: self.store.clone(),
             last: position(last),
@@ -94,7 +94,7 @@ impl LogEvents {
     }
 
     /// Logs the progress of a snapshot transfer to this node.
-    pub(super) fn receiving(&self, bytes: u64, total_bytes: u64) {
+    pub(crate) fn receiving(&self, bytes: u64, total_bytes: u64) {
         let runtime = self.node.runtime();
         tracing::info!(
             target: "steadfast",
@@ -107,7 +107,7 @@ impl LogEvents {
         );
     }
 
-    pub(super) fn applied(&self, since: LogId, last: LogId) {
+    pub(crate) fn applied(&self, since: LogId, last: LogId) {
         self.emit(StoreEvent::Applied {
             store: self.store.clone(),
             since: since.index,
@@ -125,7 +125,7 @@ fn position(log_id: LogId) -> LogPosition {
 }
 
 /// Converts an entry to its representation in events.
-pub(super) fn log_entry(entry: &Entry) -> LogEntry {
+pub(crate) fn log_entry(entry: &Entry) -> LogEntry {
     let bytes = postcard::to_allocvec(&entry.payload).expect("encoding an entry cannot fail");
     let voters = match &entry.payload {
         EntryPayload::Membership(members) => {

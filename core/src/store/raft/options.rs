@@ -8,7 +8,7 @@ use openraft::{Config, SnapshotPolicy};
 use crate::label::Label;
 use crate::process::SpawnError;
 use crate::runtime::{FileName, NodeId, Port};
-use crate::store::limits::Limits;
+use crate::store::Limits;
 
 /// Options for a replicated store. All nodes must use the same `limits`, `port` and
 /// `voters`.
@@ -177,7 +177,7 @@ impl RaftOptions {
     }
 
     /// Clamps values that could overflow.
-    pub(super) fn bounded(mut self) -> Self {
+    pub(crate) fn bounded(mut self) -> Self {
         self.heartbeat = self.heartbeat.min(DURATION_MAX);
         self.election = self.election.min(DURATION_MAX);
         self.snapshot_after = self.snapshot_after.clamp(1, ENTRIES_MAX);
@@ -189,21 +189,21 @@ impl RaftOptions {
     /// Returns the leader lease: the time after a leader's message during which no vote is
     /// granted. It is shorter than any election timeout because nodes receive messages at
     /// different times.
-    pub(super) fn lease(&self) -> Duration {
+    pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.config().election_timeout_max)
     }
 
     /// Returns the size of a log segment, in bytes.
-    pub(super) fn segment_len(&self) -> usize {
+    pub(crate) fn segment_len(&self) -> usize {
         (self.snapshot_bytes / 4).clamp(1 << 12, 1 << 23) as usize
     }
 
     /// Returns the size of a piece of a snapshot, in bytes.
-    pub(super) fn piece_len(&self) -> usize {
+    pub(crate) fn piece_len(&self) -> usize {
         (self.snapshot_bytes / 32).clamp(1 << 10, 1 << 20) as usize
     }
 
-    pub(super) fn config(&self) -> Config {
+    pub(crate) fn config(&self) -> Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let shortest = millis(self.heartbeat) + 1;
         Config {
@@ -229,17 +229,17 @@ impl RaftOptions {
 
 /// Timeouts for elections and RPCs.
 #[derive(Debug, Clone, Copy)]
-pub(super) struct Timeouts {
+pub(crate) struct Timeouts {
     /// The leader lease: the time after a leader's message during which no vote is granted.
-    pub(super) lease: Duration,
+    pub(crate) lease: Duration,
     /// The minimum time without a leader before this node requests pre-votes.
-    pub(super) election: Duration,
+    pub(crate) election: Duration,
     /// The heartbeat interval, which is also the response timeout.
-    pub(super) heartbeat: Duration,
+    pub(crate) heartbeat: Duration,
 }
 
 impl Timeouts {
-    pub(super) fn of(options: &RaftOptions) -> Self {
+    pub(crate) fn of(options: &RaftOptions) -> Self {
         Self {
             lease: options.lease(),
             election: options.election,
@@ -249,12 +249,12 @@ impl Timeouts {
 
     /// Returns an election timeout of 1 to 1.5 times the minimum, randomized so that two
     /// nodes rarely start at once.
-    pub(super) fn election_timeout(&self, random: u64) -> Duration {
+    pub(crate) fn election_timeout(&self, random: u64) -> Duration {
         self.election + fraction(self.election / 2, random)
     }
 
     /// Returns the delay after a failed pre-vote.
-    pub(super) fn retry_timeout(&self, random: u64) -> Duration {
+    pub(crate) fn retry_timeout(&self, random: u64) -> Duration {
         self.election / 2 + fraction(self.election / 2, random)
     }
 }

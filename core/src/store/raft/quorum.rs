@@ -8,20 +8,20 @@ use openraft::EmptyNode;
 use crate::runtime::NodeId;
 
 /// Returns `true` if `nodes` is a majority of every voter set.
-pub(super) fn is_majority(voters: &[BTreeSet<u32>], nodes: &BTreeSet<u32>) -> bool {
+pub(crate) fn is_majority(voters: &[BTreeSet<u32>], nodes: &BTreeSet<u32>) -> bool {
     let majority = |set: &BTreeSet<u32>| set.intersection(nodes).count() * 2 > set.len();
     voters.iter().all(majority)
 }
 
 /// Returns `true` if the voters form a majority without `node`.
-pub(super) fn is_majority_without(voters: &[BTreeSet<u32>], node: u32) -> bool {
+pub(crate) fn is_majority_without(voters: &[BTreeSet<u32>], node: u32) -> bool {
     let mut others: BTreeSet<u32> = voters.iter().flatten().copied().collect();
     others.remove(&node);
     is_majority(voters, &others)
 }
 
 /// Returns the new voters of the change in progress, if any.
-pub(super) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Option<BTreeSet<u32>> {
+pub(crate) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Option<BTreeSet<u32>> {
     match members.get_joint_config().as_slice() {
         [] | [_] => None,
         [.., last] => Some(last.clone()),
@@ -29,7 +29,7 @@ pub(super) fn changing_to(members: &openraft::Membership<u32, EmptyNode>) -> Opt
 }
 
 /// Formats a list of nodes for a message.
-pub(super) fn node_list<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
+pub(crate) fn node_list<'a>(nodes: impl IntoIterator<Item = &'a u32>) -> String {
     let names: Vec<String> = nodes
         .into_iter()
         .map(|it| NodeId(*it).to_string())

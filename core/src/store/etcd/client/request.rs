@@ -5,11 +5,10 @@ use etcd_client::{
     SortTarget, Txn, TxnOp, WatchOptions,
 };
 
-use crate::store::entry::Revision;
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::read::{Consistency, Order, Read};
-use crate::store::transaction::{Compare, Operand, Operation, Relation, Transaction};
+use crate::store::{
+    Compare, Consistency, KeyRange, LeaseId, Operand, Operation, Order, Read, Relation, Revision,
+    Transaction,
+};
 
 /// The lowest key as a range start; "unbounded" as a range end.
 const LOWEST: &[u8] = b"\0";

@@ -8,12 +8,10 @@ use etcd_client::{
 };
 
 use super::refusal::unexpected;
-use crate::store::entry::{Entry, Revision};
 use crate::store::etcd::wire::WireError;
-use crate::store::lease::{LeaseId, LeaseInfo};
-use crate::store::read::Reading;
-use crate::store::transaction::{Done, Transacted};
-use crate::store::watch::{Change, Changes};
+use crate::store::{
+    Change, Changes, Done, Entry, LeaseId, LeaseInfo, Reading, Revision, Transacted,
+};
 
 /// Converts a number that is never negative.
 fn unsigned(number: i64) -> u64 {

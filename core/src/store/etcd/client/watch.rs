@@ -9,9 +9,8 @@ use etcd_client::{Client, WatchResponse, WatchStream};
 use super::refusal::{Failure, classify, classify_cancellation, unexpected};
 use super::request;
 use super::response::{changes, revision};
-use crate::store::entry::Revision;
 use crate::store::etcd::wire::{WireError, WireEvent, WireWatch};
-use crate::store::range::KeyRange;
+use crate::store::{KeyRange, Revision};
 
 /// Starts a watch. Completes when the member has accepted it.
 pub(super) async fn begin(

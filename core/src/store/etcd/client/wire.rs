@@ -10,12 +10,10 @@ use super::cluster::EtcdCluster;
 use super::refusal::{Failure, classify, is_auth_disabled, not_connected, unexpected};
 use super::single_flight::SingleFlight;
 use super::{request, response, watch};
-use crate::store::entry::Revision;
 use crate::store::etcd::wire::{Call, Wire, WireError, WireRefusal, WireWatch};
-use crate::store::lease::{Granted, LeaseId, LeaseInfo};
-use crate::store::range::KeyRange;
-use crate::store::read::{Read, Reading};
-use crate::store::transaction::{Transacted, Transaction};
+use crate::store::{
+    Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction,
+};
 
 /// The maximum response size, in bytes.
 const RESPONSE_BYTES_MAX: usize = 1 << 28;

@@ -1,0 +1,21 @@
+//! openraft on the runtime of this crate.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `types.rs` | the types with which openraft is instantiated |
+//! | `async_runtime.rs` | openraft's runtime trait |
+//! | `current_runtime.rs` | the thread-local that identifies the current node |
+//! | `tasks.rs` | the executor for openraft's tasks |
+
+mod async_runtime;
+mod current_runtime;
+mod tasks;
+mod types;
+
+pub(super) use async_runtime::RaftInstant;
+pub(super) use current_runtime::{Host, Weight, WithRuntime, Work, current, discard, offload};
+pub(super) use tasks::Tasks;
+pub(super) use types::{
+    Batch, Entry, LogId, Membership, Meta, Metrics, RaftHandle, RaftStorageError, Reply, Step,
+    Types, Vote,
+};

@@ -1,0 +1,254 @@
+//! Runs openraft's tasks in one process. Unlike `FuturesUnordered`, it polls new tasks
+//! first, and recorded traces depend on that order.
+//!
+//! openraft spawns several tasks per read, which would be expensive as separate processes.
+//! Tasks are polled only when woken, in wake-up order.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Wake, Waker};
+
+use super::current_runtime::Work;
+use crate::sync::Mutex;
+
+/// The number of polls after which the runner yields to other tasks on its thread.
+const POLL_BUDGET: usize = 64;
+
+struct Queue {
+    open: bool,
+    started: u64,
+    /// Tasks that have not been polled.
+    new: VecDeque<(u64, Work)>,
+    /// Tasks that were woken.
+    ready: VecDeque<Arc<TaskWaker>>,
+    runner: Option<Waker>,
+}
+
+/// Starts tasks. Cheap to clone.
+#[derive(Clone)]
+pub(crate) struct Tasks(Arc<Mutex<Queue>>);
+
+/// Wakes one task.
+struct TaskWaker {
+    number: u64,
+    /// Whether the task is in the ready queue.
+    queued: AtomicBool,
+    tasks: Weak<Mutex<Queue>>,
+}
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        if self.queued.swap(true, Ordering::AcqRel) {
+            return;
+        }
+        let Some(tasks) = self.tasks.upgrade() else {
+            return;
+        };
+        let runner = {
+            let mut queue = tasks.lock();
+            queue.ready.push_back(self);
+            queue.runner.take()
+        };
+        if let Some(runner) = runner {
+            runner.wake();
+        }
+    }
+}
+
+impl Tasks {
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Mutex::new(Queue {
+            open: true,
+            started: 0,
+            new: VecDeque::new(),
+            ready: VecDeque::new(),
+            runner: None,
+        })))
+    }
+
+    /// Starts a task. If the process has exited, the task is dropped.
+    pub(crate) fn start(&self, work: Work) {
+        let (runner, rejected) = {
+            let mut queue = self.0.lock();
+            if queue.open {
+                queue.started += 1;
+                let number = queue.started;
+                queue.new.push_back((number, work));
+                (queue.runner.take(), None)
+            } else {
+                (None, Some(work))
+            }
+        };
+        drop(rejected);
+        if let Some(runner) = runner {
+            runner.wake();
+        }
+    }
+
+    /// Returns a future that runs all tasks. Dropping it drops them.
+    pub(crate) fn run(&self) -> Runner {
+        Runner {
+            tasks: self.clone(),
+            running: BTreeMap::new(),
+        }
+    }
+}
+
+struct Task {
+    work: Work,
+    task_waker: Arc<TaskWaker>,
+    waker: Waker,
+}
+
+/// Runs tasks. Never completes.
+pub(crate) struct Runner {
+    tasks: Tasks,
+    running: BTreeMap<u64, Task>,
+}
+
+impl Runner {
+    /// Returns the next task to poll. If there is none, registers `waker`.
+    fn next(&mut self, waker: &Waker) -> Option<u64> {
+        let mut queue = self.tasks.0.lock();
+        if let Some((number, work)) = queue.new.pop_front() {
+            let task_waker = Arc::new(TaskWaker {
+                number,
+                queued: AtomicBool::new(false),
+                tasks: Arc::downgrade(&self.tasks.0),
+            });
+            let waker = Waker::from(task_waker.clone());
+            let task = Task {
+                work,
+                task_waker,
+                waker,
+            };
+            self.running.insert(number, task);
+            return Some(number);
+        }
+        let Some(task_waker) = queue.ready.pop_front() else {
+            queue.runner = Some(waker.clone());
+            return None;
+        };
+        Some(task_waker.number)
+    }
+}
+
+impl Future for Runner {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        for _ in 0..POLL_BUDGET {
+            let Some(number) = self.next(context.waker()) else {
+                return Poll::Pending;
+            };
+            // A woken task may have completed since.
+            let Some(task) = self.running.get_mut(&number) else {
+                continue;
+            };
+            task.task_waker.queued.swap(false, Ordering::AcqRel);
+            let polled = task
+                .work
+                .as_mut()
+                .poll(&mut Context::from_waker(&task.waker));
+            if polled.is_ready() {
+                self.running.remove(&number);
+            }
+        }
+        context.waker().wake_by_ref();
+        Poll::Pending
+    }
+}
+
+impl Drop for Runner {
+    fn drop(&mut self) {
+        let (new, ready) = {
+            let mut queue = self.tasks.0.lock();
+            queue.open = false;
+            (
+                std::mem::take(&mut queue.new),
+                std::mem::take(&mut queue.ready),
+            )
+        };
+        // Not under the lock: tasks may start others when they are dropped.
+        drop((new, ready));
+        self.running.clear();
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::atomic::AtomicUsize;
+
+    use super::*;
+
+    fn poll(runner: &mut Runner) {
+        let mut context = Context::from_waker(Waker::noop());
+        assert!(Pin::new(runner).poll(&mut context).is_pending());
+    }
+
+    /// Completes when it is polled for the second time; counts its polls, and keeps its
+    /// waker.
+    fn twice(polls: &Arc<AtomicUsize>, waker: &Arc<Mutex<Option<Waker>>>) -> Work {
+        let (polls, kept) = (polls.clone(), waker.clone());
+        Box::pin(std::future::poll_fn(move |context| {
+            *kept.lock() = Some(context.waker().clone());
+            match polls.fetch_add(1, Ordering::Relaxed) {
+                0 => Poll::Pending,
+                _ => Poll::Ready(()),
+            }
+        }))
+    }
+
+    #[test]
+    fn task_is_polled_only_when_woken() {
+        let tasks = Tasks::new();
+        let mut runner = tasks.run();
+        let [one, other] = [(); 2].map(|()| (Arc::default(), Arc::default()));
+        tasks.start(twice(&one.0, &one.1));
+        tasks.start(twice(&other.0, &other.1));
+        poll(&mut runner);
+        poll(&mut runner);
+        let waker = other.1.lock().clone().unwrap();
+        waker.wake_by_ref();
+        waker.wake_by_ref();
+        poll(&mut runner);
+        assert_eq!(one.0.load(Ordering::Relaxed), 1);
+        assert_eq!(other.0.load(Ordering::Relaxed), 2);
+        // Waking a completed task has no effect.
+        waker.wake();
+        poll(&mut runner);
+        assert_eq!(runner.running.len(), 1);
+    }
+
+    #[test]
+    fn task_started_by_another_task_runs() {
+        let tasks = Tasks::new();
+        let mut runner = tasks.run();
+        let (polls, waker) = (Arc::default(), Arc::default());
+        let (started, next) = (tasks.clone(), twice(&polls, &waker));
+        tasks.start(Box::pin(async move { started.start(next) }));
+        poll(&mut runner);
+        assert_eq!(polls.load(Ordering::Relaxed), 1);
+    }
+
+    #[test]
+    fn task_started_after_the_runner_exits_is_dropped() {
+        let tasks = Tasks::new();
+        let mut runner = tasks.run();
+        let kept = Arc::new(());
+        let hold = |kept: Arc<()>| -> Work {
+            Box::pin(async move {
+                std::future::pending::<()>().await;
+                drop(kept);
+            })
+        };
+        tasks.start(hold(kept.clone()));
+        poll(&mut runner);
+        tasks.start(hold(kept.clone()));
+        drop(runner);
+        tasks.start(hold(kept.clone()));
+        assert_eq!(Arc::strong_count(&kept), 1);
+    }
+}

@@ -1,0 +1,91 @@
+//! The types with which openraft is instantiated.
+
+use std::io::Cursor;
+
+use openraft::{EmptyNode, RaftTypeConfig};
+use serde::{Deserialize, Serialize};
+
+use super::async_runtime::CurrentRuntime;
+use crate::store::machine::{
+    Command, Control, LeaseChange, Machine, Proposal, Refusal, Response, Stamp,
+};
+
+/// The type configuration of openraft.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Types;
+
+impl RaftTypeConfig for Types {
+    type D = Batch;
+    type R = Reply;
+    type NodeId = u32;
+    type Node = EmptyNode;
+    type Entry = openraft::Entry<Self>;
+    type SnapshotData = Cursor<Vec<u8>>;
+    type AsyncRuntime = CurrentRuntime;
+    type Responder = openraft::impls::OneshotResponder<Self>;
+}
+
+/// The proposals of one log entry, in order.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Batch(pub(crate) Vec<Step>);
+
+/// A proposal or a control command. The first two variants are encoded like a [`Proposal`].
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Step {
+    Plain(Command),
+    Stamped(Stamp, Command),
+    Control(Control),
+}
+
+impl Step {
+    pub(crate) const fn command(&self) -> Option<&Command> {
+        match self {
+            Self::Plain(command) | Self::Stamped(_, command) => Some(command),
+            Self::Control(_) => None,
+        }
+    }
+}
+
+impl From<Proposal> for Step {
+    fn from(Proposal { stamp, command }: Proposal) -> Self {
+        match stamp {
+            Some(stamp) => Self::Stamped(stamp, command),
+            None => Self::Plain(command),
+        }
+    }
+}
+
+impl Batch {
+    /// Applies the steps of the entry `at`. Returns their responses and the lease changes.
+    pub(crate) fn apply(self, at: LogId, machine: &mut Machine) -> (Reply, Vec<LeaseChange>) {
+        let mut changes = Vec::new();
+        let responses = self.0.into_iter().map(|step| {
+            let (stamp, command) = match step {
+                Step::Plain(command) => (None, command),
+                Step::Stamped(stamp, command) => (Some(stamp), command),
+                Step::Control(control) => {
+                    machine.control(control, at.leader_id.term);
+                    // The proposer only needs to know that it was applied.
+                    return Ok(Response::Expired(0));
+                }
+            };
+            let applied = machine.apply(Proposal { stamp, command });
+            changes.extend(applied.leases);
+            applied.answer
+        });
+        (Reply(responses.collect()), changes)
+    }
+}
+
+/// The result of applying one entry: a response to each of its proposals.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) struct Reply(pub(crate) Vec<Result<Response, Refusal>>);
+
+pub(crate) type RaftHandle = openraft::Raft<Types>;
+pub(crate) type Entry = openraft::Entry<Types>;
+pub(crate) type LogId = openraft::LogId<u32>;
+pub(crate) type Vote = openraft::Vote<u32>;
+pub(crate) type Membership = openraft::StoredMembership<u32, EmptyNode>;
+pub(crate) type Metrics = openraft::RaftMetrics<u32, EmptyNode>;
+pub(crate) type Meta = openraft::SnapshotMeta<u32, EmptyNode>;
+pub(crate) type RaftStorageError = openraft::StorageError<u32>;

@@ -1,0 +1,134 @@
+//! Administrative operations: bootstrap, backup, restore and node removal.
+
+use std::error::Error;
+use std::time::Duration;
+
+use super::backup::{self, Backup, BackupError};
+use super::handle::RaftStore;
+use super::new_cluster::{FoundError, create_cluster};
+use crate::runtime::{AnyRuntime, NodeId, Runtime};
+use crate::store::Unavailable;
+use crate::store::raft::client::leader_calls;
+use crate::store::raft::identity::ClusterId;
+use crate::store::raft::membership::ChangeMembersError;
+use crate::store::raft::options::RaftOptions;
+use crate::store::raft::replica::{Problem, health};
+
+/// The reason why a node cannot participate in its cluster.
+pub(crate) struct Obstacle {
+    pub(crate) reason: Box<dyn Error + Send + Sync>,
+    /// Whether the condition persists until an operator intervenes.
+    pub(crate) remains: bool,
+}
+
+impl<R: Runtime> RaftStore<R> {
+    /// Bootstraps a cluster whose only member is this runtime's node, which must have no
+    /// store files. Returns the cluster ID. The node can then be started, and other nodes
+    /// can [join](RaftOptions::join) it.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`FoundError`] if store files exist, an option is invalid, or the disk
+    /// fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, some files may have been written. Remove them before the next
+    /// attempt.
+    pub async fn bootstrap(runtime: &R, options: &RaftOptions) -> Result<ClusterId, FoundError> {
+        create_cluster(&AnyRuntime::new(runtime.clone()), options, None).await
+    }
+
+    /// Like [`bootstrap`](Self::bootstrap), but starts from a backup. The cluster gets a
+    /// new ID. Its revisions, and therefore its fencing tokens, continue at the wall-clock
+    /// time in microseconds plus 10^12. Values issued after the backup, even by a cluster that
+    /// was restored from it earlier, are therefore not reissued unless the clock was set back.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`FoundError`] if store files exist, an option is invalid, the backup cannot
+    /// be read, or the disk fails.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, some files may have been written. Remove them before the next
+    /// attempt.
+    pub async fn restore(
+        runtime: &R,
+        options: &RaftOptions,
+        backup: &Backup,
+    ) -> Result<ClusterId, FoundError> {
+        create_cluster(&AnyRuntime::new(runtime.clone()), options, Some(backup)).await
+    }
+
+    /// Creates a backup that contains every write acknowledged before this call. Works on
+    /// any member while the store is in use.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`Unavailable`] if the store is not running or this node cannot catch up
+    /// with the leader within `limit`.
+    pub async fn backup(&self, limit: Duration) -> Result<Backup, Unavailable> {
+        backup::of_running(self.engine(), limit).await
+    }
+
+    /// Creates a backup from the files of a stopped node, for clusters that have
+    /// permanently lost their quorum. The backup lacks writes that the node had not
+    /// received and may contain writes that were never acknowledged.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`BackupError`] if the files are missing, incomplete, corrupt or unreadable.
+    pub async fn backup_stopped(runtime: &R, options: &RaftOptions) -> Result<Backup, BackupError> {
+        backup::of_stopped(&AnyRuntime::new(runtime.clone()), options).await
+    }
+
+    /// Removes a node from the cluster. Can be called on any node. A leader transfers
+    /// leadership first; a voter is replaced if another node that
+    /// [joined](RaftOptions::join) is eligible to vote. Succeeds if the node is not a
+    /// member.
+    ///
+    /// Stop the node afterwards: it can still read and write, but receives no changes. If
+    /// it [joined](RaftOptions::join), its watches fail with an error. A running node
+    /// without data rejoins, so stop such a node first.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`ChangeMembersError`] if the removal fails, in particular
+    /// [`Refused`](ChangeMembersError::Refused) if the node is the only voter.
+    ///
+    /// # Cancel safety
+    ///
+    /// If the future is dropped, the node may or may not be removed.
+    pub async fn remove_node(
+        &self,
+        node: NodeId,
+        limit: Duration,
+    ) -> Result<(), ChangeMembersError> {
+        leader_calls::remove_node(self.engine(), node, limit).await
+    }
+
+    /// Returns the reason why this node cannot participate in its cluster, if known.
+    pub(crate) fn obstacle(&self) -> Option<Obstacle> {
+        let replica = self.engine().replica().ok()?;
+        let problem = health::problem(&replica);
+        let members = replica.membership();
+        let voters = members.membership().get_joint_config();
+        if let Some(mismatch) = replica.transport.outnumbered(voters) {
+            return Some(Obstacle {
+                reason: Box::new(mismatch),
+                remains: true,
+            });
+        }
+        problem.map(|problem| Obstacle {
+            remains: matches!(problem, Problem::Halted(_)),
+            reason: Box::new(problem),
+        })
+    }
+
+    /// Returns the number of bytes received of the snapshot that this node is receiving.
+    pub(crate) fn snapshot_received(&self) -> Option<u64> {
+        let progress = self.engine().replica().ok()?.incoming.progress();
+        progress.map(|progress| progress.received)
+    }
+}

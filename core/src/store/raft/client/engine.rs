@@ -1,0 +1,498 @@
+//! Client-side request handling: forwarding to the leader, retries and timeouts.
+
+use std::collections::BTreeSet;
+use std::fmt;
+use std::panic::{RefUnwindSafe, UnwindSafe};
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::runtime::{
+    AnyRuntime, Clock, Identity, NodeId, RequestError, Requester, Timestamp, timeout,
+};
+use crate::store::machine::{self, Command, Proposal, Refusal, SessionId, Stamp};
+use crate::store::permit::{Permit, Permits};
+use crate::store::raft::options::RaftOptions;
+use crate::store::raft::replica::Replica;
+use crate::store::raft::state::{ReplicaState, SharedState};
+use crate::store::raft::transport::{Request, Response, RpcError};
+use crate::store::readiness::Readiness;
+use crate::store::{Engine, Unavailable, Unknown};
+use crate::sync::Mutex;
+
+/// The number of election timeouts without a leader after which this node queries other
+/// members for it. Most elections have finished by then.
+const SEARCH_AFTER: u32 = 2;
+
+/// The deduplication identity of this node, under which each of its proposals is applied at most
+/// once. It is unrelated to the sessions of `coordination`, which are leases.
+#[derive(Default)]
+struct DedupSession {
+    id: Option<SessionId>,
+    last_serial: u64,
+    open: BTreeSet<u64>,
+}
+
+/// The cause of a failed or indeterminate request.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) enum RequestFailure {
+    Unavailable(Unavailable),
+    Unknown(Unknown),
+}
+
+impl From<Unavailable> for RequestFailure {
+    fn from(unavailable: Unavailable) -> Self {
+        Self::Unavailable(unavailable)
+    }
+}
+
+/// The type-erased engine held by handles. With the concrete type, every crate that drops a
+/// handle would compile openraft's destructors.
+pub(crate) trait DynRaftEngine: Engine + UnwindSafe + RefUnwindSafe {
+    fn engine(&self) -> &RaftEngine;
+}
+
+impl DynRaftEngine for RaftEngine {
+    fn engine(&self) -> &RaftEngine {
+        self
+    }
+}
+
+/// The engine on one node. It outlives restarts of the store's process.
+pub(crate) struct RaftEngine {
+    pub(crate) runtime: AnyRuntime,
+    pub(crate) options: RaftOptions,
+    pub(crate) shared: SharedState,
+    pub(crate) readiness: Readiness,
+    replica: Mutex<Option<Arc<Replica>>>,
+    /// Opened once: requests in flight may outlive a run.
+    pub(crate) requester: Mutex<Option<Requester<AnyRuntime>>>,
+    session: Mutex<DedupSession>,
+    in_flight: Permits,
+}
+
+/// The serial number of a pending proposal. Dropping it withdraws the proposal.
+struct Serial<'a> {
+    session: &'a Mutex<DedupSession>,
+    serial: u64,
+}
+
+impl Drop for Serial<'_> {
+    fn drop(&mut self) {
+        self.session.lock().open.remove(&self.serial);
+    }
+}
+
+impl RaftEngine {
+    pub(crate) fn new(runtime: AnyRuntime, options: RaftOptions) -> Self {
+        let options = options.bounded();
+        Self {
+            shared: SharedState::new(options.limits.clone()),
+            readiness: Readiness::default(),
+            runtime,
+            options,
+            replica: Mutex::new(None),
+            requester: Mutex::new(None),
+            session: Mutex::default(),
+            in_flight: Permits::default(),
+        }
+    }
+
+    pub(crate) fn open(&self, replica: Arc<Replica>) {
+        *self.replica.lock() = Some(replica);
+        self.shared.set_open(true);
+        self.readiness.open();
+    }
+
+    pub(crate) fn close(&self) {
+        self.readiness.end();
+        let replica = self.replica.lock().take();
+        self.shared.set_open(false);
+        // Not under the lock: this may run the destructors of openraft.
+        drop(replica);
+    }
+
+    pub(crate) fn replica(&self) -> Result<Arc<Replica>, Unavailable> {
+        self.replica.lock().clone().ok_or(Unavailable::NotRunning)
+    }
+
+    /// Returns the current run of the store. If the store is starting or restarting, waits
+    /// for it until the deadline.
+    pub(crate) async fn ready(&self, deadline: Timestamp) -> Result<Arc<Replica>, Unavailable> {
+        loop {
+            if let Ok(replica) = self.replica() {
+                self.shared.lock().check_halted()?;
+                return Ok(replica);
+            }
+            let remaining = deadline.since(self.runtime.now());
+            self.readiness.opened(&self.runtime, remaining).await?;
+        }
+    }
+
+    fn permit(&self) -> Result<Permit, Unavailable> {
+        let limit = self.options.in_flight_max;
+        self.in_flight
+            .try_acquire(limit)
+            .ok_or(Unavailable::TooManyInFlight { limit })
+    }
+
+    /// Proposes a command, which is applied at most once regardless of retries.
+    pub(crate) async fn propose(
+        &self,
+        command: Command,
+        limit: Duration,
+    ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
+        let _permit = self.permit()?;
+        let deadline = self.runtime.now() + limit;
+        let (session, serial, answered) = loop {
+            let session = self.session(deadline, limit).await?;
+            if let Some((serial, answered)) = self.next_serial(session) {
+                break (session, serial, answered);
+            }
+        };
+        let stamp = Some(Stamp {
+            session,
+            serial: serial.serial,
+            answered,
+        });
+        let proposal = Proposal { stamp, command };
+        let response = self.propose_until(&proposal, deadline, limit).await;
+        if response == Ok(Err(Refusal::SessionForgotten)) {
+            let mut current = self.session.lock();
+            if current.id == Some(session) {
+                current.id = None;
+            }
+        }
+        response
+    }
+
+    /// Returns this node's session, opening one if necessary.
+    async fn session(
+        &self,
+        deadline: Timestamp,
+        limit: Duration,
+    ) -> Result<SessionId, RequestFailure> {
+        if let Some(session) = self.session.lock().id {
+            return Ok(session);
+        }
+        let proposal = Proposal::from(Command::OpenSession);
+        // Retries may open extra sessions; the store evicts unused ones.
+        let opened = self.propose_until(&proposal, deadline, limit).await;
+        match opened {
+            Ok(Ok(machine::Response::Opened(opened))) => {
+                let mut session = self.session.lock();
+                // Another request may have opened one meanwhile.
+                if session.id.is_none() {
+                    session.id = Some(opened);
+                    session.last_serial = 0;
+                    session.open.clear();
+                }
+                Ok(session.id.unwrap_or(opened))
+            }
+            // The command itself was not proposed.
+            Ok(_) | Err(RequestFailure::Unknown(_)) => Err(Unavailable::TimedOut { limit }.into()),
+            Err(unavailable) => Err(unavailable),
+        }
+    }
+
+    /// Allocates a serial number. Returns `None` if another request found the session
+    /// evicted.
+    fn next_serial(&self, id: SessionId) -> Option<(Serial<'_>, u64)> {
+        let mut session = self.session.lock();
+        if session.id != Some(id) {
+            return None;
+        }
+        session.last_serial += 1;
+        let serial = session.last_serial;
+        session.open.insert(serial);
+        let answered = session.open.first().map_or(0, |oldest| oldest - 1);
+        let session = &self.session;
+        Some((Serial { session, serial }, answered))
+    }
+
+    async fn propose_until(
+        &self,
+        proposal: &Proposal,
+        deadline: Timestamp,
+        limit: Duration,
+    ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
+        let request = || Request::Propose(proposal.clone());
+        let extract = |response: Response| match response.into_proposed() {
+            Err(RpcError::Applied) => Ok(None),
+            result => result.map(Some),
+        };
+        match self.at_leader(request, extract, deadline, limit).await? {
+            Some(response) => Ok(response),
+            None => self.cached_response(proposal, deadline, limit).await,
+        }
+    }
+
+    /// Commits an entry without effect, and waits until this node has applied it. Returns `false`
+    /// if that fails.
+    pub(crate) async fn barrier(&self, limit: Duration) -> bool {
+        let deadline = self.runtime.now() + limit;
+        let (leases, grants) = (Vec::new(), 0);
+        let proposal = Proposal::from(Command::Expire { leases, grants });
+        self.propose_until(&proposal, deadline, limit).await.is_ok()
+            && self.catch_up(deadline, limit).await.is_ok()
+    }
+
+    /// Looks up the response to an applied proposal in this node's state.
+    async fn cached_response(
+        &self,
+        proposal: &Proposal,
+        deadline: Timestamp,
+        limit: Duration,
+    ) -> Result<Result<machine::Response, Refusal>, RequestFailure> {
+        let result = self.catch_up(deadline, limit).await;
+        let timed_out = RequestFailure::Unknown(Unknown::TimedOut { limit });
+        result.map_err(|_| timed_out)?;
+        let state = self.shared.lock();
+        let response = proposal.stamp.and_then(|stamp| state.machine.answer(stamp));
+        response.ok_or(RequestFailure::Unknown(Unknown::Forgotten))
+    }
+
+    /// Sends a request to the leader, retrying until it responds or the deadline passes.
+    pub(crate) async fn at_leader<T>(
+        &self,
+        request: impl Fn() -> Request + Send + Sync,
+        extract: impl Fn(Response) -> Result<T, RpcError> + Send + Sync,
+        deadline: Timestamp,
+        limit: Duration,
+    ) -> Result<T, RequestFailure> {
+        let mut unknown = false;
+        let mut hint = None;
+        let mut busy = false;
+        let search_at = self.runtime.now() + self.options.election * SEARCH_AFTER;
+        for attempt in 0.. {
+            let replica = match self.ready(deadline).await {
+                Ok(replica) => replica,
+                Err(_) if unknown && self.runtime.now() < deadline => {
+                    return Err(RequestFailure::Unknown(Unknown::Stopped));
+                }
+                Err(_) if unknown => break,
+                Err(error) => return Err(error.into()),
+            };
+            let remaining = deadline.since(self.runtime.now());
+            let known = replica.leader();
+            let target = replica.leadership.hint(known).or(known);
+            let response = match target {
+                Some(target) => self.attempt(&replica, target, request(), remaining).await,
+                None if self.runtime.now() >= search_at => Err(RpcError::NotLeader(
+                    find_leader(&replica, attempt, remaining).await,
+                )),
+                None => Err(RpcError::NotLeader(None)),
+            };
+            match response.and_then(&extract) {
+                Ok(response) => return Ok(response),
+                Err(RpcError::NotLeader(leader)) => {
+                    hint = leader;
+                    let other = leader.filter(|leader| Some(*leader) != target);
+                    replica.leadership.set_hint(known, other);
+                }
+                Err(RpcError::Unknown | RpcError::Applied) => {
+                    unknown = true;
+                    replica.leadership.set_hint(known, None);
+                }
+                Err(RpcError::Busy) => busy = true,
+            }
+            let remaining = deadline.since(self.runtime.now());
+            if remaining.is_zero() {
+                break;
+            }
+            self.wait_to_retry(replica, remaining.min(self.options.heartbeat))
+                .await;
+        }
+        Err(if unknown {
+            RequestFailure::Unknown(Unknown::TimedOut { limit })
+        } else if busy {
+            Unavailable::TimedOut { limit }.into()
+        } else {
+            Unavailable::NotLeader {
+                node: self.runtime.node(),
+                leader: hint.map(NodeId),
+            }
+            .into()
+        })
+    }
+
+    /// Waits before the next attempt, returning early if the leader changes.
+    async fn wait_to_retry(&self, replica: Arc<Replica>, limit: Duration) {
+        let mut metrics = replica.raft.server_metrics();
+        let before = metrics.borrow_and_update().current_leader;
+        // A handle of openraft must not outlive its run.
+        drop(replica);
+        let elected = async {
+            // The metrics stop changing when the run ends.
+            while metrics.changed().await.is_ok() {
+                let leader = metrics.borrow_and_update().current_leader;
+                if leader.is_some() && leader != before {
+                    return;
+                }
+            }
+            std::future::pending::<()>().await;
+        };
+        // The caller retries in either case.
+        timeout(&self.runtime, limit, elected).await.unwrap_or(());
+    }
+
+    async fn attempt(
+        &self,
+        replica: &Replica,
+        leader: u32,
+        request: Request,
+        remaining: Duration,
+    ) -> Result<Response, RpcError> {
+        if leader == replica.id() {
+            return self.attempt_locally(replica, request, remaining).await;
+        }
+        // A failed leader or a lost message must not consume the whole timeout: every
+        // request is safe to retry.
+        let limit = remaining.min(self.options.election);
+        let response = replica.transport.request(NodeId(leader), &request, limit);
+        // The transfer of a large request is not bounded by `limit`.
+        let deadline = self.runtime.now() + remaining;
+        let mut response = pin!(response);
+        let response = loop {
+            let remaining = deadline.since(self.runtime.now());
+            let slice = remaining.min(self.options.election * 2);
+            match timeout(&self.runtime, slice, response.as_mut()).await {
+                Ok(response) => break response,
+                Err(_) if slice == remaining || replica.leader().is_some_and(|it| it != leader) => {
+                    return Err(RpcError::Unknown);
+                }
+                Err(_) => {}
+            }
+        };
+        match response {
+            Ok(response) => Ok(response),
+            // The caller receives an error for the operation as a whole.
+            Err(error) => {
+                let error = replica.node.failure(error).into_error();
+                let unsent = matches!(
+                    error,
+                    RequestError::TooManyInFlight { .. }
+                        | RequestError::QueueFull { .. }
+                        | RequestError::TooLong { .. }
+                        | RequestError::Closed { .. }
+                );
+                Err(if unsent {
+                    RpcError::Busy
+                } else {
+                    RpcError::Unknown
+                })
+            }
+        }
+    }
+
+    /// Serves a request locally for as long as this node considers itself the leader. Its
+    /// disk may stall while another node takes over.
+    async fn attempt_locally(
+        &self,
+        replica: &Replica,
+        request: Request,
+        remaining: Duration,
+    ) -> Result<Response, RpcError> {
+        let deadline = self.runtime.now() + remaining;
+        let mut served = pin!(replica.serve(request));
+        loop {
+            let remaining = deadline.since(self.runtime.now());
+            let slice = remaining.min(self.options.heartbeat);
+            match timeout(&self.runtime, slice, served.as_mut()).await {
+                Ok(response) => return response.ok_or(RpcError::Unknown),
+                Err(_) if slice == remaining || !replica.is_leader() => {
+                    return Err(RpcError::Unknown);
+                }
+                Err(_) => {}
+            }
+        }
+    }
+
+    /// Waits until this node has applied every write acknowledged before this call.
+    async fn catch_up(&self, deadline: Timestamp, limit: Duration) -> Result<(), Unavailable> {
+        match self.try_catch_up(deadline, limit, limit).await {
+            Ok(true) => Ok(()),
+            Ok(false) => Err(Unavailable::TimedOut { limit }),
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Like [`catch_up`](Self::catch_up), but waits at most `max_wait` for this node to
+    /// apply the entries. Returns whether it did.
+    pub(crate) async fn try_catch_up(
+        &self,
+        deadline: Timestamp,
+        limit: Duration,
+        max_wait: Duration,
+    ) -> Result<bool, Unavailable> {
+        let _permit = self.permit()?;
+        let timed_out = || Unavailable::TimedOut { limit };
+        let extract = Response::into_read_index;
+        loop {
+            let index = self
+                .at_leader(|| Request::ReadIndex, extract, deadline, limit)
+                .await;
+            let index = index.map_err(|failed| match failed {
+                RequestFailure::Unavailable(unavailable) => unavailable,
+                RequestFailure::Unknown(Unknown::Stopped) => Unavailable::NotRunning,
+                RequestFailure::Unknown(_) => timed_out(),
+            })?;
+            let remaining = deadline.since(self.runtime.now()).min(max_wait);
+            match timeout(&self.runtime, remaining, self.shared.applied(index)).await {
+                Ok(true) => return Ok(true),
+                // The run has ended; there may be another one.
+                Ok(false) => {}
+                Err(_) => return Ok(false),
+            }
+        }
+    }
+
+    /// Calls `f` with this node's state once it is serving and, if `linearizable`, has
+    /// applied every write acknowledged before this call.
+    pub(crate) async fn with_state<T>(
+        &self,
+        linearizable: bool,
+        limit: Duration,
+        f: impl FnOnce(&mut ReplicaState) -> T + Send,
+    ) -> Result<T, Unavailable> {
+        let deadline = self.runtime.now() + limit;
+        loop {
+            if linearizable {
+                self.catch_up(deadline, limit).await?;
+            } else {
+                self.ready(deadline).await?;
+            }
+            let mut state = self.shared.lock();
+            state.check_halted()?;
+            if state.open {
+                return Ok(f(&mut state));
+            }
+        }
+    }
+}
+
+impl fmt::Debug for RaftEngine {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("RaftEngine")
+            .field("node", &self.runtime.node())
+            .finish_non_exhaustive()
+    }
+}
+
+/// Queries a member for the current leader. A removed node receives no messages that
+/// identify it.
+async fn find_leader(replica: &Replica, attempt: usize, limit: Duration) -> Option<u32> {
+    let members = replica.membership();
+    let others = members.voter_ids().filter(|voter| *voter != replica.id());
+    let others: Vec<u32> = others.collect();
+    let member = others[attempt.checked_rem(others.len())?];
+    let limit = limit.min(replica.timeouts.election);
+    let envelope = replica
+        .transport
+        .try_call(member, &Request::ReadIndex, limit);
+    match envelope.await?.response.into_read_index() {
+        Ok(_) => Some(member),
+        Err(RpcError::NotLeader(leader)) => leader,
+        Err(_) => None,
+    }
+}

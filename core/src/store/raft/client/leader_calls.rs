@@ -1,0 +1,82 @@
+//! Administrative calls that go to the leader: membership changes and leadership transfer.
+//!
+//! The futures are boxed so that they are compiled once, in this crate.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use openraft::{ChangeMembers, EmptyNode};
+
+use super::engine::{RaftEngine, RequestFailure};
+use crate::runtime::{BoxFuture, Clock, NodeId, timeout};
+use crate::store::raft::election::{TransferError, transfer};
+use crate::store::raft::membership::{ChangeMembersError, change, outcome};
+use crate::store::raft::transport::{Request, Response};
+
+pub(crate) fn add_learner(
+    engine: &RaftEngine,
+    node: NodeId,
+    limit: Duration,
+) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
+    Box::pin(async move {
+        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        let change = replica.raft.add_learner(node.0, EmptyNode::new(), false);
+        let changed = timeout(&engine.runtime, limit, replica.enter(change)).await;
+        outcome(&replica, changed, limit)
+    })
+}
+
+pub(crate) fn remove_learner(
+    engine: &RaftEngine,
+    node: NodeId,
+    limit: Duration,
+) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
+    Box::pin(async move {
+        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        let removed = ChangeMembers::RemoveNodes(BTreeSet::from([node.0]));
+        let change = replica.raft.change_membership(removed, false);
+        let changed = timeout(&engine.runtime, limit, replica.enter(change)).await;
+        outcome(&replica, changed, limit)
+    })
+}
+
+pub(crate) fn change_voters(
+    engine: &RaftEngine,
+    voters: BTreeSet<u32>,
+    limit: Duration,
+) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
+    Box::pin(async move {
+        let replica = engine.ready(engine.runtime.now() + limit).await?;
+        replica.enter(change(&replica, voters, limit)).await
+    })
+}
+
+/// Removes a node by forwarding the request to the leader.
+pub(crate) fn remove_node(
+    engine: &RaftEngine,
+    node: NodeId,
+    limit: Duration,
+) -> BoxFuture<'_, Result<(), ChangeMembersError>> {
+    Box::pin(async move {
+        let deadline = engine.runtime.now() + limit;
+        let (request, extract) = (|| Request::Remove(node.0), Response::into_removed);
+        match engine.at_leader(request, extract, deadline, limit).await {
+            Ok(Ok(())) => Ok(()),
+            Ok(Err(reason)) => Err(ChangeMembersError::Refused { reason }),
+            Err(RequestFailure::Unavailable(unavailable)) => Err(unavailable.into()),
+            Err(RequestFailure::Unknown(unknown)) => Err(unknown.into()),
+        }
+    })
+}
+
+pub(crate) fn transfer_lead(
+    engine: &RaftEngine,
+    to: NodeId,
+    limit: Duration,
+) -> BoxFuture<'_, Result<(), TransferError>> {
+    Box::pin(async move {
+        let deadline = engine.runtime.now() + limit;
+        let replica = engine.ready(deadline).await?;
+        replica.enter(transfer(&replica, to, deadline, limit)).await
+    })
+}

@@ -1,0 +1,13 @@
+//! The client side of a node, which outlives restarts of the store process.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `engine.rs` | forwarding to the leader, retries, timeouts and deduplication |
+//! | `operations.rs` | the operations of [`Engine`](crate::store::Engine) |
+//! | `leader_calls.rs` | membership changes and leadership transfer |
+
+mod engine;
+pub(super) mod leader_calls;
+mod operations;
+
+pub(super) use engine::{DynRaftEngine, RaftEngine};

@@ -1,0 +1,191 @@
+//! Leadership transfer.
+//!
+//! The leader stops proposing, waits until the target has the whole log, and sends it a
+//! request to start an election. Other nodes normally grant no vote during the leader
+//! lease, but the vote request identifies the outgoing leader, whose followers then ignore
+//! the lease. If the target is not elected, the leader resumes.
+
+use std::time::Duration;
+
+use openraft::raft::VoteRequest;
+
+use crate::process::ends_a_process;
+use crate::runtime::{Clock, NodeId, Timestamp, timeout};
+use crate::store::Unavailable;
+use crate::store::raft::adapter::Vote;
+use crate::store::raft::replica::Replica;
+use crate::store::raft::transport::{Request, Response};
+
+/// Leadership was not transferred. Unless the error is [`Unavailable`], this node is still the
+/// leader.
+///
+/// [`Unavailable`]: Self::Unavailable
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum TransferError {
+    /// This node is not the leader, its store is not running, or a third node was elected.
+    /// Retry at the leader.
+    #[error(transparent)]
+    Unavailable(#[from] Unavailable),
+    /// The target is not a voter: it is unknown, removed or a learner. Promote it first.
+    #[error("{node} is not a voter, so it cannot become the leader")]
+    NoVoter {
+        /// The target node.
+        node: NodeId,
+    },
+    /// Another transfer is in progress. Retry later.
+    #[error("a leadership transfer to {heir} is already in progress: try again later")]
+    UnderWay {
+        /// The target of the transfer in progress.
+        heir: NodeId,
+    },
+    /// The target did not catch up or was not elected before the timeout. It may still be
+    /// elected. A retry may succeed.
+    #[error("{node} did not become the leader within {limit:?}")]
+    TimedOut {
+        /// The target node.
+        node: NodeId,
+        /// The timeout.
+        limit: Duration,
+    },
+}
+
+ends_a_process!(TransferError);
+
+/// The progress of a transfer.
+enum TransferState {
+    /// The transferee has the whole log.
+    Ready,
+    /// The transferee is the leader.
+    Done,
+    /// Another node is the leader, or none.
+    OtherLeader(Option<u32>),
+    /// The transferee lacks entries.
+    CatchingUp,
+}
+
+pub(crate) async fn transfer(
+    replica: &Replica,
+    to: NodeId,
+    deadline: Timestamp,
+    limit: Duration,
+) -> Result<(), TransferError> {
+    let leader = replica.leader();
+    if leader != Some(replica.id()) {
+        return Err(not_leader(replica, leader));
+    }
+    if to.0 == replica.id() {
+        return Ok(());
+    }
+    if !replica.is_voter(to.0) {
+        return Err(TransferError::NoVoter { node: to });
+    }
+    let transfer = replica.leadership.begin_transfer(to.0);
+    let _transfer = transfer.map_err(|other| TransferError::UnderWay {
+        heir: NodeId(other),
+    })?;
+    let timed_out = TransferError::TimedOut { node: to, limit };
+    let has_caught_up = |state: &TransferState| !matches!(state, TransferState::CatchingUp);
+    match wait_until(replica, to.0, deadline, has_caught_up).await {
+        Some(TransferState::Ready) => {}
+        Some(TransferState::Done) => return Ok(()),
+        Some(TransferState::OtherLeader(leader)) => return Err(not_leader(replica, leader)),
+        Some(TransferState::CatchingUp) | None => return Err(timed_out),
+    }
+    let vote = replica.raft.server_metrics().borrow().vote;
+    let remaining = deadline.since(replica.runtime().now());
+    let request = Request::TimeoutNow(vote);
+    // The target may start an election even if no response arrives.
+    drop(replica.transport.try_call(to.0, &request, remaining).await);
+    let settled = |state: &TransferState| {
+        matches!(
+            state,
+            TransferState::Done | TransferState::OtherLeader(Some(_))
+        )
+    };
+    match wait_until(replica, to.0, deadline, settled).await {
+        Some(TransferState::Done) => Ok(()),
+        Some(TransferState::OtherLeader(leader)) => Err(not_leader(replica, leader)),
+        Some(TransferState::Ready | TransferState::CatchingUp) | None => Err(timed_out),
+    }
+}
+
+fn not_leader(replica: &Replica, leader: Option<u32>) -> TransferError {
+    let node = NodeId(replica.id());
+    let leader = leader.map(NodeId);
+    Unavailable::NotLeader { node, leader }.into()
+}
+
+fn current_state(replica: &Replica, transferee: u32) -> TransferState {
+    let metrics = replica.raft.metrics();
+    let metrics = metrics.borrow();
+    match metrics.current_leader {
+        Some(leader) if leader == replica.id() => {
+            let followers = metrics.replication.as_ref();
+            let matched = followers.and_then(|all| all.get(&transferee));
+            let matched = matched.copied().flatten().map(|log_id| log_id.index);
+            if matched >= metrics.last_log_index {
+                TransferState::Ready
+            } else {
+                TransferState::CatchingUp
+            }
+        }
+        Some(leader) if leader == transferee => TransferState::Done,
+        other => TransferState::OtherLeader(other),
+    }
+}
+
+/// Waits until the transfer's progress satisfies `enough`. Returns `None` if the deadline
+/// passes or openraft stops.
+async fn wait_until(
+    replica: &Replica,
+    transferee: u32,
+    deadline: Timestamp,
+    enough: impl Fn(&TransferState) -> bool,
+) -> Option<TransferState> {
+    let runtime = replica.runtime();
+    let mut metrics = replica.raft.metrics();
+    loop {
+        metrics.borrow_and_update();
+        let state = current_state(replica, transferee);
+        if enough(&state) {
+            return Some(state);
+        }
+        let remaining = deadline.since(runtime.now());
+        if !matches!(
+            timeout(runtime, remaining, metrics.changed()).await,
+            Ok(Ok(()))
+        ) {
+            return None;
+        }
+    }
+}
+
+/// Starts an election in place of the leader with this vote, if this node still follows it.
+/// `None` if openraft has stopped.
+pub(crate) async fn timeout_now(replica: &Replica, leader: Vote) -> Option<Response> {
+    let followed = replica.raft.server_metrics().borrow().vote;
+    if followed == leader && leader.committed && replica.is_voter(replica.id()) {
+        let until = replica.runtime().now() + replica.timeouts.election;
+        replica.leadership.replace(leader, until);
+        replica.raft.trigger().elect().await.ok()?;
+    }
+    Some(Response::TimeoutNow)
+}
+
+/// Allows this node to vote for the target of a leadership transfer by its leader, which
+/// may be this node.
+pub(crate) fn release_leader(replica: &Replica, rpc: &VoteRequest<u32>, leader: Vote) {
+    let (followed, last) = {
+        let metrics = replica.raft.metrics();
+        let metrics = metrics.borrow();
+        (metrics.vote, metrics.last_log_index)
+    };
+    let next = leader.committed && rpc.vote.leader_id.term == leader.leader_id.term + 1;
+    let behind = rpc.last_log_id.map(|log_id| log_id.index) < last;
+    if followed != leader || !next || behind {
+        return;
+    }
+    // openraft grants no vote during the leader lease.
+    replica.leadership.advance_clock(replica.timeouts.election);
+}

@@ -1,0 +1,86 @@
+//! The periodic work of a node: marks, expiry of abandoned transfers, and settings.
+
+use std::convert::Infallible;
+use std::sync::Arc;
+
+use crate::failure::Severity;
+use crate::process::ExitReason;
+use crate::runtime::{Clock, NodeId, StorageError};
+use crate::store::machine::Control;
+use crate::store::raft::adapter::Step;
+use crate::store::raft::client::RaftEngine;
+use crate::store::raft::replica::{PendingProposal, Replica};
+
+/// The time after which the data of an abandoned transfer is dropped, in election timeouts.
+const ABANDONED_AFTER: u32 = 50;
+
+/// The timeout for one attempt to catch up with the leader, in election timeouts.
+const CATCH_UP_ELECTIONS: u32 = 25;
+
+/// Runs the periodic work until the disk fails. `quota` is the configured one.
+pub(crate) async fn run(replica: Arc<Replica>, quota: Option<usize>) -> ExitReason {
+    let Err(error) = maintain(&replica, quota).await;
+    replica.node.failure(error).escalate()
+}
+
+async fn maintain(replica: &Replica, quota: Option<usize>) -> Result<Infallible, StorageError> {
+    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let (mut is_halt_saved, mut proposed) = (false, None);
+    loop {
+        runtime.sleep(election / 2).await;
+        replica.peers.marks.catch_up().await?;
+        let since = runtime.now() - election * ABANDONED_AFTER;
+        replica.transport.buffers().expire(since);
+        replica.incoming.expire(since);
+        let halted = replica.shared.lock().halted;
+        if let Some(halt) = halted.filter(|_| !std::mem::replace(&mut is_halt_saved, true)) {
+            replica.node.failure(halt).report(Severity::Error);
+            halt.write(&replica.files).await?;
+        }
+        // One proposal at a time; a failed one is repeated in the next round.
+        proposed.take_if(PendingProposal::is_settled);
+        if proposed.is_none()
+            && let Some(control) = next_setting(replica, quota)
+        {
+            proposed = replica.proposals.enqueue(Step::Control(control)).ok();
+        }
+    }
+}
+
+/// On the leader, returns the command that brings the replicated settings up to date.
+fn next_setting(replica: &Replica, quota: Option<usize>) -> Option<Control> {
+    if !replica.is_leader() {
+        return None;
+    }
+    let (is_upgraded, bytes_max) = {
+        let machine = &replica.shared.lock().machine;
+        (machine.is_upgraded(), machine.limits().bytes_max)
+    };
+    if is_upgraded {
+        return quota
+            .filter(|quota| *quota != bytes_max)
+            .map(Control::Quota);
+    }
+    let uses_protocol_2 = |node: u32| {
+        node == replica.id() || replica.transport.uses_protocol_2(NodeId(node)) == Some(true)
+    };
+    let members = replica.membership();
+    let all = members.nodes().all(|(node, _)| uses_protocol_2(*node));
+    all.then_some(Control::Upgrade)
+}
+
+/// Ends the suspicion of a node by applying an entry that was proposed after its start. Every
+/// entry that it may have acknowledged and lost precedes that one, or can no longer be
+/// committed.
+pub(crate) async fn clear_suspicion(replica: Arc<Replica>, engine: Arc<RaftEngine>) -> ExitReason {
+    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let limit = election * CATCH_UP_ELECTIONS;
+    // The second entry makes the log record the outcome.
+    for _ in 0..2 {
+        while !engine.barrier(limit).await {
+            runtime.sleep(election).await;
+        }
+        replica.log.clear_suspicion();
+    }
+    ExitReason::Normal
+}

@@ -1,0 +1,11 @@
+//! The store process and its children.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `process.rs` | starting openraft and the child processes, and supervising them |
+//! | `open.rs` | opening the files |
+//! | `maintenance.rs` | periodic work |
+
+mod maintenance;
+mod open;
+pub(super) mod process;

@@ -1,0 +1,144 @@
+//! Opening a store's files at the start of a run.
+
+use crate::failure::Severity;
+use crate::process::Node;
+use crate::runtime::{Entropy, Identity as _, StorageError};
+use crate::store::machine::Machine;
+use crate::store::raft::adapter::Membership;
+use crate::store::raft::client::RaftEngine;
+use crate::store::raft::identity::Identity;
+use crate::store::raft::log_events::LogEvents;
+use crate::store::raft::replica::{Health, Incoming, Problem, StateMachine};
+use crate::store::raft::state::Halt;
+use crate::store::raft::storage::{
+    Files, LoadError, LogContext, LogStore, MarkWriter, Recovered, RecoveredData, SnapshotFiles,
+    recovery,
+};
+
+/// The store cannot start on its files.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum OpenError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Load(#[from] LoadError),
+    #[error(transparent)]
+    Damaged(Problem),
+}
+
+/// The opened files of a store.
+pub(crate) struct Opened {
+    pub(crate) files: Files,
+    pub(crate) health: Health,
+    pub(crate) machine: StateMachine,
+    pub(crate) log: LogStore,
+}
+
+/// Loads the files into the engine's state. A node that has lost synced data starts empty, and
+/// leaves its files untouched until it receives a snapshot.
+pub(crate) async fn open(node: &Node, engine: &RaftEngine) -> Result<Opened, OpenError> {
+    let (runtime, options, shared) = (node.runtime(), &engine.options, &engine.shared);
+    let files = Files::new(runtime.clone(), options.files.clone());
+    let run = runtime.stream("store: run").next_u64();
+    let identity = Identity::new(runtime.clone(), files.name("cluster")?, run);
+    let machine = StateMachine {
+        runtime: runtime.clone(),
+        shared: shared.clone(),
+        files: SnapshotFiles::new(files.clone(), options.piece_len()),
+        incoming: Incoming::default(),
+        marks: MarkWriter::new(runtime.clone(), files.name("mark")?, identity.clone()),
+        identity: identity.clone(),
+        events: LogEvents::of(node, options.files.clone()),
+    };
+    let context = LogContext {
+        runtime: runtime.clone(),
+        snapshots: machine.files.progress(),
+        marks: machine.marks.clone(),
+        events: machine.events.clone(),
+        segment_len: options.segment_len(),
+    };
+    // Release the state of an earlier run before loading another.
+    shared.install(
+        Machine::new(options.limits.clone()),
+        None,
+        Membership::default(),
+    );
+    if let Some(halt) = Halt::read(&files).await? {
+        shared.halt(halt);
+    }
+    let health = Health::default();
+    let log = match recovery::load(&files, &identity, &machine.files).await? {
+        Recovered::Data(data) => resume(node, &machine, context, *data).await?,
+        Recovered::Waiting(segments) => {
+            identity.abandon(run);
+            LogStore::blank(context, segments)
+        }
+        Recovered::Lost {
+            loss,
+            cluster,
+            has_peers,
+            segments,
+        } => {
+            let own = runtime.node();
+            let mut configured = options.voters.iter().chain(&options.seeds);
+            if !has_peers && configured.all(|other| *other == own) {
+                return Err(OpenError::Damaged(Problem::Unrepairable {
+                    node: own,
+                    loss,
+                }));
+            }
+            identity.abandon(run);
+            health.damaged(loss.clone(), cluster);
+            node.failure(Problem::Damaged { node: own, loss })
+                .report(Severity::Error);
+            LogStore::blank(context, segments)
+        }
+    };
+    let snapshot = shared.lock().applied;
+    log.emit_opened(snapshot);
+    Ok(Opened {
+        files,
+        health,
+        machine,
+        log,
+    })
+}
+
+/// Continues with the data that was found.
+async fn resume(
+    node: &Node,
+    machine: &StateMachine,
+    context: LogContext,
+    mut data: RecoveredData,
+) -> Result<LogStore, StorageError> {
+    let (identity, own) = (&machine.identity, node.runtime().node());
+    let content = &mut data.log.content;
+    let mut entropy = node.runtime().stream("store: cluster");
+    identity
+        .open(data.affiliation, content.vote.is_some(), &mut entropy)
+        .await?;
+    if data.is_affiliation_restored {
+        identity.persist().await?;
+        node.failure(Problem::Rewritten { node: own })
+            .report(Severity::Warning);
+    }
+    if content.suspect.is_some() {
+        node.failure(Problem::Suspect { node: own })
+            .report(Severity::Warning);
+    }
+    // A leader must be elected again. If it resumed its term after losing entries that it has
+    // replicated, it would write different ones with the same IDs.
+    if let Some(vote) = content
+        .vote
+        .as_mut()
+        .filter(|it| it.leader_id.node_id == own.0)
+    {
+        vote.committed = false;
+    }
+    if let Some(loaded) = data.snapshot {
+        machine.files.adopt(&loaded).await?;
+        let (last, members) = (loaded.meta.last_log_id, loaded.meta.last_membership);
+        machine.shared.install(loaded.machine, last, members);
+    }
+    LogStore::open(context, data.log).await
+}

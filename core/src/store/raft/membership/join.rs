@@ -1,0 +1,119 @@
+//! Joining an existing cluster. A joining node never bootstraps one.
+//!
+//! A node without data polls its seeds until the leader adds it as a learner. It then
+//! receives a snapshot (see `repair.rs`) and polls the leader until it is promoted to
+//! voter (see `admission.rs`). Any member that has lost contact with the leader sends the same
+//! request, to find out whether it was removed.
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use super::admission::POLL_INTERVAL;
+use crate::failure::Severity;
+use crate::process::ExitReason;
+use crate::runtime::{Clock, NodeId};
+use crate::store::raft::replica::{JoinProblem, Problem, Replica, health};
+use crate::store::raft::transport::{JoinRequest, JoinStatus, Request, Response, RpcError};
+
+/// The number of election timeouts without a cluster after which a warning is reported.
+const WARN_AFTER: u32 = 15;
+
+/// The number of election timeouts without a leader after which a node checks that it is
+/// still a member.
+const ISOLATED_AFTER: u32 = 10;
+
+/// Sends join requests whenever this node lacks data, a vote or a leader.
+pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let (runtime, election) = (replica.runtime(), replica.timeouts.election);
+    let started_at = runtime.now();
+    let (mut hint, mut has_warned, mut turns) = (None, false, 0..);
+    let mut last_contact = started_at;
+    loop {
+        let had_data = replica.has_data();
+        if !had_data || replica.is_leader() {
+            last_contact = runtime.now();
+        }
+        last_contact = last_contact.max(replica.leadership.last_contact().unwrap_or(started_at));
+        let is_isolated = runtime.now().since(last_contact) > election * ISOLATED_AFTER;
+        if is_isolated || wants_admission(&replica) {
+            // A hint is followed once: the nodes of another cluster may name each other.
+            let followed = hint.take();
+            let target = followed.or_else(|| next_target(&replica, turns.next().unwrap_or(0)));
+            match request_join(&replica, target).await {
+                Some(Ok(status)) => set_removed(&replica, status == JoinStatus::Removed),
+                Some(Err(RpcError::NotLeader(leader))) if followed.is_none() => {
+                    hint = leader.filter(|leader| *leader != replica.id());
+                }
+                Some(Err(_)) | None => {}
+            }
+        } else if replica.leadership.last_contact().is_some() && replica.is_member(replica.id()) {
+            set_removed(&replica, false);
+        }
+        if !has_warned
+            && runtime.now().since(started_at) >= election * WARN_AFTER
+            && let Some(Problem::Join(problem)) = health::problem(&replica).filter(|_| !had_data)
+        {
+            has_warned = true;
+            replica.node.failure(problem).report(Severity::Warning);
+        }
+        let delay = if had_data && hint.is_none() {
+            election * POLL_INTERVAL
+        } else {
+            election / 2
+        };
+        runtime.sleep(delay).await;
+    }
+}
+
+/// Records whether this node was removed, and reports a removal.
+fn set_removed(replica: &Replica, removed: bool) {
+    if replica.shared.set_removed(removed)
+        && let Some(cluster) = replica.identity.get().cluster().filter(|_| removed)
+    {
+        let node = NodeId(replica.id());
+        let removed = JoinProblem::Removed { node, cluster };
+        replica.node.failure(removed).report(Severity::Warning);
+    }
+}
+
+/// Returns `true` if this node is configured to join, and lacks data or a vote.
+fn wants_admission(replica: &Replica) -> bool {
+    replica.joining.as_ref().is_some_and(|joining| {
+        !replica.has_data() || (joining.may_vote && !replica.is_voter(replica.id()))
+    })
+}
+
+/// Returns the next node to contact, alternating between the leader and, in case it is
+/// down, each of the seeds and other voters.
+fn next_target(replica: &Replica, turn: usize) -> Option<u32> {
+    let leader = replica.leader();
+    if leader.is_some() && turn.is_multiple_of(2) {
+        return leader;
+    }
+    let mut known: BTreeSet<u32> = replica.membership().membership().voter_ids().collect();
+    known.extend(replica.joining.iter().flat_map(|joining| &joining.seeds));
+    known.remove(&replica.id());
+    let turn = if leader.is_some() { turn / 2 } else { turn };
+    known.iter().nth(turn.checked_rem(known.len())?).copied()
+}
+
+async fn request_join(
+    replica: &Replica,
+    target: Option<u32>,
+) -> Option<Result<JoinStatus, RpcError>> {
+    let (target, joining) = (target?, replica.joining.as_ref());
+    let request = Request::Join(JoinRequest {
+        node: replica.id(),
+        has_data: replica.has_data(),
+        may_vote: joining.is_some_and(|joining| joining.may_vote),
+    });
+    let limit = replica.timeouts.election * 2;
+    let envelope = replica.transport.try_call(target, &request, limit).await?;
+    if let Some(joining) = joining {
+        joining.affiliations.lock().insert(target, envelope.theirs);
+    }
+    let Response::Joined(status) = envelope.response else {
+        return None;
+    };
+    Some(status)
+}

@@ -1,0 +1,119 @@
+//! Recovery of nodes without usable data from the leader's snapshot.
+//!
+//! A node that lost its disk, or part of its synced data, may have voted in a term that it has no
+//! record of, and may have acknowledged entries whose commit depended on it. It therefore neither
+//! votes nor acknowledges entries until it has a snapshot that includes a barrier entry: one
+//! written after the node reported that it has no data, and committed without it. A candidate
+//! that still holds an old vote from the node lacks that entry and cannot win, and everything
+//! the node had acknowledged precedes that entry.
+//!
+//! If the others have no quorum without the node, it waits: it may have been the only one
+//! that knew of a committed entry.
+
+use std::sync::Arc;
+
+use crate::process::ExitReason;
+use crate::runtime::{Clock, NodeId};
+use crate::store::raft::adapter::Batch;
+use crate::store::raft::identity::Affiliation;
+use crate::store::raft::replica::{Replica, snapshot_receiver};
+use crate::store::raft::replication::SnapshotTransfer;
+use crate::store::raft::transport::{PieceStatus, Request, Response};
+
+/// Sends snapshots to nodes without data, one at a time, while this node is the leader.
+pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let mut last = NodeId(replica.id());
+    loop {
+        let next = |task: &mut std::task::Context<'_>| {
+            replica.transport.poll_without_data(last, task.waker())
+        };
+        let (node, run) = std::future::poll_fn(next).await;
+        last = node;
+        if repair(&replica, node, run).await.is_none() {
+            // There is no quorum without that node, or it is unreachable again.
+            let delay = replica.timeouts.election;
+            replica.runtime().sleep(delay).await;
+        }
+    }
+}
+
+/// Sends a snapshot to a node if it is a member and this node is the leader.
+async fn repair(replica: &Replica, node: NodeId, run: u64) -> Option<()> {
+    if !replica.is_member(node.0) || !replica.is_leader() {
+        return None;
+    }
+    let entry = replica.commit(Batch(Vec::new())).await?.ok()?.log_id;
+    let vote = replica.raft.server_metrics().borrow().vote;
+    if !vote.committed || vote.leader_id != entry.leader_id {
+        return None;
+    }
+    let transfer = SnapshotTransfer {
+        peers: &replica.peers,
+        target: node,
+        vote,
+        run: Some(run),
+        resumes_after: None,
+    };
+    // The node's next message shows whether it still needs a snapshot.
+    matches!(Box::pin(transfer.run()).await, Ok(None)).then_some(())
+}
+
+/// Accepts a part of a snapshot if this node is still in the run that requested it. After the
+/// last part, the node joins the sender's cluster.
+pub(crate) async fn receive_part(
+    replica: &Replica,
+    theirs: Affiliation,
+    run: u64,
+    part: Request,
+) -> Option<Response> {
+    let Some(_change) = replica.identity.begin_change() else {
+        return matches!(part, Request::Piece(_)).then_some(Response::Piece(PieceStatus::Busy));
+    };
+    let Affiliation::New { run: own, .. } = replica.identity.get() else {
+        return None;
+    };
+    // Damaged data is replaced only by that of its own cluster.
+    let damaged_cluster = replica.health.damaged_cluster();
+    if own != run
+        || !theirs.is_established()
+        || damaged_cluster.is_some_and(|it| Some(it) != theirs.cluster())
+    {
+        return None;
+    }
+    let (vote, last, is_first, is_last) = if let Request::Piece(it) = &part {
+        (it.vote, it.meta.last_log_id, it.number == 0, it.is_last)
+    } else if let Request::Restore(_, it) = &part {
+        (it.vote, it.meta.last_log_id, it.offset == 0, it.done)
+    } else {
+        return None;
+    };
+    // From here on, the files are a mixture of old and new data.
+    if is_first {
+        replica.identity.abandon(run);
+        replica.ok_or_report(replica.identity.persist().await)?;
+    }
+    let response = if let Request::Piece(piece) = part {
+        let received = snapshot_receiver::receive(replica, *piece).await?;
+        if received != PieceStatus::Stored {
+            return Some(Response::Piece(received));
+        }
+        Response::Piece(received)
+    } else if let Request::Restore(_, chunk) = part {
+        Response::Snapshot(Ok(replica.raft.install_snapshot(chunk).await.ok()?))
+    } else {
+        return None;
+    };
+    if is_last {
+        let complete = replica.raft.with_raft_state(move |state| {
+            *state.vote_ref() == vote && state.committed.as_ref() >= last.as_ref()
+        });
+        if !complete.await.ok()? {
+            return None;
+        }
+        replica.ok_or_report(replica.identity.set(theirs).await)?;
+        replica.health.repaired();
+        replica.log.clear_suspicion();
+        replica.ok_or_report(replica.peers.marks.flush().await)?;
+    }
+    Some(response)
+}

@@ -1,0 +1,30 @@
+//! This node's member of the store during one run: its state, and the path from a proposal to
+//! the state machine.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `run.rs` | [`Replica`], which the processes of a run share |
+//! | `proposals.rs` | writing proposals into the log, in batches |
+//! | `state_machine.rs` | openraft's state machine trait |
+//! | `snapshot_receiver.rs` | receiving a snapshot |
+//! | `compaction.rs` | taking snapshots and purging the log |
+//! | `lease_expiry.rs` | expiring leases, and checkpoints of their TTLs |
+//! | `health.rs` | the conditions under which a node stops voting or serving |
+//! | `joining.rs` | the state of joins |
+
+pub(super) mod compaction;
+pub(super) mod health;
+mod joining;
+pub(super) mod lease_expiry;
+pub(super) mod proposals;
+mod run;
+pub(super) mod snapshot_receiver;
+mod state_machine;
+
+pub(super) use compaction::Policy;
+pub(super) use health::{Health, Problem};
+pub(super) use joining::{Candidates, JoinProblem, Joining};
+pub(super) use proposals::{Outcome, PendingProposal, Proposals};
+pub(super) use run::Replica;
+pub(super) use snapshot_receiver::Incoming;
+pub(super) use state_machine::StateMachine;

@@ -1,0 +1,291 @@
+//! Writes proposals into the log, in batches.
+//!
+//! Every entry, however small, costs a write, an fsync and a message to every other node,
+//! so concurrently queued proposals share one. A proposal is never delayed to fill a batch:
+//! the first is written immediately, and those that arrive meanwhile share the next entry.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::task::{Context, Poll, Waker};
+
+use openraft::error::RaftError;
+
+use super::run::Replica;
+use crate::failure::Severity;
+use crate::process::ExitReason;
+use crate::process::reply::{ReplyReceiver, ReplySender, reply};
+use crate::runtime::BoxFuture;
+use crate::store::TransactError;
+use crate::store::machine::{self, Refusal, SessionId};
+use crate::store::raft::adapter::{Batch, Step, WithRuntime};
+use crate::store::raft::codec::encoded_len;
+use crate::store::raft::state::SharedState;
+use crate::store::raft::transport::RpcError;
+use crate::sync::Mutex;
+
+/// The maximum number of queued proposals.
+const WAITING_MAX: usize = 1_024;
+
+/// The maximum number of proposals and bytes per entry. A single proposal may exceed the
+/// byte limit.
+const BATCH_LEN_MAX: usize = 256;
+const BATCH_BYTES_MAX: usize = 1 << 17;
+
+/// The maximum number of entries in flight.
+const ENTRIES_MAX: usize = 3;
+
+/// The size from which a retried proposal is not written again while it is in flight, in
+/// bytes. On a slow link, the copies would pile up faster than they are replicated.
+const DEDUPLICATED_FROM: usize = 1 << 10;
+
+/// The session and serial number of a proposal.
+type Id = (SessionId, u64);
+
+/// The outcome of a proposal.
+pub(crate) type Outcome = Result<Result<machine::Response, Refusal>, RpcError>;
+
+struct QueuedStep {
+    step: Step,
+    bytes: usize,
+    sender: ReplySender<Outcome>,
+}
+
+/// The receiver of a proposal's outcome. Dropping it withdraws the proposal if that is still
+/// queued.
+pub(crate) struct PendingProposal(ReplyReceiver<Outcome>);
+
+impl PendingProposal {
+    pub(crate) async fn outcome(self) -> Outcome {
+        self.0.await.unwrap_or(Err(RpcError::Unknown))
+    }
+
+    /// Returns `true` once the proposal is applied or has failed, and discards the outcome.
+    pub(crate) fn is_settled(&mut self) -> bool {
+        self.0.try_take().is_some()
+    }
+}
+
+/// The steps of one entry, and the receivers of their outcomes.
+#[derive(Default)]
+struct NextEntry {
+    steps: Vec<Step>,
+    senders: Vec<(ReplySender<Outcome>, Option<Id>)>,
+}
+
+struct Queue {
+    open: bool,
+    waiting: VecDeque<QueuedStep>,
+    /// The large proposals in flight, each with the receivers of its retries.
+    in_flight: BTreeMap<Id, Vec<ReplySender<Outcome>>>,
+    /// Whether this run has reported that the store is full.
+    is_full_reported: bool,
+    writer: Option<Waker>,
+}
+
+/// The proposal queue. Shared by the processes of one run.
+#[derive(Clone)]
+pub(crate) struct Proposals(Arc<Mutex<Queue>>);
+
+impl Proposals {
+    /// Creates an empty queue, which accepts proposals before its writer runs.
+    pub(crate) fn new() -> Self {
+        Self(Arc::new(Mutex::new(Queue {
+            open: true,
+            waiting: VecDeque::new(),
+            in_flight: BTreeMap::new(),
+            is_full_reported: false,
+            writer: None,
+        })))
+    }
+
+    /// Queues a step. Steps are written in the order in which they are queued.
+    pub(crate) fn enqueue(&self, step: Step) -> Result<PendingProposal, RpcError> {
+        let bytes = encoded_len(&step);
+        let (sender, receiver) = reply();
+        let writer = {
+            let mut queue = self.0.lock();
+            if !queue.open {
+                return Err(RpcError::NotLeader(None));
+            }
+            if bytes >= BATCH_BYTES_MAX || queue.waiting.len() == WAITING_MAX {
+                queue.waiting.retain(|waiting| waiting.sender.is_awaited());
+            }
+            if queue.waiting.len() == WAITING_MAX {
+                return Err(RpcError::Busy);
+            }
+            queue.waiting.push_back(QueuedStep {
+                step,
+                bytes,
+                sender,
+            });
+            queue.writer.take()
+        };
+        if let Some(writer) = writer {
+            writer.wake();
+        }
+        Ok(PendingProposal(receiver))
+    }
+
+    /// Waits for proposals, and takes those for the next entry.
+    fn poll_batch(&self, shared: &SharedState, waker: &Waker) -> Poll<NextEntry> {
+        // In this order, because lease checkpoints are queued under the lock of the state.
+        let (state, mut queue) = (shared.lock(), self.0.lock());
+        let (mut entry, mut repeated, mut bytes) = (NextEntry::default(), Vec::new(), 0);
+        while let Some(next) = queue.waiting.pop_front() {
+            // A proposal whose receiver was dropped has been withdrawn.
+            if !next.sender.is_awaited() {
+                continue;
+            }
+            let full = entry.steps.len() == BATCH_LEN_MAX || bytes + next.bytes > BATCH_BYTES_MAX;
+            if full && !entry.steps.is_empty() {
+                queue.waiting.push_front(next);
+                break;
+            }
+            let mut id = None;
+            if let Step::Stamped(stamp, _) = next.step
+                && next.bytes >= DEDUPLICATED_FROM
+            {
+                let key = (stamp.session, stamp.serial);
+                if let Some(retries) = queue.in_flight.get_mut(&key) {
+                    retries.retain(ReplySender::is_awaited);
+                    retries.push(next.sender);
+                    continue;
+                }
+                if let Some(response) = state.machine.answer(stamp) {
+                    repeated.push((next.sender, Ok(response)));
+                    continue;
+                }
+                queue.in_flight.insert(key, Vec::new());
+                id = Some(key);
+            }
+            bytes += next.bytes;
+            entry.steps.push(next.step);
+            entry.senders.push((next.sender, id));
+        }
+        if entry.steps.is_empty() {
+            queue.writer = Some(waker.clone());
+        }
+        drop((queue, state));
+        for (sender, response) in repeated {
+            // The receiver may have been dropped.
+            drop(sender.send(response));
+        }
+        if entry.steps.is_empty() {
+            return Poll::Pending;
+        }
+        Poll::Ready(entry)
+    }
+
+    /// Sends the outcomes of an entry's proposals to their receivers.
+    fn complete(
+        &self,
+        senders: Vec<(ReplySender<Outcome>, Option<Id>)>,
+        outcomes: impl Iterator<Item = Outcome>,
+    ) {
+        for ((sender, id), outcome) in senders.into_iter().zip(outcomes) {
+            let retries = id.and_then(|id| self.0.lock().in_flight.remove(&id));
+            // The receivers may have been dropped.
+            for retry in retries.unwrap_or_default() {
+                drop(retry.send(outcome.clone()));
+            }
+            drop(sender.send(outcome));
+        }
+    }
+
+    /// Rejects all queued and future proposals.
+    fn close(&self) {
+        let (waiting, in_flight) = {
+            let mut queue = self.0.lock();
+            queue.open = false;
+            let waiting = std::mem::take(&mut queue.waiting);
+            (waiting, std::mem::take(&mut queue.in_flight))
+        };
+        drop(in_flight);
+        let senders = waiting.into_iter().map(|it| (it.sender, None)).collect();
+        self.complete(senders, std::iter::repeat(Err(RpcError::NotLeader(None))));
+    }
+}
+
+/// A guard that closes the queue when its writer exits for any reason.
+struct CloseOnDrop(Proposals);
+
+impl Drop for CloseOnDrop {
+    fn drop(&mut self) {
+        self.0.close();
+    }
+}
+
+/// The write of one entry. Resolves to whether openraft is still running.
+type EntryWrite = BoxFuture<'static, bool>;
+
+/// Writes proposals into the log until openraft stops.
+pub(crate) async fn run(replica: Arc<Replica>) -> ExitReason {
+    let _guard = CloseOnDrop(replica.proposals.clone());
+    let host = replica.host.clone();
+    let mut entries: Vec<EntryWrite> = Vec::new();
+    let write = std::future::poll_fn(move |task| poll_write(&replica, &mut entries, task));
+    WithRuntime::new(host, write).await
+}
+
+fn poll_write(
+    replica: &Arc<Replica>,
+    entries: &mut Vec<EntryWrite>,
+    task: &mut Context<'_>,
+) -> Poll<ExitReason> {
+    loop {
+        let mut stopped = false;
+        entries.retain_mut(|entry| match entry.as_mut().poll(task) {
+            Poll::Pending => true,
+            Poll::Ready(is_running) => {
+                stopped |= !is_running;
+                false
+            }
+        });
+        if stopped {
+            return Poll::Ready(ExitReason::Normal);
+        }
+        if entries.len() == ENTRIES_MAX {
+            return Poll::Pending;
+        }
+        let batch = replica.proposals.poll_batch(&replica.shared, task.waker());
+        entries.push(Box::pin(write(replica.clone(), std::task::ready!(batch))));
+    }
+}
+
+async fn write(replica: Arc<Replica>, NextEntry { steps, senders }: NextEntry) -> bool {
+    let leader = replica.leader();
+    let (error, is_running) = if leader != Some(replica.id()) {
+        (RpcError::NotLeader(leader), true)
+    } else if replica.is_backlogged() {
+        (RpcError::Busy, true)
+    } else {
+        match replica.commit(Batch(steps)).await {
+            Some(Ok(written)) => {
+                report_full(&replica, &written.data.0);
+                replica
+                    .proposals
+                    .complete(senders, written.data.0.into_iter().map(Ok));
+                return true;
+            }
+            // The entry may have been written before this node lost leadership.
+            Some(Err(error)) => (RpcError::Unknown, !matches!(error, RaftError::Fatal(_))),
+            None => (RpcError::Unknown, true),
+        }
+    };
+    replica
+        .proposals
+        .complete(senders, std::iter::repeat(Err(error)));
+    is_running
+}
+
+/// Reports the first write of this run that is rejected because the store is full.
+fn report_full(replica: &Replica, responses: &[Result<machine::Response, Refusal>]) {
+    for response in responses {
+        if let Err(Refusal::Full { bytes, bytes_max }) = *response
+            && !std::mem::replace(&mut replica.proposals.0.lock().is_full_reported, true)
+        {
+            let full = TransactError::Full { bytes, bytes_max };
+            replica.node.failure(full).report(Severity::Warning);
+        }
+    }
+}

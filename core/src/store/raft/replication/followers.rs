@@ -1,0 +1,79 @@
+//! A leader's knowledge of its followers, beyond openraft's replication progress.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use crate::runtime::Timestamp;
+use crate::store::raft::adapter::Vote;
+use crate::sync::Mutex;
+
+#[derive(Debug, Default)]
+struct Follower {
+    /// The time at which the latest request that it has responded to was sent.
+    last_sent: Option<Timestamp>,
+    /// The last index that it has acknowledged.
+    acknowledged: Option<u64>,
+    /// If it has been sent a snapshot: the index after which it needs the log, and the time of
+    /// its last progress.
+    needs: Option<(u64, Timestamp)>,
+}
+
+#[derive(Default)]
+struct State {
+    vote: Option<Vote>,
+    followers: BTreeMap<u32, Follower>,
+}
+
+/// The followers in this node's latest term as leader. Shared by the processes of one run.
+#[derive(Clone, Default)]
+pub(crate) struct Followers(Arc<Mutex<State>>);
+
+impl Followers {
+    /// Accesses a follower, unless this node has led with a later vote.
+    fn with<T>(&self, vote: Vote, node: u32, f: impl FnOnce(&mut Follower) -> T) -> Option<T> {
+        let mut state = self.0.lock();
+        if state.vote < Some(vote) {
+            (state.vote, state.followers) = (Some(vote), BTreeMap::new());
+        }
+        (state.vote == Some(vote)).then(|| f(state.followers.entry(node).or_default()))
+    }
+
+    pub(crate) fn acknowledged(&self, vote: Vote, node: u32) -> Option<u64> {
+        self.with(vote, node, |follower| follower.acknowledged)?
+    }
+
+    /// Records that a node has responded to a request sent at `sent`, and has the entries up to
+    /// `index`.
+    pub(crate) fn responded(&self, vote: Vote, node: u32, sent: Timestamp, index: Option<u64>) {
+        self.with(vote, node, |follower| {
+            follower.last_sent = follower.last_sent.max(Some(sent));
+            if let Some(index) = index.filter(|_| index > follower.acknowledged) {
+                follower.acknowledged = Some(index);
+                follower.needs = follower.needs.map(|(needs, _)| (needs.max(index), sent));
+            }
+        });
+    }
+
+    /// Records the progress of a snapshot transfer, after which the node needs the entries that
+    /// follow `index`.
+    pub(crate) fn hold(&self, vote: Vote, node: u32, index: u64, now: Timestamp) {
+        self.with(vote, node, |follower| follower.needs = Some((index, now)));
+    }
+
+    /// Returns the highest index up to which the log can be purged without stranding a node that
+    /// has made progress since `since`.
+    pub(crate) fn purge_limit(&self, since: Timestamp) -> u64 {
+        let state = self.0.lock();
+        let needs = state.followers.values().filter_map(|it| it.needs);
+        let needs = needs.filter(|(_, progressed)| *progressed >= since);
+        needs.map(|(index, _)| index).min().unwrap_or(u64::MAX)
+    }
+
+    /// Returns the nodes that have responded to a request sent since `since`.
+    pub(crate) fn responded_since(&self, since: Timestamp) -> BTreeSet<u32> {
+        let state = self.0.lock();
+        let last_sent = state.followers.iter();
+        let last_sent = last_sent.filter(|(_, follower)| follower.last_sent >= Some(since));
+        last_sent.map(|(node, _)| *node).collect()
+    }
+}

@@ -1,0 +1,127 @@
+//! Sending the current state to another node, one piece at a time.
+
+use openraft::raft::InstallSnapshotRequest;
+
+use super::network::{PeerError, Peers};
+use crate::runtime::{Clock, NodeId, RequestError};
+use crate::store::machine::{Machine, Pieces};
+use crate::store::raft::adapter::{Meta, Vote, Weight, current, discard, offload};
+use crate::store::raft::transport::{
+    PIECE_ELECTIONS_MAX, PeerMismatch, Piece, PieceStatus, Request, Response,
+};
+
+/// The size of a chunk in the first protocol, in bytes.
+const WHOLE_CHUNK_LEN: usize = 1 << 18;
+
+/// The number of consecutive attempts without a response after which a transfer is abandoned.
+const ATTEMPTS_MAX: u32 = 8;
+
+/// A snapshot transfer.
+pub(crate) struct SnapshotTransfer<'a> {
+    pub(crate) peers: &'a Peers,
+    pub(crate) target: NodeId,
+    pub(crate) vote: Vote,
+    /// For a node without data, the run in which it reported that.
+    pub(crate) run: Option<u64>,
+    /// The index after which replication resumes, if it is before the end of the snapshot.
+    pub(crate) resumes_after: Option<u64>,
+}
+
+impl SnapshotTransfer<'_> {
+    /// Sends the state. Returns a higher vote if the target or this node has one.
+    pub(crate) async fn run(self) -> Result<Option<Vote>, PeerError> {
+        let (meta, machine) = self.peers.shared.lock().checkpoint();
+        if self.peers.transport.uses_protocol_2(self.target) == Some(false) {
+            return self.send_whole(meta, machine).await;
+        }
+        let total_len = machine.snapshot_len() as u64;
+        let mut pieces = Pieces::new(machine, self.peers.piece_len);
+        let transfer = current().random();
+        let mut number = 0;
+        let sent = loop {
+            let (data, is_last) = pieces.next_piece();
+            let piece = Request::Piece(Box::new(Piece {
+                vote: self.vote,
+                meta: meta.clone(),
+                run: self.run,
+                transfer,
+                total_len,
+                number,
+                is_last,
+                data: data.into(),
+            }));
+            match self.send(&piece, &meta).await {
+                Ok(None) if !is_last => number += 1,
+                sent => break sent,
+            }
+        };
+        discard(pieces, Weight(total_len));
+        sent
+    }
+
+    /// Sends the state in the format of the first protocol.
+    async fn send_whole(&self, meta: Meta, machine: Machine) -> Result<Option<Vote>, PeerError> {
+        let node = self.target;
+        if machine.is_upgraded() {
+            let mismatch = PeerMismatch::Downgraded { node };
+            self.peers.transport.report_once(node, mismatch);
+            return Err(PeerError::Abandoned);
+        }
+        let state = offload(move || machine.snapshot()).await;
+        let state = state.ok_or(PeerError::Abandoned)?;
+        for (number, data) in state.chunks(WHOLE_CHUNK_LEN).enumerate() {
+            let offset = number * WHOLE_CHUNK_LEN;
+            let chunk = InstallSnapshotRequest {
+                vote: self.vote,
+                meta: meta.clone(),
+                offset: offset as u64,
+                data: data.to_vec(),
+                done: offset + data.len() == state.len(),
+            };
+            let request = match self.run {
+                Some(run) => Request::Restore(run, chunk),
+                None => Request::Snapshot(chunk),
+            };
+            if let Some(higher) = self.send(&request, &meta).await? {
+                return Ok(Some(higher));
+            }
+        }
+        Ok(None)
+    }
+
+    /// Sends one request, retrying until it is stored.
+    async fn send(&self, request: &Request, meta: &Meta) -> Result<Option<Vote>, PeerError> {
+        let (peers, runtime) = (self.peers, self.peers.node.runtime());
+        let (election, delay) = (peers.timeouts.election, peers.timeouts.heartbeat);
+        let end = meta.last_log_id.map_or(0, |log_id| log_id.index);
+        let needed = self.resumes_after.unwrap_or(end);
+        // Only a node of protocol 2 reports that it is still busy with an earlier attempt.
+        let is_piece = matches!(request, Request::Piece(_));
+        let limit = if is_piece { election } else { election * 5 };
+        let (mut failures, mut busy) = (0, 0);
+        while failures < ATTEMPTS_MAX && busy < PIECE_ELECTIONS_MAX * 4 {
+            if let Some(latest) = peers.superseded(self.vote)? {
+                return Ok(Some(latest));
+            }
+            peers
+                .followers
+                .hold(self.vote, self.target.0, needed, runtime.now());
+            match peers.transport.request(self.target, request, limit).await {
+                Ok(Response::Piece(PieceStatus::Stored)) => return Ok(None),
+                Ok(Response::Piece(PieceStatus::HigherVote(higher))) => return Ok(Some(higher)),
+                Ok(Response::Piece(PieceStatus::Busy)) => (failures, busy) = (0, busy + 1),
+                Ok(Response::Snapshot(Ok(response))) => {
+                    return Ok(Some(response.vote).filter(|theirs| *theirs > self.vote));
+                }
+                Ok(_) => return Err(PeerError::UnexpectedResponse),
+                Err(error @ RequestError::Declined { .. }) if is_piece => return Err(error.into()),
+                Err(error) => {
+                    peers.node.failure(error).into_error();
+                    failures += 1;
+                }
+            }
+            runtime.sleep(delay).await;
+        }
+        Err(PeerError::Abandoned)
+    }
+}

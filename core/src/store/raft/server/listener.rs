@@ -1,0 +1,158 @@
+//! The process that serves requests from other nodes.
+
+use std::sync::Arc;
+
+use crate::failure::Severity;
+use crate::process::ExitReason;
+use crate::runtime::{
+    AnyRuntime, Clock, Network, NodeId, Port, Request, Responder, SendError, timeout,
+};
+use crate::store::Operation;
+use crate::store::machine::Command;
+use crate::store::permit::{Permit, Permits};
+use crate::store::raft::codec::{decode, encode, encoded_len};
+use crate::store::raft::identity::{Affiliation, Relation};
+use crate::store::raft::replica::Replica;
+use crate::store::raft::transport::{
+    Metadata, PIECE_ELECTIONS_MAX, Response, RpcError, decode_with_metadata, rpc,
+};
+
+/// The maximum number of requests served concurrently. Further requests are declined.
+const WORK_MAX: usize = 256;
+
+/// The request timeout, in election timeouts. No node waits longer for a response, and a
+/// stalled disk would block one indefinitely.
+const ELECTIONS_MAX: u32 = 5;
+
+/// An upper bound on the total size of a message's headers, in bytes.
+const ENVELOPE_LEN_MAX: usize = 128;
+
+/// Serves requests, each in its own task, until the runtime closes the port.
+pub(crate) async fn run(replica: Arc<Replica>, port: Port) -> ExitReason {
+    let opened = Responder::open(replica.runtime(), port, WORK_MAX);
+    let mut responder = match opened.map_err(|error| replica.node.failure(error)) {
+        Ok(responder) => responder,
+        Err(failure) => return failure.escalate(),
+    };
+    let permits = Permits::default();
+    while let Some(request) = responder.receive().await {
+        match permits.try_acquire(WORK_MAX) {
+            Some(permit) => {
+                let work = handle(replica.clone(), request, permit);
+                replica.host.spawn(Box::pin(work));
+            }
+            None => report_unsent(&replica, request.decline()),
+        }
+    }
+    ExitReason::failed("the port of the store was closed")
+}
+
+async fn handle(replica: Arc<Replica>, request: Request<AnyRuntime>, _permit: Permit) {
+    let transport = &replica.transport;
+    let Some((theirs, message)) = transport.open(request.from, &request.payload) else {
+        return report_unsent(&replica, request.decline());
+    };
+    let Some((message, metadata)) = decode_with_metadata(message) else {
+        return report_unsent(&replica, request.answer(&transport.wrap(&[], None)));
+    };
+    transport.record_protocol(request.from, metadata);
+    let response = respond(&replica, request.from, theirs, message, metadata).await;
+    // Reply even without a response, so that the peer receives this node's affiliation.
+    let reply = match response {
+        Some((bytes, own)) => transport.wrap(&bytes, Some(own)),
+        None if metadata.is_some() => {
+            transport.wrap(&encode(&Response::Declined), Some(Metadata::default()))
+        }
+        None => transport.wrap(&[], None),
+    };
+    report_unsent(&replica, request.answer(&reply));
+}
+
+/// Returns the encoded response to a request, with its metadata.
+async fn respond(
+    replica: &Replica,
+    from: NodeId,
+    theirs: Affiliation,
+    mut request: rpc::Request,
+    metadata: Option<Metadata>,
+) -> Option<(Vec<u8>, Metadata)> {
+    let (transport, runtime) = (&replica.transport, replica.runtime());
+    let is_foreign = || replica.identity.get().relation(theirs) == Relation::Foreign;
+    if let rpc::Request::Chunk(id, offset, chunk) = request {
+        if is_foreign() {
+            return None;
+        }
+        let arrived = transport
+            .buffers()
+            .add((from, id), offset, chunk, runtime.now());
+        return Some((encode(&Response::Chunk(arrived)), Metadata::default()));
+    }
+    if let rpc::Request::Fetch(id, offset, len) = request {
+        let chunk = transport
+            .buffers()
+            .fetch((from, id), offset, len, runtime.now())?;
+        return Some((encode(&Response::Fetched(chunk)), Metadata::default()));
+    }
+    if let rpc::Request::Large(id) = request {
+        let bytes = transport.buffers().whole((from, id))?;
+        request = decode(&bytes)?;
+    }
+    let own = Metadata {
+        is_suspect: request
+            .candidate_log()
+            .is_some_and(|last| replica.log.is_suspect_for(last)),
+        ..Metadata::default()
+    };
+    // A candidate of the first protocol would count the vote like any other.
+    if own.is_suspect && metadata.is_none() {
+        return None;
+    }
+    let elections = if matches!(request, rpc::Request::Piece(_)) {
+        PIECE_ELECTIONS_MAX
+    } else {
+        ELECTIONS_MAX
+    };
+    let is_read = is_read(&request);
+    let response = replica.handle_peer_request(theirs, request, metadata);
+    let response = timeout(runtime, replica.timeouts.election * elections, response).await;
+    let response = response.ok()??;
+    let len = encoded_len(&response);
+    let is_large = match metadata {
+        Some(_) => len > transport.links.bounds.small(),
+        None => len > runtime.payload_len_max() - ENVELOPE_LEN_MAX,
+    };
+    // A member applies the proposal itself, which is faster than a transfer. A read is
+    // proposed only by a node that cannot do that.
+    let has_copy = || !is_read && replica.is_member(from.0);
+    let is_applied = matches!(response, Response::Proposed(Ok(_)));
+    let bytes = if is_large && is_applied && (metadata.is_none() || has_copy()) {
+        encode(&Response::Proposed(Err(RpcError::Applied)))
+    } else if is_large && metadata.is_some() {
+        let id = transport
+            .buffers()
+            .offer(from, encode(&response), runtime.now());
+        encode(&Response::Large(id))
+    } else {
+        encode(&response)
+    };
+    Some((bytes, own))
+}
+
+/// Returns `true` if the request proposes a transaction that only reads.
+fn is_read(request: &rpc::Request) -> bool {
+    let rpc::Request::Propose(proposal) = request else {
+        return false;
+    };
+    let Command::Transact(transaction) = &proposal.command else {
+        return false;
+    };
+    let mut operations = transaction.success.iter().chain(&transaction.failure);
+    operations.all(|operation| matches!(operation, Operation::Read(_)))
+}
+
+/// Reports a response that could not be sent. The peer retries its request.
+fn report_unsent(replica: &Replica, sent: Result<(), SendError>) {
+    if let Err(error) = sent {
+        replica.node.failure(error).report(Severity::Warning);
+    }
+}

@@ -1,0 +1,9 @@
+//! Serving requests.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `listener.rs` | the process that receives requests from other nodes |
+//! | `dispatch.rs` | the handler of each request |
+
+mod dispatch;
+pub(super) mod listener;

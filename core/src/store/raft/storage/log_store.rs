@@ -1,0 +1,384 @@
+//! The log and the vote, on disk and in memory.
+
+use std::fmt::Debug;
+use std::io;
+use std::ops::RangeBounds;
+use std::sync::Arc;
+
+use openraft::entry::RaftPayload as _;
+use openraft::storage::{LogFlushed, RaftLogStorage};
+use openraft::{AnyError, LogState, OptionalSend, RaftLogReader, StorageIOError};
+
+use super::log_reader::LogReader;
+use super::mark::MarkWriter;
+use super::record::{LogContent, Record};
+use super::segments::{Obsolete, RecoveredLog, Segments};
+use super::snapshot_progress::SavedSnapshots;
+use crate::runtime::{AnyRuntime, Clock, StorageError};
+use crate::store::raft::adapter::{Entry, LogId, RaftStorageError, Types, Vote, Weight, discard};
+use crate::store::raft::log_events::{LogEvents, log_entry};
+use crate::sync::Mutex;
+
+/// A log of at most this weight is rewritten once its files are larger than twice its content
+/// plus [`SLACK_BYTES`].
+const SMALL_LOG: u64 = 1 << 20;
+const SLACK_BYTES: usize = 1 << 16;
+
+/// Entries could not be appended.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum AddError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error("the snapshot up to entry {purged} was not saved, so no entries can follow it")]
+    MissingSnapshot { purged: u64 },
+}
+
+/// The collaborators and settings of a log.
+pub(crate) struct LogContext {
+    pub(crate) runtime: AnyRuntime,
+    pub(crate) snapshots: SavedSnapshots,
+    pub(crate) marks: MarkWriter,
+    pub(crate) events: LogEvents,
+    /// The size from which a segment is not appended to, in bytes.
+    pub(crate) segment_len: usize,
+}
+
+/// The log of one node. All writes are synced before they are acknowledged.
+pub(crate) struct LogStore {
+    context: LogContext,
+    segments: Segments,
+    content: Arc<Mutex<LogContent>>,
+    /// Whether the files do not hold this log yet. The first write replaces them.
+    is_blank: bool,
+    /// Whether the files record that entries may be lost.
+    was_suspect: bool,
+    /// Records buffered until the next durable write.
+    unwritten: Vec<u8>,
+    /// A purge whose snapshot is not on disk yet. The files still contain the entries.
+    pending_purge: Option<LogId>,
+    /// The error of a failed write. Nothing is appended after a possibly torn write.
+    broken: Option<StorageError>,
+}
+
+impl LogStore {
+    /// Creates an empty log, which leaves existing segments untouched until its first write.
+    pub(crate) fn blank(context: LogContext, segments: Segments) -> Self {
+        Self {
+            context,
+            segments,
+            content: Arc::default(),
+            is_blank: true,
+            was_suspect: false,
+            unwritten: Vec::new(),
+            pending_purge: None,
+            broken: None,
+        }
+    }
+
+    /// Opens a recovered log: removes a torn write at its end, purges a log that ends before the
+    /// snapshot, and makes the rest durable.
+    pub(crate) async fn open(
+        context: LogContext,
+        found: RecoveredLog,
+    ) -> Result<Self, StorageError> {
+        let (mut content, mut bytes) = (found.content, found.last_bytes);
+        let mut log = Self::blank(context, found.segments);
+        let snapshot = log.context.snapshots.last();
+        if content.vote.is_none() && content.last().is_none() && snapshot.is_none() {
+            return Ok(log);
+        }
+        if let Some(snapshot) = snapshot.filter(|it| index(content.last()) < Some(it.index)) {
+            content.apply(Record::Purged(snapshot));
+        }
+        // Always rewrite: data that an earlier run failed to sync may be readable but not
+        // durable.
+        let end = index(content.last()).unwrap_or(0);
+        if content.writes == 0 || bytes.is_empty() || content.weight_since(0) <= SMALL_LOG {
+            drop(bytes);
+            let bytes = content.begin_segment(true);
+            log.segments.replace_all(&bytes, end).await?;
+        } else {
+            let records = [
+                content.vote.map(Record::Vote),
+                Some(Record::Suspect(content.suspect)),
+            ];
+            for record in records.into_iter().flatten() {
+                record.encode(&mut bytes);
+            }
+            content.end_write(&mut bytes);
+            log.segments.replace_last(&bytes, end).await?;
+            if let Some(purged) = content.purged {
+                log.segments.release(purged.index);
+            }
+        }
+        let marks = &log.context.marks;
+        marks
+            .begin(content.writes, content.vote, index(snapshot))
+            .await?;
+        log.was_suspect = content.suspect.is_some();
+        *log.content.lock() = content;
+        log.is_blank = false;
+        Ok(log)
+    }
+
+    pub(crate) fn obsolete(&self) -> Obsolete {
+        self.segments.obsolete.clone()
+    }
+
+    pub(crate) fn reader(&self) -> LogReader {
+        LogReader::new(self.content.clone())
+    }
+
+    /// Emits the event for the opened log. `snapshot` is the last entry in a snapshot.
+    pub(crate) fn emit_opened(&self, snapshot: Option<LogId>) {
+        let (vote, entries) = {
+            let content = self.content.lock();
+            let entries = content.entries.values();
+            let entries = entries.map(|stored| log_entry(&stored.entry)).collect();
+            (content.vote, entries)
+        };
+        self.context.events.opened(vote, snapshot, entries);
+    }
+
+    /// Records the outcome of a write.
+    fn track_outcome(&mut self, written: Result<(), StorageError>) -> Result<(), StorageError> {
+        self.broken = written.as_ref().err().cloned();
+        written
+    }
+
+    /// Makes the unwritten records durable, without marking them. Returns the number of the
+    /// write.
+    async fn write_unmarked(&mut self) -> Result<u64, StorageError> {
+        if self.is_blank {
+            return self.begin_segment(true).await;
+        }
+        self.broken.clone().map_or(Ok(()), Err)?;
+        let mut bytes = std::mem::take(&mut self.unwritten);
+        let (writes, end) = {
+            let mut content = self.content.lock();
+            content.end_write(&mut bytes);
+            (content.writes, index(content.last()).unwrap_or(0))
+        };
+        let written = self.segments.append(&bytes, end).await;
+        self.track_outcome(written).map(|()| writes)
+    }
+
+    /// Makes the unwritten records durable, and marks them unless the log is busy.
+    async fn write(&mut self) -> Result<(), StorageError> {
+        let began = self.context.runtime.now();
+        let writes = self.write_unmarked().await?;
+        let time = self.context.runtime.now().since(began);
+        let marked = self.context.marks.written(writes, time).await;
+        self.track_outcome(marked)
+    }
+
+    /// Starts and marks a segment; see [`LogContent::begin_segment`]. No purge may be pending.
+    async fn begin_segment(&mut self, complete: bool) -> Result<u64, StorageError> {
+        self.broken.clone().map_or(Ok(()), Err)?;
+        // The new segment includes them.
+        self.unwritten.clear();
+        let (bytes, writes, vote, end) = {
+            let mut content = self.content.lock();
+            let bytes = content.begin_segment(complete);
+            let end = index(content.last()).unwrap_or(0);
+            (bytes, content.writes, content.vote, end)
+        };
+        let written = if complete {
+            self.segments.replace_all(&bytes, end).await
+        } else {
+            self.segments.add(&bytes, end).await
+        };
+        self.track_outcome(written)?;
+        let marks = self.context.marks.clone();
+        let marked = if std::mem::take(&mut self.is_blank) {
+            marks.begin(writes, vote, None).await
+        } else {
+            marks.advance(writes);
+            marks.flush().await
+        };
+        self.track_outcome(marked).map(|()| writes)
+    }
+
+    /// Writes a vote to the log, and then to the mark. If the writes overlapped, a crash or a
+    /// full disk could tear both, which recovery cannot distinguish from damage.
+    pub(crate) async fn vote(&mut self, vote: Vote) -> Result<(), StorageError> {
+        self.buffer(Record::Vote(vote));
+        let writes = self.write_unmarked().await?;
+        self.context.marks.advance(writes);
+        let marked = self.context.marks.voted(vote).await;
+        self.track_outcome(marked)
+    }
+
+    /// Adds a record that need not be durable before the next write.
+    fn buffer(&mut self, record: Record) {
+        record.encode(&mut self.unwritten);
+        self.content.lock().apply(record);
+    }
+
+    async fn record(&mut self, record: Record) -> Result<(), StorageError> {
+        self.buffer(record);
+        self.write().await
+    }
+
+    /// Appends entries. If a purge is pending, waits for its snapshot first; otherwise the
+    /// file would have a gap.
+    pub(crate) async fn add(
+        &mut self,
+        entries: impl IntoIterator<Item = Entry>,
+    ) -> Result<(), AddError> {
+        if let Some(LogId { index: purged, .. }) = self.pending_purge {
+            if !self.context.snapshots.wait_for(purged).await {
+                return Err(AddError::MissingSnapshot { purged });
+            }
+            self.purge_file().await?;
+        }
+        if !self.is_blank && self.segments.last_len() >= self.context.segment_len {
+            self.begin_segment(false).await?;
+        }
+        if self.content.lock().suspect.is_none() && std::mem::take(&mut self.was_suspect) {
+            self.buffer(Record::Suspect(None));
+        }
+        let (mut stored, mut changes_members) = (Vec::new(), false);
+        for entry in entries {
+            stored.push(log_entry(&entry));
+            changes_members |= entry.get_membership().is_some();
+            self.buffer(Record::Entry(entry));
+        }
+        self.write().await?;
+        if changes_members {
+            let marked = self.context.marks.flush().await;
+            self.track_outcome(marked)?;
+        }
+        self.context.events.stored(stored);
+        Ok(())
+    }
+
+    /// Purges entries. openraft purges while the covering snapshot is still being
+    /// installed, which may fail, so the file keeps the entries until the snapshot is
+    /// saved.
+    pub(crate) async fn remove(&mut self, log_id: LogId) -> Result<(), StorageError> {
+        let (purged, weight) = {
+            let mut content = self.content.lock();
+            let weight = content.weight_since(0) - content.weight_since(log_id.index + 1);
+            (content.purge(log_id), weight)
+        };
+        discard(purged, Weight(weight));
+        self.pending_purge = Some(log_id);
+        if self.context.snapshots.last() >= self.pending_purge {
+            return self.purge_file().await;
+        }
+        Ok(())
+    }
+
+    /// Applies a pending purge to the files.
+    async fn purge_file(&mut self) -> Result<(), StorageError> {
+        let Some(purged) = self.pending_purge.take() else {
+            return Ok(());
+        };
+        let len = {
+            let content = self.content.lock();
+            let lens = content.entries.values().map(|stored| stored.len);
+            (content.weight_since(0) <= SMALL_LOG).then(|| lens.sum::<usize>())
+        };
+        if len.is_some_and(|len| self.segments.total_len() > 2 * len + SLACK_BYTES) {
+            return self.begin_segment(true).await.map(drop);
+        }
+        self.record(Record::Purged(purged)).await?;
+        self.segments.release(purged.index);
+        Ok(())
+    }
+}
+
+fn index(log_id: Option<LogId>) -> Option<u64> {
+    log_id.map(|log_id| log_id.index)
+}
+
+fn write_error(error: &StorageError) -> RaftStorageError {
+    StorageIOError::write_logs(AnyError::new(error)).into()
+}
+
+impl RaftLogReader<Types> for LogStore {
+    async fn try_get_log_entries<RB: RangeBounds<u64> + Clone + Debug + OptionalSend>(
+        &mut self,
+        range: RB,
+    ) -> Result<Vec<Entry>, RaftStorageError> {
+        Ok(self.reader().entries(range, usize::MAX))
+    }
+}
+
+impl RaftLogStorage<Types> for LogStore {
+    type LogReader = LogReader;
+
+    async fn get_log_state(&mut self) -> Result<LogState<Types>, RaftStorageError> {
+        let content = self.content.lock();
+        Ok(LogState {
+            last_purged_log_id: content.purged,
+            last_log_id: content.last(),
+        })
+    }
+
+    async fn get_log_reader(&mut self) -> LogReader {
+        self.reader()
+    }
+
+    async fn save_vote(&mut self, vote: &Vote) -> Result<(), RaftStorageError> {
+        let saved = self.vote(*vote).await;
+        if saved.is_ok() {
+            self.context.events.voted(vote);
+        }
+        saved.map_err(|error| StorageIOError::write_vote(AnyError::new(&error)).into())
+    }
+
+    async fn read_vote(&mut self) -> Result<Option<Vote>, RaftStorageError> {
+        Ok(self.content.lock().vote)
+    }
+
+    async fn save_committed(&mut self, committed: Option<LogId>) -> Result<(), RaftStorageError> {
+        let Some(committed) = committed else {
+            return Ok(());
+        };
+        // Need not be durable: a restarted node recovers the commit index.
+        self.buffer(Record::Committed(committed));
+        Ok(())
+    }
+
+    async fn read_committed(&mut self) -> Result<Option<LogId>, RaftStorageError> {
+        Ok(self.content.lock().committed)
+    }
+
+    async fn append<I>(
+        &mut self,
+        entries: I,
+        callback: LogFlushed<Types>,
+    ) -> Result<(), RaftStorageError>
+    where
+        I: IntoIterator<Item = Entry> + OptionalSend,
+        I::IntoIter: OptionalSend,
+    {
+        match self.add(entries).await {
+            Ok(()) => {
+                callback.log_io_completed(Ok(()));
+                Ok(())
+            }
+            Err(error) => {
+                callback.log_io_completed(Err(io::Error::other(error.clone())));
+                // The name is part of the message in recorded events.
+                let name = "steadfast::store::raft::log_store::AddError";
+                let error = AnyError::new(&error).with_type(Some(name));
+                Err(StorageIOError::write_logs(error).into())
+            }
+        }
+    }
+
+    async fn truncate(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
+        // Emit the event first: the record may survive even if its sync fails.
+        self.context.events.truncated(log_id.index);
+        let truncated = self.record(Record::Truncated(log_id.index)).await;
+        truncated.map_err(|error| write_error(&error))
+    }
+
+    async fn purge(&mut self, log_id: LogId) -> Result<(), RaftStorageError> {
+        let removed = self.remove(log_id).await;
+        removed.map_err(|error| write_error(&error))
+    }
+}

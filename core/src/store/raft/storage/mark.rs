@@ -1,0 +1,276 @@
+//! The `mark` file: a second record of how far the log has been written.
+//!
+//! A log that has lost its end looks like one that never had it. The mark shows the
+//! difference. It also holds copies of the vote and the affiliation.
+//!
+//! Votes, membership changes and snapshots are always marked before they are acknowledged. So
+//! are entries, unless the second fsync would limit the throughput while all voters are
+//! responding. The mark then lags by up to half an election timeout, and records that it does.
+//!
+//! The file is a sequence of [`Mark`]s, framed like log records. The last valid one counts.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use super::record;
+use crate::runtime::{AnyRuntime, Clock, FileName, Storage, StorageError, Timestamp};
+use crate::store::raft::adapter::Vote;
+use crate::store::raft::identity::{Affiliation, Identity};
+use crate::store::raft::semaphore::Semaphore;
+use crate::sync::Mutex;
+
+/// The size at which the file is rewritten, in bytes.
+const FILE_LEN_MAX: usize = 1 << 14;
+
+/// The period over which the load of the log is measured.
+const WINDOW: Duration = Duration::from_millis(500);
+
+/// The log is busy from this many writes in a window, or this much time spent on at least a
+/// few of them.
+const BUSY_WRITES: u32 = 200;
+const BUSY_TIME: Duration = Duration::from_millis(75);
+const FEW_WRITES: u32 = 4;
+
+/// Lower bounds on the contents of the other files.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) struct Mark {
+    /// The number of a durable write of the log.
+    pub(crate) writes: u64,
+    /// Whether no later write of entries has been acknowledged.
+    pub(crate) is_exact: bool,
+    pub(crate) vote: Option<Vote>,
+    /// The last index of a durable snapshot.
+    pub(crate) snapshot: Option<u64>,
+    pub(crate) affiliation: Affiliation,
+}
+
+/// Returns the last valid mark of a file, and whether the file ends with it.
+pub(crate) fn last_mark(bytes: &[u8]) -> Option<(Mark, bool)> {
+    (0..bytes.len()).rev().find_map(|at| {
+        let (mark, len) = record::decode(&bytes[at..])?;
+        Some((mark, at + len == bytes.len()))
+    })
+}
+
+/// The recent load of the log.
+#[derive(Debug, Default)]
+struct Load {
+    since: Timestamp,
+    writes: u32,
+    time: Duration,
+    was_busy: bool,
+}
+
+impl Load {
+    /// Returns `true` if the load, multiplied by `factor`, makes the log busy.
+    fn reaches(&self, factor: u32) -> bool {
+        self.writes * factor >= BUSY_WRITES
+            || (self.writes >= FEW_WRITES && self.time * factor >= BUSY_TIME)
+    }
+
+    /// Returns `true` if the log is busy. It stays busy until its load has halved.
+    fn is_busy(&mut self, now: Timestamp) -> bool {
+        let age = now.since(self.since);
+        if age >= WINDOW {
+            let was_busy = age < WINDOW * 2 && self.reaches(1 + u32::from(self.was_busy));
+            *self = Self {
+                since: now,
+                was_busy,
+                ..Self::default()
+            };
+        }
+        self.was_busy || self.reaches(1)
+    }
+}
+
+#[derive(Default)]
+struct State {
+    /// The next mark. `None` until the log is known to match it.
+    wanted: Option<Mark>,
+    saved: Option<Mark>,
+    /// `None` if the file must be rewritten.
+    file_len: Option<usize>,
+    load: Load,
+    /// Whether a voter is not responding, so that an entry may have no copy to spare.
+    is_degraded: bool,
+}
+
+/// The writer of the mark file. Shared by the processes of one run.
+#[derive(Clone)]
+pub(crate) struct MarkWriter {
+    runtime: AnyRuntime,
+    file: FileName,
+    identity: Identity,
+    state: Arc<Mutex<State>>,
+    writer: Semaphore,
+}
+
+impl MarkWriter {
+    /// Creates a writer that leaves the file untouched until [`begin`](Self::begin).
+    pub(crate) fn new(runtime: AnyRuntime, file: FileName, identity: Identity) -> Self {
+        Self {
+            runtime,
+            file,
+            identity,
+            state: Arc::default(),
+            writer: Semaphore::default(),
+        }
+    }
+
+    fn edit(&self, edit: impl FnOnce(&mut Mark)) {
+        if let Some(wanted) = &mut self.state.lock().wanted {
+            edit(wanted);
+        }
+    }
+
+    /// Writes the first mark of this run.
+    pub(crate) async fn begin(
+        &self,
+        writes: u64,
+        vote: Option<Vote>,
+        snapshot: Option<u64>,
+    ) -> Result<(), StorageError> {
+        self.state.lock().wanted = Some(Mark {
+            writes,
+            is_exact: true,
+            vote,
+            snapshot,
+            affiliation: self.identity.get(),
+        });
+        self.flush().await
+    }
+
+    pub(crate) fn set_degraded(&self, is_degraded: bool) {
+        self.state.lock().is_degraded = is_degraded;
+    }
+
+    pub(crate) fn is_degraded(&self) -> bool {
+        self.state.lock().is_degraded
+    }
+
+    /// Marks a vote. It is durable when this returns.
+    pub(crate) async fn voted(&self, vote: Vote) -> Result<(), StorageError> {
+        self.edit(|mark| mark.vote = Some(vote));
+        self.flush().await
+    }
+
+    /// Marks a durable snapshot. The mark is durable when this returns.
+    pub(crate) async fn snapshot_saved(&self, index: u64) -> Result<(), StorageError> {
+        self.edit(|mark| mark.snapshot = mark.snapshot.max(Some(index)));
+        self.flush().await
+    }
+
+    /// Records a durable write of the log for the next mark.
+    pub(crate) fn advance(&self, writes: u64) {
+        self.edit(|mark| mark.writes = writes);
+    }
+
+    /// Records a durable write of the log that took `time`. It may be acknowledged when this
+    /// returns.
+    pub(crate) async fn written(&self, writes: u64, time: Duration) -> Result<(), StorageError> {
+        self.advance(writes);
+        let must_flush = self.choose_mode();
+        {
+            let load = &mut self.state.lock().load;
+            load.writes += 1;
+            load.time += time;
+        }
+        if must_flush {
+            self.flush().await?;
+        }
+        Ok(())
+    }
+
+    /// Decides whether the next mark is exact. Returns `true` if it or the previous one is.
+    fn choose_mode(&self) -> bool {
+        let now = self.runtime.now();
+        let mut state = self.state.lock();
+        let is_exact = !state.load.is_busy(now) || state.is_degraded;
+        let wanted = state.wanted.as_mut();
+        wanted.is_some_and(|mark| std::mem::replace(&mut mark.is_exact, is_exact) || is_exact)
+    }
+
+    /// Brings a lagging mark up to date. Called periodically.
+    pub(crate) async fn catch_up(&self) -> Result<(), StorageError> {
+        let now = self.runtime.now();
+        {
+            // Only the log's writer leaves exact mode, because it must wait for that mark.
+            let mut state = self.state.lock();
+            let is_exact = !state.load.is_busy(now) || state.is_degraded;
+            if let Some(mark) = &mut state.wanted {
+                mark.is_exact |= is_exact;
+            }
+        }
+        self.flush().await
+    }
+
+    /// Makes the current mark durable.
+    pub(crate) async fn flush(&self) -> Result<(), StorageError> {
+        let _writer = self.writer.acquire().await;
+        let affiliation = self.identity.get();
+        let (mark, file_len) = {
+            let mut state = self.state.lock();
+            let wanted = state.wanted.map(|mark| Mark {
+                affiliation,
+                ..mark
+            });
+            let Some(mark) = wanted.filter(|mark| Some(*mark) != state.saved) else {
+                return Ok(());
+            };
+            // After a failed or cancelled write, the contents of the file are unknown.
+            state.saved = None;
+            (mark, state.file_len.take())
+        };
+        let mut bytes = Vec::new();
+        record::encode(&mark, &mut bytes);
+        let file_len = file_len.filter(|len| *len < FILE_LEN_MAX);
+        if file_len.is_some() {
+            self.runtime.append_synced(&self.file, &bytes).await?;
+        } else {
+            self.runtime.replace(&self.file, &bytes).await?;
+            self.runtime.sync(&self.file).await?;
+        }
+        let mut state = self.state.lock();
+        state.saved = Some(mark);
+        state.file_len = Some(file_len.unwrap_or(0) + bytes.len());
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::testing::run;
+
+    #[test]
+    fn mark_lags_only_while_the_log_is_busy_and_all_voters_respond() {
+        run(0, async |node| {
+            let runtime = node.erased().runtime().clone();
+            let file = FileName::new("mark").unwrap();
+            let identity = Identity::new(runtime.clone(), file.clone(), 0);
+            let marks = MarkWriter::new(runtime.clone(), file.clone(), identity);
+            let stored = async || {
+                let (mark, _) = last_mark(&runtime.read(&file).await.unwrap()).unwrap();
+                (mark.writes, mark.is_exact)
+            };
+            marks.begin(0, None, None).await.unwrap();
+            for writes in 1..=1_000 {
+                marks.written(writes, Duration::ZERO).await.unwrap();
+                let expected = (writes.min(201), writes <= 200);
+                assert_eq!(stored().await, expected);
+            }
+            marks.catch_up().await.unwrap();
+            assert_eq!(stored().await, (1_000, false));
+            marks.set_degraded(true);
+            marks.written(1_001, Duration::ZERO).await.unwrap();
+            assert_eq!(stored().await, (1_001, true));
+            marks.set_degraded(false);
+            marks.written(1_002, Duration::ZERO).await.unwrap();
+            runtime.sleep(WINDOW * 2).await;
+            marks.catch_up().await.unwrap();
+            assert_eq!(stored().await, (1_002, true));
+        });
+    }
+}

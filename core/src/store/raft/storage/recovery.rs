@@ -1,0 +1,213 @@
+//! Loading a store's files, and distinguishing a crash from damage.
+//!
+//! | finding | verdict |
+//! |---|---|
+//! | The log ends in a torn write after an exact mark. | The write was never acknowledged. |
+//! | The log ends in a torn write after a lagging mark. | The node is *suspect*; see `replication/ballot.rs`. |
+//! | A file has less than the mark records, or a snapshot or segment is unreadable. | The data is *lost*; see `membership/repair.rs`. |
+//! | The `cluster` file or the mark is unreadable, and the rest is intact. | The file is written again. |
+
+use openraft::entry::RaftPayload as _;
+
+use super::files::Files;
+use super::mark::{Mark, last_mark};
+use super::record::{LogContent, Tail};
+use super::segments::{self, RecoveredLog, Segments};
+use super::snapshot_file::{LoadedSnapshot, SnapshotFileError, SnapshotFiles};
+use crate::runtime::{FileName, StorageError};
+use crate::store::raft::adapter::{LogId, Vote};
+use crate::store::raft::identity::{Affiliation, ClusterId, Identity, IdentityError};
+
+/// Evidence that synced data was lost.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum Loss {
+    #[error("{0} is damaged or missing")]
+    File(FileName),
+    #[error("the snapshot up to entry {0} is missing")]
+    Snapshot(u64),
+    #[error("the log is damaged or missing at or before entry {0}")]
+    Entries(u64),
+    #[error("the log is damaged or cut short after write {found} of {expected}")]
+    Writes { found: u64, expected: u64 },
+    #[error("the log is damaged or missing")]
+    Log,
+    #[error("the log lacks entry {0}, which this node has acknowledged")]
+    Acknowledged(u64),
+}
+
+/// The files could not be read.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum LoadError {
+    #[error(transparent)]
+    Storage(#[from] StorageError),
+    #[error(transparent)]
+    Identity(#[from] IdentityError),
+    #[error(transparent)]
+    Snapshot(#[from] SnapshotFileError),
+}
+
+/// The usable data of a node.
+pub(crate) struct RecoveredData {
+    pub(crate) affiliation: Option<Affiliation>,
+    /// Whether `affiliation` is the copy in the mark, because its own file is unusable.
+    pub(crate) is_affiliation_restored: bool,
+    pub(crate) snapshot: Option<LoadedSnapshot>,
+    pub(crate) log: RecoveredLog,
+}
+
+/// The outcome of loading a node's files.
+pub(crate) enum Recovered {
+    Data(Box<RecoveredData>),
+    /// The node was waiting for a snapshot. Any other files are remnants.
+    Waiting(Segments),
+    /// The node must not use its data.
+    Lost {
+        loss: Loss,
+        cluster: Option<ClusterId>,
+        /// Whether the readable data names other members.
+        has_peers: bool,
+        segments: Segments,
+    },
+}
+
+/// Checks a log against its mark. Returns the value of [`LogContent::suspect`] if its end is in
+/// doubt. `mark` is the result of [`last_mark`].
+fn check_log(
+    log: &LogContent,
+    tail: Tail,
+    mark: Option<(Mark, bool)>,
+    snapshot: Option<LogId>,
+) -> Result<Option<Vote>, Loss> {
+    let index = |log_id: Option<LogId>| log_id.map(|log_id| log_id.index);
+    let needed = index(log.purged).max(mark.and_then(|(mark, _)| mark.snapshot));
+    if let Some(needed) = needed.filter(|_| needed > index(snapshot)) {
+        return Err(Loss::Snapshot(needed));
+    }
+    if let Some(missing) = log.missing.filter(|_| log.missing > index(log.purged)) {
+        return Err(Loss::Entries(missing));
+    }
+    let vote = Some(log.vote.unwrap_or_default());
+    match (mark, tail) {
+        (Some((mark, _)), _) if mark.writes > log.writes => Err(Loss::Writes {
+            found: log.writes,
+            expected: mark.writes,
+        }),
+        (_, Tail::Intact) => Ok(None),
+        (Some((mark, true)), _) if mark.is_exact => Ok(None),
+        (Some((_, true)), _) => Ok(vote),
+        // Both files may have lost a vote, so no later leader is known to be complete.
+        (Some((_, false)), _) => Ok(Some(Vote::new(u64::MAX, 0))),
+        // Format 1 has no mark.
+        (None, Tail::Torn) if log.writes == 0 => Ok(vote),
+        (None, Tail::Torn | Tail::Interrupted) => Err(Loss::Log),
+    }
+}
+
+/// Reads the files of a store without modifying them.
+pub(crate) async fn load(
+    files: &Files,
+    identity: &Identity,
+    snapshots: &SnapshotFiles,
+) -> Result<Recovered, LoadError> {
+    let mark = files.read(&files.name("mark")?).await?;
+    let mark = mark.as_deref().and_then(last_mark);
+    let (stored, damaged_identity) = match identity.read().await {
+        Ok(stored) => (stored, None),
+        Err(IdentityError::Damaged { file }) => (None, Some(Loss::File(file))),
+        Err(error) => return Err(error.into()),
+    };
+    let affiliation = stored.or(mark.map(|(mark, _)| mark.affiliation));
+    let mut log = segments::read(files).await?;
+    if matches!(affiliation, Some(Affiliation::New { .. })) {
+        return Ok(Recovered::Waiting(log.segments));
+    }
+    let (snapshot, damaged_snapshot) = match snapshots.load().await {
+        Ok(snapshot) => (snapshot, None),
+        Err(SnapshotFileError::Damaged { file }) => (None, Some(Loss::File(file))),
+        Err(error) => return Err(error.into()),
+    };
+    let content = &mut log.content;
+    if let Some(vote) = mark.and_then(|(mark, _)| mark.vote)
+        && content.vote.is_none_or(|own| own < vote)
+    {
+        content.vote = Some(vote);
+    }
+    let last = snapshot.as_ref().and_then(|it| it.meta.last_log_id);
+    // Without a mark, only the other files show that there should be a vote.
+    let is_member = affiliation.map_or(last.is_some(), Affiliation::is_established);
+    let has_voted = is_member && mark.is_none();
+    let verdict = match damaged_snapshot.or(damaged_identity.filter(|_| mark.is_none())) {
+        Some(loss) => Err(loss),
+        None => check_log(content, log.tail, mark, last),
+    };
+    let loss = match verdict {
+        Ok(_) if has_voted && content.vote.is_none() => Loss::Log,
+        Ok(suspect) => {
+            if suspect > content.suspect {
+                content.suspect = suspect;
+            }
+            return Ok(Recovered::Data(Box::new(RecoveredData {
+                affiliation,
+                is_affiliation_restored: stored != affiliation,
+                snapshot,
+                log,
+            })));
+        }
+        Err(loss) => loss,
+    };
+    let established = affiliation.filter(|it| matches!(it, Affiliation::Member(_)));
+    Ok(Recovered::Lost {
+        loss,
+        cluster: established.and_then(Affiliation::cluster),
+        has_peers: has_peers(snapshot.as_ref(), content),
+        segments: log.segments,
+    })
+}
+
+/// Returns `true` if any membership in the data has more than one member.
+fn has_peers(snapshot: Option<&LoadedSnapshot>, log: &LogContent) -> bool {
+    let logged = log.entries.values();
+    let logged = logged.filter_map(|stored| stored.entry.get_membership());
+    let saved = snapshot.map(|it| it.meta.last_membership.membership());
+    logged.chain(saved).any(|it| it.nodes().nth(1).is_some())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn torn_end_is_harmless_only_after_an_exact_mark() {
+        let vote = Vote::new(3, 1);
+        let log = |writes| LogContent {
+            vote: Some(vote),
+            writes,
+            ..LogContent::default()
+        };
+        let mark = |writes, is_exact| Mark {
+            writes,
+            is_exact,
+            vote: Some(vote),
+            snapshot: None,
+            affiliation: Affiliation::Member(ClusterId(1)),
+        };
+        let cut = Err(Loss::Writes {
+            found: 7,
+            expected: 8,
+        });
+        let unbounded = Ok(Some(Vote::new(u64::MAX, 0)));
+        for (writes, tail, mark, expected) in [
+            (7, Tail::Interrupted, Some((mark(7, true), true)), Ok(None)),
+            (7, Tail::Torn, Some((mark(5, false), true)), Ok(Some(vote))),
+            (7, Tail::Torn, Some((mark(7, true), false)), unbounded),
+            (7, Tail::Intact, Some((mark(8, true), true)), cut),
+            (7, Tail::Intact, None, Ok(None)),
+            (7, Tail::Torn, None, Err(Loss::Log)),
+            (0, Tail::Torn, None, Ok(Some(vote))),
+            (0, Tail::Interrupted, None, Err(Loss::Log)),
+        ] {
+            let verdict = check_log(&log(writes), tail, mark, None);
+            assert_eq!(verdict, expected, "{tail:?} {mark:?}");
+        }
+    }
+}

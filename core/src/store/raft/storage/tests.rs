@@ -1,0 +1,209 @@
+//! Tests of the log and snapshot files across restarts.
+
+use openraft::{CommittedLeaderId, EntryPayload};
+
+use super::files::Files;
+use super::log_store::{AddError, LogContext, LogStore};
+use super::mark::MarkWriter;
+use super::record::Record;
+use super::recovery::{Loss, Recovered, load};
+use super::snapshot_file::SnapshotFiles;
+use crate::process::Node;
+use crate::runtime::{Entropy as _, Spawner as _, Storage as _};
+use crate::store::Limits;
+use crate::store::machine::Machine;
+use crate::store::raft::adapter::{Entry, LogId, Meta, Vote};
+use crate::store::raft::identity::Identity;
+use crate::store::raft::log_events::LogEvents;
+use crate::testing::run;
+
+fn log_id(term: u64, index: u64) -> LogId {
+    LogId::new(CommittedLeaderId::new(term, 1), index)
+}
+
+fn entry(term: u64, index: u64) -> Entry {
+    Entry {
+        log_id: log_id(term, index),
+        payload: EntryPayload::Blank,
+    }
+}
+
+async fn save(snapshots: &SnapshotFiles, last: LogId) {
+    let meta = Meta {
+        last_log_id: Some(last),
+        ..Meta::default()
+    };
+    let machine = Machine::new(Limits::default());
+    snapshots.save(meta, machine).await.unwrap();
+}
+
+fn files(node: &Node) -> Files {
+    Files::new(node.runtime().clone(), "store".into())
+}
+
+async fn recover(node: &Node) -> (Recovered, Identity, SnapshotFiles) {
+    let files = files(node);
+    let identity = Identity::new(files.storage.clone(), files.name("cluster").unwrap(), 0);
+    let snapshots = SnapshotFiles::new(files.clone(), 20);
+    let found = load(&files, &identity, &snapshots).await.unwrap();
+    (found, identity, snapshots)
+}
+
+/// Opens the log and snapshots from disk, as on startup.
+async fn start(node: &Node) -> Result<(LogStore, SnapshotFiles), Loss> {
+    let (found, identity, snapshots) = recover(node).await;
+    let data = match found {
+        Recovered::Data(data) => data,
+        Recovered::Lost { loss, .. } => return Err(loss),
+        Recovered::Waiting(_) => panic!("the node has an affiliation"),
+    };
+    let (runtime, mut entropy) = (node.runtime().clone(), node.runtime().stream("id"));
+    identity
+        .open(data.affiliation, true, &mut entropy)
+        .await
+        .unwrap();
+    if let Some(loaded) = &data.snapshot {
+        snapshots.adopt(loaded).await.unwrap();
+    }
+    let context = LogContext {
+        marks: MarkWriter::new(runtime.clone(), files(node).name("mark").unwrap(), identity),
+        runtime,
+        snapshots: snapshots.progress(),
+        events: LogEvents::of(node, "store".into()),
+        segment_len: 200,
+    };
+    let mut log = LogStore::open(context, data.log).await.unwrap();
+    log.vote(Vote::new(9, 1)).await.unwrap();
+    Ok((log, snapshots))
+}
+
+/// Returns the last entry and the indexes of the unpurged ones.
+fn content(log: &LogStore) -> (Option<LogId>, Vec<u64>) {
+    let entries = log.reader().entries(.., usize::MAX);
+    let indexes = entries.iter().map(|entry| entry.log_id.index).collect();
+    (log.reader().last(), indexes)
+}
+
+#[test]
+fn purge_for_a_snapshot_that_is_never_saved_loses_no_entry() {
+    run(0, async |node| {
+        let node = node.erased();
+        let (mut log, _snapshots) = start(&node).await.unwrap();
+        log.add((0..6).map(|index| entry(1, index))).await.unwrap();
+        log.remove(log_id(1, 4)).await.unwrap();
+        assert_eq!(content(&log).1, [5]);
+        // An unrelated write must not persist the purge.
+        log.vote(Vote::new(10, 1)).await.unwrap();
+        let (log, _snapshots) = start(&node).await.unwrap();
+        assert_eq!(content(&log).1, [0, 1, 2, 3, 4, 5]);
+    });
+}
+
+#[test]
+fn entries_after_a_purge_wait_until_the_snapshot_is_saved() {
+    for seed in 0..20 {
+        run(seed, async |node| {
+            let node = node.erased();
+            let (mut log, snapshots) = start(&node).await.unwrap();
+            log.add([entry(1, 0)]).await.unwrap();
+            log.remove(log_id(2, 7)).await.unwrap();
+            let saves = snapshots.clone();
+            let saving = async move { save(&saves, log_id(2, 7)).await };
+            let _saving = node.runtime().spawn("save".into(), saving);
+            log.add([entry(2, 8)]).await.unwrap();
+            assert!(snapshots.current().is_some());
+            let (log, _snapshots) = start(&node).await.unwrap();
+            assert_eq!(content(&log).1, [8]);
+        });
+    }
+}
+
+#[test]
+fn entries_after_a_purge_are_rejected_once_no_snapshot_can_be_saved() {
+    run(0, async |node| {
+        let node = node.erased();
+        let (mut log, snapshots) = start(&node).await.unwrap();
+        log.remove(log_id(2, 7)).await.unwrap();
+        drop(snapshots);
+        let rejected = log.add([entry(2, 8)]).await;
+        assert_eq!(rejected, Err(AddError::MissingSnapshot { purged: 7 }));
+        let (log, _snapshots) = start(&node).await.unwrap();
+        assert_eq!(content(&log), (None, Vec::new()));
+    });
+}
+
+#[test]
+fn log_that_ends_before_the_snapshot_is_purged_at_the_start() {
+    run(0, async |node| {
+        let node = node.erased();
+        let (mut log, snapshots) = start(&node).await.unwrap();
+        // An uncommitted entry with a later term than the snapshot.
+        log.add([entry(1, 0), entry(5, 1)]).await.unwrap();
+        log.remove(log_id(4, 3)).await.unwrap();
+        save(&snapshots, log_id(4, 3)).await;
+        for _ in 0..2 {
+            let (log, _snapshots) = start(&node).await.unwrap();
+            assert_eq!(content(&log), (Some(log_id(4, 3)), Vec::new()));
+        }
+    });
+}
+
+#[test]
+fn any_damage_to_one_file_is_detected_or_loses_nothing() {
+    run(0, async |node| {
+        let node = node.erased();
+        let (mut log, snapshots) = start(&node).await.unwrap();
+        for index in 0..9 {
+            log.add([entry(1, index)]).await.unwrap();
+        }
+        save(&snapshots, log_id(1, 3)).await;
+        log.remove(log_id(1, 3)).await.unwrap();
+        log.obsolete().remove(&files(&node)).await.unwrap();
+        let (storage, mut detected) = (node.runtime(), 0);
+        let names = files(&node).list("").await.unwrap();
+        assert!(names.len() >= 6, "segments and parts: {names:?}");
+        for file in names {
+            let whole = storage.read(&file).await.unwrap();
+            let mut variants = vec![None];
+            for offset in 0..whole.len() {
+                let mut flipped = whole.clone();
+                flipped[offset] ^= 1;
+                variants.extend([Some(flipped), Some(whole[..offset].to_vec())]);
+            }
+            for damaged in variants {
+                match &damaged {
+                    Some(bytes) => storage.replace(&file, bytes).await.unwrap(),
+                    None => storage.remove(&file).await.unwrap(),
+                }
+                let Recovered::Data(data) = recover(&node).await.0 else {
+                    detected += 1;
+                    continue;
+                };
+                let log = &data.log.content;
+                let is_whole = log.entries.keys().copied().eq(4..9)
+                    && log.vote == Some(Vote::new(9, 1))
+                    && data.snapshot.is_some()
+                    && data.affiliation.is_some();
+                assert!(is_whole, "{file}: {damaged:?}");
+            }
+            storage.replace(&file, &whole).await.unwrap();
+        }
+        assert!(detected > 0);
+    });
+}
+
+#[test]
+fn unsynced_write_with_a_missing_page_is_dropped_without_suspicion() {
+    run(0, async |node| {
+        let node = node.erased();
+        let (mut log, _snapshots) = start(&node).await.unwrap();
+        log.add([entry(1, 0)]).await.unwrap();
+        let file = files(&node).list("log").await.unwrap().pop().unwrap();
+        let mut torn = vec![0; 30];
+        Record::Entry(entry(1, 2)).encode(&mut torn);
+        node.runtime().append(&file, &torn).await.unwrap();
+        let (log, _snapshots) = start(&node).await.unwrap();
+        assert_eq!(content(&log).1, [0]);
+        assert!(!log.reader().is_suspect());
+    });
+}

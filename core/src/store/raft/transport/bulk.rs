@@ -1,0 +1,242 @@
+//! Sending and fetching large messages in chunks, within a congestion window per node.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use super::endpoint::{Envelope, Transport};
+use super::reassembly::Partial;
+use super::rpc::{MessageId, Metadata, Request, Response};
+use super::window::{Bounds, Window};
+use crate::runtime::{BoxFuture, Clock, NodeId, RequestError};
+use crate::store::raft::codec::{encode, encoded_len};
+use crate::store::raft::semaphore::{Semaphore, SemaphorePermit};
+use crate::sync::Mutex;
+
+/// The timeouts of the attempts to transfer one chunk, in election timeouts. A transfer fails
+/// only if a chunk exhausts them, however long it takes as a whole.
+const ATTEMPTS: [u32; 4] = [1, 1, 2, 4];
+
+struct Link {
+    window: Window,
+    /// Admits chunks, those of the oldest transfer first.
+    chunks: Semaphore,
+    /// Admits proposals that are small enough to be sent whole.
+    proposals: Semaphore,
+}
+
+/// The congestion state of the links to other nodes.
+#[derive(Clone)]
+pub(crate) struct Links {
+    pub(crate) bounds: Bounds,
+    links: Arc<Mutex<BTreeMap<NodeId, Link>>>,
+}
+
+impl Links {
+    pub(crate) fn new(bounds: Bounds) -> Self {
+        let links = Arc::default();
+        Self { bounds, links }
+    }
+
+    fn with<T>(&self, peer: NodeId, f: impl FnOnce(&mut Link) -> T) -> T {
+        let mut links = self.links.lock();
+        f(links.entry(peer).or_insert_with(|| {
+            let (window, chunks) = (Window::new(self.bounds), Semaphore::default());
+            chunks.set_capacity(window.size());
+            let proposals = Semaphore::default();
+            proposals.set_capacity(self.bounds.total / 2);
+            Link {
+                window,
+                chunks,
+                proposals,
+            }
+        }))
+    }
+
+    /// Admits a small proposal, unless so many are in flight that they need a window too.
+    pub(crate) fn admit_proposal(&self, peer: NodeId, len: usize) -> Option<SemaphorePermit> {
+        self.with(peer, |link| link.proposals.try_acquire(len))
+    }
+
+    /// Changes a window. The second argument of `change` is the number of busy links.
+    fn adjust(&self, peer: NodeId, change: impl FnOnce(&mut Window, usize)) {
+        let busy = self
+            .links
+            .lock()
+            .values()
+            .filter(|it| it.chunks.is_in_use())
+            .count();
+        let (chunks, size) = self.with(peer, |link| {
+            change(&mut link.window, busy);
+            (link.chunks.clone(), link.window.size())
+        });
+        chunks.set_capacity(size);
+    }
+}
+
+/// The exchange of one chunk. Resolves to its offset and the response.
+type Exchange<'a> = BoxFuture<'a, Result<(usize, Response), RequestError>>;
+
+impl Transport {
+    /// Returns `true` if a message of this size would be a single chunk.
+    pub(crate) fn fits_one_chunk(&self, peer: NodeId, len: usize) -> bool {
+        len <= self.links.with(peer, |link| link.window.chunk_len())
+    }
+
+    /// Sends a request whole, but within the window. This saves the round trip of an upload.
+    pub(crate) async fn send_as_chunk(
+        &self,
+        peer: NodeId,
+        message: &[u8],
+        metadata: Metadata,
+        limit: Duration,
+    ) -> Result<Envelope, RequestError> {
+        let semaphore = self.links.with(peer, |link| link.chunks.clone());
+        let _permit = semaphore
+            .acquire_with(semaphore.ticket(), message.len())
+            .await;
+        self.send_measured(peer, message, metadata, limit).await
+    }
+
+    /// Sends a request, and adjusts the window to its round trip.
+    async fn send_measured(
+        &self,
+        peer: NodeId,
+        message: &[u8],
+        metadata: Metadata,
+        limit: Duration,
+    ) -> Result<Envelope, RequestError> {
+        let sent = self.node.runtime().now();
+        let envelope = self.send(peer, message, metadata, limit).await;
+        let round_trip = self.node.runtime().now().since(sent);
+        self.links.adjust(peer, |window, busy| match &envelope {
+            Ok(envelope) => {
+                let len = message.len().max(encoded_len(&envelope.response));
+                window.acknowledged(len, round_trip, busy);
+            }
+            Err(_) => window.timed_out(),
+        });
+        envelope
+    }
+
+    /// Transfers a large request to `peer`, which serves it on [`Request::Large`].
+    pub(crate) async fn upload(
+        &self,
+        peer: NodeId,
+        bytes: &[u8],
+    ) -> Result<MessageId, RequestError> {
+        let id = MessageId::of(bytes);
+        let request = |chunk: Range<usize>| Request::Chunk(id, chunk.start, bytes[chunk].into());
+        let arrived = |_, response| {
+            let Response::Chunk(arrived) = response else {
+                return None;
+            };
+            Some(arrived)
+        };
+        self.transfer(peer, id.len, request, arrived).await?;
+        Ok(id)
+    }
+
+    /// Fetches a large response from `peer`.
+    pub(crate) async fn download(
+        &self,
+        peer: NodeId,
+        id: MessageId,
+    ) -> Result<Arc<Vec<u8>>, RequestError> {
+        let mut partial = Partial::default();
+        let request = |chunk: Range<usize>| Request::Fetch(id, chunk.start, chunk.len());
+        let arrived = |offset, response| {
+            let Response::Fetched(chunk) = response else {
+                return None;
+            };
+            Some(partial.add(offset, chunk))
+        };
+        self.transfer(peer, id.len, request, arrived).await?;
+        partial.whole(id).ok_or(RequestError::Declined { peer })
+    }
+
+    /// Exchanges the chunks of `len` bytes. `arrived` handles a response, and returns the number
+    /// of bytes from the start that need not be exchanged any more.
+    async fn transfer(
+        &self,
+        peer: NodeId,
+        len: usize,
+        request: impl Fn(Range<usize>) -> Request + Send,
+        mut arrived: impl FnMut(usize, Response) -> Option<usize> + Send,
+    ) -> Result<(), RequestError> {
+        let semaphore = self.links.with(peer, |link| link.chunks.clone());
+        let (semaphore, ticket) = (&semaphore, semaphore.ticket());
+        let mut in_flight: Vec<Exchange<'_>> = Vec::new();
+        let mut admission: Option<(usize, BoxFuture<'_, SemaphorePermit>)> = None;
+        let mut next = 0;
+        std::future::poll_fn(move |task| {
+            loop {
+                let mut index = 0;
+                while let Some(exchange) = in_flight.get_mut(index) {
+                    let Poll::Ready(done) = exchange.as_mut().poll(task) else {
+                        index += 1;
+                        continue;
+                    };
+                    drop(in_flight.remove(index));
+                    let (offset, response) = done?;
+                    let done = arrived(offset, response).ok_or(RequestError::Declined { peer })?;
+                    if done >= len {
+                        return Poll::Ready(Ok(()));
+                    }
+                    next = next.max(done);
+                }
+                if next == len {
+                    admission = None;
+                    if in_flight.is_empty() {
+                        // The receiver has dropped earlier chunks.
+                        return Poll::Ready(Err(RequestError::Declined { peer }));
+                    }
+                    return Poll::Pending;
+                }
+                let (chunk_len, permit) = admission.get_or_insert_with(|| {
+                    let chunk_len = self.links.with(peer, |link| link.window.chunk_len());
+                    let chunk_len = chunk_len.min(len - next);
+                    (
+                        chunk_len,
+                        Box::pin(semaphore.acquire_with(ticket, chunk_len)),
+                    )
+                });
+                let permit = std::task::ready!(permit.as_mut().poll(task));
+                let chunk = next..len.min(next + *chunk_len);
+                (next, admission) = (chunk.end, None);
+                let message = encode(&request(chunk.clone()));
+                in_flight.push(Box::pin(self.exchange_chunk(
+                    peer,
+                    chunk.start,
+                    message,
+                    permit,
+                )));
+            }
+        })
+        .await
+    }
+
+    async fn exchange_chunk(
+        &self,
+        peer: NodeId,
+        offset: usize,
+        message: Vec<u8>,
+        _permit: SemaphorePermit,
+    ) -> Result<(usize, Response), RequestError> {
+        let mut failure = RequestError::Declined { peer };
+        for elections in ATTEMPTS {
+            let limit = self.election * elections;
+            match self
+                .send_measured(peer, &message, Metadata::default(), limit)
+                .await
+            {
+                Ok(envelope) => return Ok((offset, envelope.response)),
+                Err(error @ RequestError::TimedOut { .. }) => failure = error,
+                Err(error) => return Err(error),
+            }
+        }
+        Err(failure)
+    }
+}

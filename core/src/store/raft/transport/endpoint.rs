@@ -1,0 +1,320 @@
+//! Requests to other nodes of a store. Every message begins with the affiliation of its
+//! sender.
+//!
+//! | bytes | meaning |
+//! |---|---|
+//! | 1 | marker that no message from a release without cluster IDs starts with |
+//! | | the sender's [`Affiliation`], encoded by postcard |
+//! | | the message; in the first protocol, empty if a request was rejected |
+//! | | [`Metadata`], unless the sender uses the first protocol |
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::{Arc, MutexGuard};
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use super::bulk::Links;
+use super::reassembly::MessageBuffers;
+use super::rpc::{Metadata, Request, Response, decode_with_metadata};
+use super::window::Bounds;
+use crate::failure::Severity;
+use crate::process::Node;
+use crate::runtime::{AnyRuntime, NodeId, Port, RequestError, Requester};
+use crate::store::raft::codec::{decode, encode};
+use crate::store::raft::identity::{Affiliation, ClusterId, Identity, Relation};
+use crate::store::raft::options::RaftOptions;
+use crate::store::raft::quorum::is_majority;
+use crate::sync::Mutex;
+
+const MARKER: u8 = 0x7f;
+
+/// The reason why no data is exchanged with a peer.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+pub(crate) enum PeerMismatch {
+    #[error(
+        "{node} has data of cluster {theirs}, but this node belongs to {ours}, so they do not \
+         exchange data. Start each node on the directory of its own cluster; to move a node to \
+         another cluster, start it on an empty directory"
+    )]
+    OtherCluster {
+        node: NodeId,
+        theirs: ClusterId,
+        ours: ClusterId,
+    },
+    #[error(
+        "{node} runs an older release whose clusters have no identity, so it does not exchange \
+         data with this node: upgrade it to the same release"
+    )]
+    OtherRelease { node: NodeId },
+    #[error(
+        "{node} runs an older release, which cannot read the data of this cluster since all its \
+         members were upgraded: upgrade it to the same release"
+    )]
+    Downgraded { node: NodeId },
+}
+
+/// A response with its envelope.
+pub(crate) struct Envelope {
+    pub(crate) theirs: Affiliation,
+    pub(crate) response: Response,
+    pub(crate) metadata: Option<Metadata>,
+}
+
+#[derive(Default)]
+struct PeerTable {
+    /// The latest known affiliations of other nodes.
+    peers: BTreeMap<NodeId, Affiliation>,
+    /// Whether the last message of each peer had metadata.
+    uses_protocol_2: BTreeMap<NodeId, bool>,
+    /// The last mismatch reported for each peer.
+    reported: BTreeMap<NodeId, PeerMismatch>,
+    /// The task that waits for nodes without data.
+    waiting: Option<Waker>,
+}
+
+/// A client for requests to other nodes. Shared by the processes of one run.
+#[derive(Clone)]
+pub(crate) struct Transport {
+    pub(crate) node: Node,
+    requester: Requester<AnyRuntime>,
+    /// The port for requests at every node.
+    port: Port,
+    pub(crate) election: Duration,
+    identity: Identity,
+    table: Arc<Mutex<PeerTable>>,
+    pub(crate) links: Links,
+    buffers: Arc<Mutex<MessageBuffers>>,
+}
+
+impl Transport {
+    pub(crate) fn new(
+        node: Node,
+        requester: Requester<AnyRuntime>,
+        identity: Identity,
+        options: &RaftOptions,
+    ) -> Self {
+        Self {
+            node,
+            requester,
+            port: options.port,
+            election: options.election,
+            identity,
+            table: Arc::default(),
+            links: Links::new(Bounds::new(options.heartbeat, options.election)),
+            buffers: Arc::default(),
+        }
+    }
+
+    /// Returns the large messages that this node holds for its peers.
+    pub(crate) fn buffers(&self) -> MutexGuard<'_, MessageBuffers> {
+        self.buffers.lock()
+    }
+
+    /// Records the metadata of a peer's message, or its absence.
+    pub(crate) fn record_protocol(&self, peer: NodeId, metadata: Option<Metadata>) {
+        self.table
+            .lock()
+            .uses_protocol_2
+            .insert(peer, metadata.is_some());
+    }
+
+    /// Returns whether a peer uses protocol 2, if a message from it has arrived.
+    pub(crate) fn uses_protocol_2(&self, peer: NodeId) -> Option<bool> {
+        self.table.lock().uses_protocol_2.get(&peer).copied()
+    }
+
+    /// Adds the header and the metadata to a message.
+    pub(crate) fn wrap(&self, message: &[u8], metadata: Option<Metadata>) -> Vec<u8> {
+        let mut bytes = Vec::with_capacity(message.len() + 64);
+        bytes.push(MARKER);
+        let bytes = postcard::to_extend(&self.identity.get(), bytes);
+        let mut bytes = bytes.expect("encoding an affiliation cannot fail");
+        bytes.extend(message);
+        match metadata {
+            Some(metadata) => {
+                postcard::to_extend(&metadata, bytes).expect("encoding metadata cannot fail")
+            }
+            None => bytes,
+        }
+    }
+
+    /// Splits a message into the sender's affiliation and the body. Returns `None` if there
+    /// is no header, which means that the sender runs an older release.
+    pub(crate) fn open<'a>(
+        &self,
+        from: NodeId,
+        bytes: &'a [u8],
+    ) -> Option<(Affiliation, &'a [u8])> {
+        let header = bytes.strip_prefix(&[MARKER]);
+        let header = header.and_then(|rest| postcard::take_from_bytes::<Affiliation>(rest).ok());
+        let Some((theirs, message)) = header else {
+            self.report_once(from, PeerMismatch::OtherRelease { node: from });
+            return None;
+        };
+        self.remember(from, theirs);
+        Some((theirs, message))
+    }
+
+    /// Records the affiliation of a peer.
+    fn remember(&self, peer: NodeId, theirs: Affiliation) {
+        let waiting = {
+            let mut table = self.table.lock();
+            table.peers.insert(peer, theirs);
+            table.waiting.take_if(|_| theirs.cluster().is_none())
+        };
+        if let Some(waiting) = waiting {
+            waiting.wake();
+        }
+        let ours = self.identity.get();
+        if ours.relation(theirs) == Relation::Foreign
+            && let (Some(ours), Some(theirs)) = (ours.cluster(), theirs.cluster())
+        {
+            let node = peer;
+            self.report_once(peer, PeerMismatch::OtherCluster { node, theirs, ours });
+        }
+    }
+
+    /// Returns a mismatch if so many of `voters` belong to another cluster that the rest
+    /// are not a majority.
+    pub(crate) fn outnumbered(&self, voters: &[BTreeSet<u32>]) -> Option<PeerMismatch> {
+        let ours = self.identity.get();
+        let mut rest: BTreeSet<u32> = voters.iter().flatten().copied().collect();
+        let mut mismatch = None;
+        for (node, theirs) in &self.table.lock().peers {
+            if ours.relation(*theirs) == Relation::Foreign
+                && let (Some(ours), Some(theirs)) = (ours.cluster(), theirs.cluster())
+            {
+                rest.remove(&node.0);
+                let node = *node;
+                mismatch = Some(PeerMismatch::OtherCluster { node, theirs, ours });
+            }
+        }
+        mismatch.filter(|_| !is_majority(voters, &rest))
+    }
+
+    /// Reports a mismatch, unless it repeats the last one for that peer.
+    pub(crate) fn report_once(&self, peer: NodeId, mismatch: PeerMismatch) {
+        let previous = self.table.lock().reported.insert(peer, mismatch.clone());
+        if previous.as_ref() != Some(&mismatch) {
+            self.node.failure(mismatch).report(Severity::Error);
+        }
+    }
+
+    /// Returns the latest known affiliation of a peer.
+    pub(crate) fn affiliation(&self, peer: NodeId) -> Option<Affiliation> {
+        self.table.lock().peers.get(&peer).copied()
+    }
+
+    /// Polls for the next node after `after` that has no data. Returns the node and its run
+    /// ID.
+    pub(crate) fn poll_without_data(&self, after: NodeId, waker: &Waker) -> Poll<(NodeId, u64)> {
+        let mut table = self.table.lock();
+        let (until, since) = table
+            .peers
+            .iter()
+            .partition::<Vec<_>, _>(|(id, _)| **id <= after);
+        let mut peers = since.into_iter().chain(until);
+        let found = peers.find_map(|(peer, theirs)| match theirs {
+            Affiliation::New { run, .. } => Some((*peer, *run)),
+            Affiliation::Bootstrapping(_) | Affiliation::Upgrading(_) | Affiliation::Member(_) => {
+                None
+            }
+        });
+        let Some((peer, run)) = found else {
+            table.waiting = Some(waker.clone());
+            return Poll::Pending;
+        };
+        // The peer's next message adds it again.
+        table.peers.remove(&peer);
+        Poll::Ready((peer, run))
+    }
+
+    /// Sends one encoded request as one message.
+    pub(crate) async fn send(
+        &self,
+        peer: NodeId,
+        message: &[u8],
+        metadata: Metadata,
+        limit: Duration,
+    ) -> Result<Envelope, RequestError> {
+        let bytes = self.wrap(message, Some(metadata));
+        let reply = self
+            .requester
+            .request(peer, self.port, bytes, limit)
+            .await?;
+        let declined = RequestError::Declined { peer };
+        let (theirs, message) = self.open(peer, &reply).ok_or(declined)?;
+        let decoded = decode_with_metadata(message);
+        self.record_protocol(peer, decoded.as_ref().and_then(|(_, metadata)| *metadata));
+        match decoded {
+            // Peers do not serve nodes of other clusters.
+            Some((Response::Declined, _)) | None => Err(declined),
+            Some((response, metadata)) => Ok(Envelope {
+                theirs,
+                response,
+                metadata,
+            }),
+        }
+    }
+
+    /// Sends a request of any size. `limit` is the time that the peer has to respond. Large
+    /// messages take longer, for as long as their transfer makes progress.
+    pub(crate) async fn call(
+        &self,
+        peer: NodeId,
+        request: &Request,
+        metadata: Metadata,
+        limit: Duration,
+    ) -> Result<Envelope, RequestError> {
+        let mut message = encode(request);
+        let is_small = message.len() <= self.links.bounds.small();
+        let is_append = matches!(request, Request::Append(_));
+        if !is_small && is_append && self.fits_one_chunk(peer, message.len()) {
+            return self.send_as_chunk(peer, &message, metadata, limit).await;
+        }
+        let is_proposal = is_small && matches!(request, Request::Propose(_));
+        let permit = is_proposal.then(|| self.links.admit_proposal(peer, message.len()));
+        if !is_small || matches!(permit, Some(None)) {
+            if self.uses_protocol_2(peer).is_none() {
+                let probe = encode(&Request::InitialVoters);
+                self.send(peer, &probe, Metadata::default(), limit).await?;
+            }
+            if self.uses_protocol_2(peer) == Some(true) {
+                let id = Box::pin(self.upload(peer, &message)).await?;
+                message = encode(&Request::Large(id));
+            }
+        }
+        let mut envelope = self.send(peer, &message, metadata, limit).await?;
+        if let Response::Large(id) = envelope.response {
+            let bytes = Box::pin(self.download(peer, id)).await?;
+            envelope.response = decode(&bytes).ok_or(RequestError::Declined { peer })?;
+        }
+        Ok(envelope)
+    }
+
+    /// Like [`call`](Self::call), but returns only the response.
+    pub(crate) async fn request(
+        &self,
+        peer: NodeId,
+        request: &Request,
+        limit: Duration,
+    ) -> Result<Response, RequestError> {
+        let envelope = self.call(peer, request, Metadata::default(), limit).await?;
+        Ok(envelope.response)
+    }
+
+    /// Sends a request that the caller will repeat, to this peer or another. A failure is settled
+    /// here, and returns `None`.
+    pub(crate) async fn try_call(
+        &self,
+        peer: u32,
+        request: &Request,
+        limit: Duration,
+    ) -> Option<Envelope> {
+        let sent = self
+            .call(NodeId(peer), request, Metadata::default(), limit)
+            .await;
+        sent.map_err(|error| self.node.failure(error).into_error())
+            .ok()
+    }
+}

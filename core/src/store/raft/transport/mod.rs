@@ -1,0 +1,21 @@
+//! Requests between nodes.
+//!
+//! | file | contents |
+//! |---|---|
+//! | `rpc.rs` | the requests and responses |
+//! | `endpoint.rs` | sending a request; the envelope of every message |
+//! | `bulk.rs` | sending and fetching large messages in chunks |
+//! | `reassembly.rs` | the buffers for those chunks |
+//! | `window.rs` | congestion control |
+
+mod bulk;
+mod endpoint;
+mod reassembly;
+pub(super) mod rpc;
+mod window;
+
+pub(super) use endpoint::{PeerMismatch, Transport};
+pub(super) use rpc::{
+    JoinRequest, JoinStatus, Metadata, PIECE_ELECTIONS_MAX, Piece, PieceStatus, Request, Response,
+    RpcError, decode_with_metadata,
+};

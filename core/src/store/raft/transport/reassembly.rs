@@ -1,0 +1,150 @@
+//! The large messages that a node is receiving in chunks, or that wait to be fetched.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+
+use xxhash_rust::xxh3::xxh3_128;
+
+use super::rpc::MessageId;
+use crate::runtime::{NodeId, Timestamp};
+use crate::store::Value;
+
+/// The total size above which the least recently used messages are dropped, in bytes. Their
+/// senders start again.
+const BYTES_MAX: usize = 1 << 24;
+
+impl MessageId {
+    pub(crate) fn of(bytes: &[u8]) -> Self {
+        Self {
+            hash: xxh3_128(bytes),
+            len: bytes.len(),
+        }
+    }
+}
+
+/// A message that arrives in chunks, in any order and possibly overlapping.
+#[derive(Default)]
+pub(crate) struct Partial {
+    start: Arc<Vec<u8>>,
+    /// Chunks that do not adjoin `start` yet, by offset.
+    ahead: BTreeMap<usize, Value>,
+}
+
+impl Partial {
+    /// Adds a chunk. Returns the number of bytes from the start that have arrived.
+    pub(crate) fn add(&mut self, offset: usize, chunk: Value) -> usize {
+        if offset.saturating_add(chunk.len()) > self.start.len()
+            && self
+                .ahead
+                .get(&offset)
+                .is_none_or(|it| it.len() < chunk.len())
+        {
+            self.ahead.insert(offset, chunk);
+        }
+        while let Some(next) = self.ahead.first_entry()
+            && let Some(overlap) = self.start.len().checked_sub(*next.key())
+        {
+            let chunk = next.remove();
+            let rest = chunk.get(overlap..).unwrap_or_default();
+            Arc::make_mut(&mut self.start).extend_from_slice(rest);
+        }
+        self.start.len()
+    }
+
+    /// Returns the message if all of it has arrived.
+    pub(crate) fn whole(&self, id: MessageId) -> Option<Arc<Vec<u8>>> {
+        (MessageId::of(&self.start) == id).then(|| self.start.clone())
+    }
+}
+
+/// Large messages by peer. A complete one is kept for a while, because requests are retried.
+#[derive(Default)]
+pub(crate) struct MessageBuffers(BTreeMap<(NodeId, MessageId), (Partial, Timestamp)>);
+
+impl MessageBuffers {
+    /// Returns a message, creating it if necessary.
+    fn open(&mut self, key: (NodeId, MessageId), now: Timestamp) -> &mut Partial {
+        if !self.0.contains_key(&key) {
+            let lens = self.0.keys().map(|(_, id)| id.len);
+            let mut total = lens.fold(key.1.len, usize::saturating_add);
+            while total > BYTES_MAX
+                && let Some((&oldest, _)) = self.0.iter().min_by_key(|(_, (_, used))| *used)
+            {
+                self.0.remove(&oldest);
+                total = total.saturating_sub(oldest.1.len);
+            }
+        }
+        let (partial, used) = self.0.entry(key).or_default();
+        *used = now;
+        partial
+    }
+
+    /// Adds a chunk of a request; see [`Partial::add`].
+    pub(crate) fn add(
+        &mut self,
+        key: (NodeId, MessageId),
+        offset: usize,
+        chunk: Value,
+        now: Timestamp,
+    ) -> usize {
+        self.open(key, now).add(offset, chunk)
+    }
+
+    /// Returns a request if all of it has arrived.
+    pub(crate) fn whole(&self, key: (NodeId, MessageId)) -> Option<Arc<Vec<u8>>> {
+        self.0.get(&key)?.0.whole(key.1)
+    }
+
+    /// Stores a response for `peer` to fetch.
+    pub(crate) fn offer(&mut self, peer: NodeId, bytes: Vec<u8>, now: Timestamp) -> MessageId {
+        let id = MessageId::of(&bytes);
+        self.open((peer, id), now).start = Arc::new(bytes);
+        id
+    }
+
+    /// Returns a chunk of a response.
+    pub(crate) fn fetch(
+        &mut self,
+        key: (NodeId, MessageId),
+        offset: usize,
+        len: usize,
+        now: Timestamp,
+    ) -> Option<Value> {
+        let (partial, used) = self.0.get_mut(&key)?;
+        *used = now;
+        Some(partial.start.get(offset..)?.get(..len)?.into())
+    }
+
+    /// Drops the messages that were last used before `since`.
+    pub(crate) fn expire(&mut self, since: Timestamp) {
+        self.0.retain(|_, (_, used)| *used >= since);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn message_is_reassembled_from_reordered_and_overlapping_chunks() {
+        let message: Vec<u8> = (0..100).collect();
+        let (id, mut partial) = (MessageId::of(&message), Partial::default());
+        for (chunk, expected) in [(60..100, 0), (0..20, 20), (30..70, 20), (0..10, 20)] {
+            assert_eq!(partial.add(chunk.start, message[chunk].into()), expected);
+            assert_eq!(partial.whole(id), None);
+        }
+        assert_eq!(partial.add(10, message[10..40].into()), 100);
+        assert_eq!(partial.whole(id).as_deref(), Some(&message));
+    }
+
+    #[test]
+    fn least_recently_used_messages_are_dropped_at_the_limit() {
+        let mut buffers = MessageBuffers::default();
+        let len = BYTES_MAX / 2;
+        let key = |hash| (NodeId(1), MessageId { hash, len });
+        for (time, hash) in [(1, 1), (2, 2), (3, 1), (4, 3)] {
+            buffers.add(key(hash), 0, "a".into(), Timestamp(time));
+        }
+        assert!(buffers.0.keys().eq(&[key(1), key(3)]));
+    }
+}
