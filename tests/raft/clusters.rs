@@ -18,18 +18,14 @@ use steadfast::store::{
 };
 use tempfile::TempDir;
 
-use crate::fixture::NODES;
+use crate::fixture::{NODES, block_on, lock};
 
 type Failure = Box<dyn std::error::Error>;
 
 const LIMIT: Duration = Duration::from_secs(20);
 
-fn block_on<T>(test: impl Future<Output = Result<T, Failure>>) -> T {
-    let executor = tokio::runtime::Builder::new_current_thread()
-        .enable_all()
-        .build()
-        .expect("an executor needs only memory");
-    executor.block_on(test).expect("the test goes through")
+fn run(test: impl Future<Output = Result<(), Failure>>) {
+    block_on(test).expect("the test failed");
 }
 
 /// A node that runs on a directory.
@@ -47,13 +43,13 @@ impl Started {
         network: &LocalNetwork,
     ) -> Result<Self, Failure> {
         let incidents: Arc<Mutex<Vec<String>>> = Arc::default();
-        let heard = incidents.clone();
+        let reported = incidents.clone();
         let runtime = TokioRuntime::builder(id)
             .storage(directory)
             .local_network(network)
             .observer(move |event| {
                 if let Event::Failure(FailureEvent::Incident { what, .. }) = event {
-                    heard.lock().expect("nobody panics").push(what.to_string());
+                    lock(&reported).push(what.to_string());
                 }
             });
         let node = Node::new(runtime.build()?);
@@ -72,9 +68,9 @@ impl Started {
 
     /// Returns whether an incident containing all these words was reported.
     fn reported(&self, words: &[&str]) -> bool {
-        let incidents = self.incidents.lock().expect("nobody panics");
-        let fits = |what: &String| words.iter().all(|word| what.contains(word));
-        incidents.iter().any(fits)
+        let incidents = lock(&self.incidents);
+        let matches = |what: &String| words.iter().all(|word| what.contains(word));
+        incidents.iter().any(matches)
     }
 
     /// Waits until something holds.
@@ -85,9 +81,9 @@ impl Started {
             }
             self.node.runtime().sleep(Duration::from_millis(10)).await;
         }
-        let incidents = self.incidents.lock().expect("nobody panics");
+        let incidents = lock(&self.incidents);
         let status = self.raft.status();
-        Err(format!("it does not come: {status:?}, {incidents:?}").into())
+        Err(format!("timed out: {status:?}, {incidents:?}").into())
     }
 
     async fn stop(self) {
@@ -112,8 +108,8 @@ async fn stop(nodes: [Started; 3]) {
 }
 
 #[test]
-fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
-    async fn lock(started: &Started) -> Result<(), Failure> {
+fn lock_can_be_acquired_right_after_the_store_starts() {
+    async fn acquire(started: &Started) -> Result<(), Failure> {
         let (node, store) = (&started.node, started.raft.store());
         let options = CoordinatorOptions::default();
         let coordinator = Coordinator::start(node, "coordination", store, options).await?;
@@ -122,10 +118,10 @@ fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
         held.release().await?;
         Ok(session.close().await?)
     }
-    block_on(async {
+    run(async {
         let root = TempDir::new()?;
         let nodes = start(root.path(), ["1", "2", "3"])?;
-        let (a, b, c) = tokio::join!(lock(&nodes[0]), lock(&nodes[1]), lock(&nodes[2]));
+        let (a, b, c) = tokio::join!(acquire(&nodes[0]), acquire(&nodes[1]), acquire(&nodes[2]));
         a.and(b).and(c)?;
         stop(nodes).await;
         Ok(())
@@ -133,8 +129,8 @@ fn a_lock_can_be_had_by_whoever_has_just_started_the_store() {
 }
 
 #[test]
-fn a_store_that_was_stopped_answers_at_once() {
-    block_on(async {
+fn stopped_store_fails_immediately() {
+    run(async {
         let root = TempDir::new()?;
         let network = LocalNetwork::default();
         let started = Started::new((NodeId(1), root.path()), &[NodeId(1)], &network)?;
@@ -142,15 +138,15 @@ fn a_store_that_was_stopped_answers_at_once() {
         store.put("a", "1").await?;
         started.stop().await;
         let clock = TokioRuntime::builder(NodeId(2)).build()?;
-        let answer = timeout(&clock, LIMIT, store.get("a")).await?;
-        assert_eq!(answer, Err(ReadError::from(Unavailable::NotRunning)));
+        let response = timeout(&clock, LIMIT, store.get("a")).await?;
+        assert_eq!(response, Err(ReadError::from(Unavailable::NotRunning)));
         Ok(())
     });
 }
 
 #[test]
-fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
-    block_on(async {
+fn node_with_data_of_another_cluster_is_rejected_without_disruption() {
+    run(async {
         let root = TempDir::new()?;
         let mut clusters = Vec::new();
         for (name, writes) in [("first", 1), ("second", 50)] {
@@ -163,7 +159,7 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
             for node in &nodes {
                 node.until(|node| node.cluster().is_some()).await?;
             }
-            clusters.push(nodes[0].cluster().ok_or("it is known")?);
+            clusters.push(nodes[0].cluster().ok_or("no cluster ID")?);
             assert!(
                 nodes
                     .iter()
@@ -172,7 +168,7 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
             stop(nodes).await;
         }
         let [first, second] = clusters[..] else {
-            return Err("there are two".into());
+            return Err("expected two clusters".into());
         };
         assert_ne!(first, second);
 
@@ -184,18 +180,21 @@ fn a_node_on_the_directory_of_another_cluster_is_refused_and_disturbs_nobody() {
         }
         nodes[0].raft.store().put("goes on", "1").await?;
         let theirs = (first.to_string(), second.to_string());
-        let stranger = &nodes[2];
-        let told = |node: &Started| node.reported(&["n3 has data of", &theirs.0, &theirs.1]);
-        let told_there = |node: &Started| {
+        let foreign = &nodes[2];
+        let reported_by_own =
+            |node: &Started| node.reported(&["n3 has data of", &theirs.0, &theirs.1]);
+        let reported_by_foreign = |node: &Started| {
             ["n1", "n2"].iter().any(|other| {
                 let holds = format!("{other} has data of");
                 node.reported(&[&holds, &theirs.0, &theirs.1])
             })
         };
-        stranger.until(told_there).await?;
-        nodes[0].until(|node| told(node) || told(&nodes[1])).await?;
-        let asked = stranger.raft.store().within(Duration::from_millis(300));
-        assert!(asked.get("whose").await.is_err());
+        foreign.until(reported_by_foreign).await?;
+        nodes[0]
+            .until(|node| reported_by_own(node) || reported_by_own(&nodes[1]))
+            .await?;
+        let store = foreign.raft.store().within(Duration::from_millis(300));
+        assert!(store.get("whose").await.is_err());
         stop(nodes).await;
 
         // Nothing of the second cluster was replaced.
@@ -221,8 +220,8 @@ fn released(directory: impl AsRef<Path>) -> Result<TempDir, Failure> {
 }
 
 #[test]
-fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
-    block_on(async {
+fn data_of_the_first_release_is_complete_and_gets_a_stable_id() {
+    run(async {
         let directory = released(RELEASED)?;
         let (mut identities, mut tokens) = (Vec::new(), vec![30_011]);
         for start in 1..=2 {
@@ -260,7 +259,7 @@ fn data_of_the_first_release_are_all_there_and_get_an_identity_that_stays() {
 #[test]
 fn directory_and_backup_of_format_1_are_read_completely() {
     let root = Path::new(env!("CARGO_MANIFEST_DIR")).join("released/fa4f1cb");
-    block_on(async {
+    run(async {
         let backup = Backup::from_bytes(&fs::read(root.join("backup"))?)?;
         let (member, restored) = (released(root.join("n1"))?, TempDir::new()?);
         let runtime = TokioRuntime::builder(NodeId(1))
@@ -288,8 +287,8 @@ fn directory_and_backup_of_format_1_are_read_completely() {
 }
 
 #[test]
-fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_late() {
-    block_on(async {
+fn upgraded_members_get_the_same_id_even_if_one_starts_late() {
+    run(async {
         let root = TempDir::new()?;
         let names = ["1", "2", "3"];
         let nodes = start(root.path(), names)?;
@@ -329,8 +328,8 @@ fn all_members_of_a_cluster_without_an_identity_get_the_same_one_also_who_comes_
 }
 
 #[test]
-fn a_store_whose_majority_lost_its_disks_waits_and_goes_on_from_copies_of_what_is_left() {
-    block_on(async {
+fn store_waits_after_losing_a_majority_of_disks_and_resumes_from_copies() {
+    run(async {
         let root = TempDir::new()?;
         let names = ["1", "2", "3"];
         let nodes = start(root.path(), names)?;
@@ -344,7 +343,7 @@ fn a_store_whose_majority_lost_its_disks_waits_and_goes_on_from_copies_of_what_i
         }
 
         let nodes = start(root.path(), names)?;
-        let id = cluster.ok_or("it is known")?.to_string();
+        let id = cluster.ok_or("no cluster ID")?.to_string();
         let waits = |node: &Started| node.reported(&["n3 has data of cluster", &id]);
         nodes[0].until(waits).await?;
         for node in &nodes {

@@ -1,6 +1,7 @@
 //! Three nodes, each with a supervised Raft replica, on tokio or in simulation.
 
 use std::collections::BTreeMap;
+use std::ops::Range;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
@@ -10,7 +11,8 @@ use steadfast::runtime::{NodeId, Runtime};
 use steadfast::store::contract::Harness;
 use steadfast::store::{Limits, RaftOptions, RaftStatus, RaftStore, Revision, Store};
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
-use steadfast_sim::{SimRuntime, TestError, World};
+use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+use steadfast_sim::{SimRuntime, Test, TestError, World, test};
 
 /// Timeout for one seed on a loaded machine.
 pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
@@ -18,16 +20,16 @@ pub(crate) const WATCHDOG: Duration = Duration::from_secs(300);
 pub(crate) const NODES: [NodeId; 3] = [NodeId(1), NodeId(2), NodeId(3)];
 
 /// Polling interval.
-const PACE: Duration = Duration::from_millis(5);
+const POLL_INTERVAL: Duration = Duration::from_millis(5);
 
 /// One node's replica, in its current incarnation.
-pub(crate) struct Part<R: Runtime> {
+pub(crate) struct Replica<R: Runtime> {
     pub(crate) node: Node<R>,
     pub(crate) supervisor: SupervisorRef<R>,
     pub(crate) raft: RaftStore<R>,
 }
 
-impl<R: Runtime> Clone for Part<R> {
+impl<R: Runtime> Clone for Replica<R> {
     fn clone(&self) -> Self {
         Self {
             node: self.node.clone(),
@@ -37,8 +39,8 @@ impl<R: Runtime> Clone for Part<R> {
     }
 }
 
-impl<R: Runtime> Part<R> {
-    /// Its node.
+impl<R: Runtime> Replica<R> {
+    /// Returns the ID of its node.
     pub(crate) fn node(&self) -> NodeId {
         self.node.runtime().node()
     }
@@ -59,35 +61,31 @@ impl<R: Runtime> Part<R> {
 }
 
 /// The most recently started replica of each node.
-pub(crate) struct Parts<R: Runtime>(Mutex<BTreeMap<NodeId, Part<R>>>);
+pub(crate) struct Replicas<R: Runtime>(Mutex<BTreeMap<NodeId, Replica<R>>>);
 
-pub(crate) type SimParts = Parts<SimRuntime>;
+pub(crate) type SimReplicas = Replicas<SimRuntime>;
 
-impl<R: Runtime> Default for Parts<R> {
+impl<R: Runtime> Default for Replicas<R> {
     fn default() -> Self {
         Self(Mutex::default())
     }
 }
 
-impl<R: Runtime> Parts<R> {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<NodeId, Part<R>>> {
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+impl<R: Runtime> Replicas<R> {
+    pub(crate) fn add(&self, replica: Replica<R>) {
+        lock(&self.0).insert(replica.node.runtime().node(), replica);
     }
 
-    pub(crate) fn add(&self, part: Part<R>) {
-        self.lock().insert(part.node.runtime().node(), part);
-    }
-
-    pub(crate) fn of(&self, node: NodeId) -> Option<Part<R>> {
-        self.lock().get(&node).cloned()
+    pub(crate) fn of(&self, node: NodeId) -> Option<Replica<R>> {
+        lock(&self.0).get(&node).cloned()
     }
 
     /// Returns the status of each running node.
     pub(crate) fn statuses(&self) -> Vec<(NodeId, RaftStatus)> {
-        let parts: Vec<_> = self.lock().values().cloned().collect();
-        let known = parts.iter().filter_map(|part| {
-            let node = part.node.runtime().node();
-            Some((node, part.raft.status()?))
+        let replicas: Vec<_> = lock(&self.0).values().cloned().collect();
+        let known = replicas.iter().filter_map(|replica| {
+            let node = replica.node.runtime().node();
+            Some((node, replica.raft.status()?))
         });
         known.collect()
     }
@@ -110,29 +108,98 @@ pub(crate) fn options() -> RaftOptions {
 
 /// The boot function of every simulated node.
 pub(crate) async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
-    let parts = node.runtime().shared_state::<SimParts>();
-    let part = Part::start(node, options()).await?;
-    parts.add(part);
+    let replicas = node.runtime().shared_state::<SimReplicas>();
+    let replica = Replica::start(node, options()).await?;
+    replicas.add(replica);
     Ok(())
+}
+
+/// Returns a test of nodes that run [`boot`], with a safety limit of one minute.
+#[track_caller]
+pub(crate) fn simulation(name: &'static str, seeds: Range<u64>) -> Test {
+    test(name)
+        .seeds(seeds)
+        .watchdog(WATCHDOG)
+        .boot(boot)
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+}
+
+/// Returns an episode that isolates the target, and loses the messages in flight.
+pub(crate) fn cut(target: Target, time: Range<Duration>) -> Episode {
+    Episode::during(Fault::Cut { in_flight: true }, target, time)
+}
+
+/// Returns an episode that starts when the test emits `note`.
+pub(crate) fn on_note(note: &'static str, fault: Fault, target: Target, time: Duration) -> Episode {
+    let event = Trigger::Note(note.into());
+    Episode {
+        fault,
+        target,
+        start: Start::On { event, count: 1 },
+        duration: Some(time),
+    }
+}
+
+/// Returns an error with a formatted message unless a condition holds.
+macro_rules! ensure {
+    ($condition:expr, $($message:tt)+) => {
+        let holds: bool = $condition;
+        if !holds {
+            return Err(format!($($message)+).into());
+        }
+    };
+}
+pub(crate) use ensure;
+
+pub(crate) fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}
+
+/// Runs a test on a single-threaded executor.
+pub(crate) fn block_on<F: Future>(test: F) -> F::Output {
+    let executor = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build();
+    executor
+        .expect("failed to build an executor")
+        .block_on(test)
+}
+
+/// Returns the replica of a node.
+pub(crate) fn replica_of(world: &World, node: NodeId) -> Result<Replica<SimRuntime>, TestError> {
+    let replica = world.shared_state::<SimReplicas>().of(node);
+    replica.ok_or_else(|| format!("{node} has not booted").into())
+}
+
+/// Returns the status of a node's replica.
+pub(crate) fn status(world: &World, node: NodeId) -> Result<RaftStatus, TestError> {
+    let status = replica_of(world, node)?.raft.status();
+    status.ok_or_else(|| format!("the store of {node} is not running").into())
+}
+
+/// Transfers leadership to a node.
+pub(crate) async fn make_leader(world: &World, node: NodeId) -> Result<(), TestError> {
+    let raft = leader(world).await?.raft;
+    Ok(raft.transfer_lead(node, Duration::from_secs(5)).await?)
 }
 
 /// The store as seen by its clients.
 pub(crate) struct Cluster<R: Runtime> {
-    pub(crate) parts: Arc<Parts<R>>,
+    pub(crate) replicas: Arc<Replicas<R>>,
     clock: R,
     ttl: Duration,
-    asked: AtomicUsize,
+    next_node: AtomicUsize,
 }
 
 pub(crate) type SimCluster = Cluster<SimRuntime>;
 
 impl<R: Runtime> Cluster<R> {
-    pub(crate) fn new(parts: Arc<Parts<R>>, clock: R, ttl: Duration) -> Self {
+    pub(crate) fn new(replicas: Arc<Replicas<R>>, clock: R, ttl: Duration) -> Self {
         Self {
-            parts,
+            replicas,
             clock,
             ttl,
-            asked: AtomicUsize::new(0),
+            next_node: AtomicUsize::new(0),
         }
     }
 }
@@ -140,14 +207,14 @@ impl<R: Runtime> Cluster<R> {
 impl Cluster<SimRuntime> {
     /// The store of a simulated world, once its first node has booted.
     pub(crate) async fn of(world: &World) -> Self {
-        let parts = world.shared_state::<SimParts>();
+        let replicas = world.shared_state::<SimReplicas>();
         let clock = loop {
-            if let Some(part) = parts.of(NODES[0]) {
-                break part.node.runtime().clone();
+            if let Some(replica) = replicas.of(NODES[0]) {
+                break replica.node.runtime().clone();
             }
             world.sleep(Duration::from_millis(1)).await;
         };
-        Self::new(parts, clock, Duration::from_secs(2))
+        Self::new(replicas, clock, Duration::from_secs(2))
     }
 }
 
@@ -155,15 +222,15 @@ impl<R: Runtime> Harness for Cluster<R> {
     type Clock = R;
 
     async fn store(&self) -> Store {
-        let node = NODES[self.asked.fetch_add(1, Ordering::Relaxed) % NODES.len()];
+        let node = NODES[self.next_node.fetch_add(1, Ordering::Relaxed) % NODES.len()];
         loop {
-            if let Some(part) = self.parts.of(node) {
-                let store = part.raft.store();
+            if let Some(replica) = self.replicas.of(node) {
+                let store = replica.raft.store();
                 if store.get("any").await.is_ok() {
                     return store;
                 }
             }
-            self.clock.sleep(PACE).await;
+            self.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -173,15 +240,19 @@ impl<R: Runtime> Harness for Cluster<R> {
 
     async fn depose(&self) {
         loop {
-            if let Some(part) = self.parts.leader().and_then(|leader| self.parts.of(leader)) {
-                let child = part.supervisor.which_child("store").await;
+            if let Some(replica) = self
+                .replicas
+                .leader()
+                .and_then(|leader| self.replicas.of(leader))
+            {
+                let child = replica.supervisor.which_child("store").await;
                 if let Some(process) = child.ok().and_then(|child| child.process) {
-                    part.node.kill(process);
-                    drop(part.node.exited(process).await);
+                    replica.node.kill(process);
+                    drop(replica.node.exited(process).await);
                     return;
                 }
             }
-            self.clock.sleep(PACE).await;
+            self.clock.sleep(POLL_INTERVAL).await;
         }
     }
 
@@ -195,36 +266,31 @@ impl<R: Runtime> Harness for Cluster<R> {
 }
 
 /// Waits for a leader and returns its replica.
-pub(crate) async fn leader(world: &World) -> Result<Part<SimRuntime>, TestError> {
-    let parts = world.shared_state::<SimParts>();
+pub(crate) async fn leader(world: &World) -> Result<Replica<SimRuntime>, TestError> {
+    let replicas = world.shared_state::<SimReplicas>();
     let led = || {
-        let leader = parts.leader()?;
-        let part = parts.of(leader)?;
-        let knows = part.raft.status()?.leader == Some(leader);
-        knows.then_some(part)
+        let leader = replicas.leader()?;
+        let replica = replicas.of(leader)?;
+        let knows = replica.raft.status()?.leader == Some(leader);
+        knows.then_some(replica)
     };
     let limit = Duration::from_secs(5);
     if world.until(limit, || led().is_some()).await
-        && let Some(part) = led()
+        && let Some(replica) = led()
     {
-        return Ok(part);
+        return Ok(replica);
     }
-    Err("nobody leads".into())
+    Err("no leader".into())
 }
 
 /// Puts a key at one node.
 pub(crate) async fn put(world: &World, node: NodeId, key: &str) -> Result<Revision, TestError> {
-    let part = world
-        .shared_state::<SimParts>()
-        .of(node)
-        .ok_or("it is down")?;
-    Ok(part.raft.store().put(key, "1").await?)
+    Ok(replica_of(world, node)?.raft.store().put(key, "1").await?)
 }
 
 /// Returns the replicas of the three nodes.
-pub(crate) fn parts(world: &World) -> Result<[Part<SimRuntime>; 3], TestError> {
-    let parts = world.shared_state::<SimParts>();
-    let [first, second, third] = NODES.map(|node| parts.of(node).ok_or("a node is down"));
+pub(crate) fn replicas(world: &World) -> Result<[Replica<SimRuntime>; 3], TestError> {
+    let [first, second, third] = NODES.map(|node| replica_of(world, node));
     Ok([first?, second?, third?])
 }
 
@@ -235,15 +301,10 @@ pub(crate) async fn until_status(
     what: &str,
     holds: impl Fn(&RaftStatus) -> bool,
 ) -> Result<(), TestError> {
-    let parts = world.shared_state::<SimParts>();
-    let is_met = || {
-        parts
-            .of(node)
-            .and_then(|it| it.raft.status())
-            .is_some_and(|it| holds(&it))
-    };
+    let replicas = world.shared_state::<SimReplicas>();
+    let is_met = || status(world, node).is_ok_and(|status| holds(&status));
     if world.until(Duration::from_secs(5), is_met).await {
         return Ok(());
     }
-    Err(format!("{node} never had {what}: {:?}", parts.statuses()).into())
+    Err(format!("{node} never had {what}: {:?}", replicas.statuses()).into())
 }

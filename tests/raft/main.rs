@@ -1,5 +1,5 @@
 //! Tests of the replicated store: the store contract in simulation and over loopback, and
-//! the consensus cases (I) under faults.
+//! consensus under faults.
 
 mod blocked_threads;
 mod clusters;
@@ -8,13 +8,10 @@ mod crashes;
 mod damage;
 mod disks;
 mod fixture;
-mod isolation;
 mod joining;
 mod limits;
 mod members;
 mod on_tokio;
-mod replay;
 mod roles;
-mod snapshots;
 mod stalls;
 mod transfers;

@@ -2,7 +2,7 @@
 
 use std::fmt;
 use std::pin::pin;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 use std::task::{Poll, Waker};
 use std::time::Duration;
 
@@ -11,6 +11,7 @@ use super::handle::Store;
 use super::lease::LeaseId;
 use super::renewal::{LeaseEnd, LeaseState, Renewal, Step};
 use crate::runtime::{AnyRuntime, Clock, Timestamp};
+use crate::sync::Mutex;
 
 struct Shared {
     state: LeaseState,
@@ -20,21 +21,16 @@ struct Shared {
 }
 
 #[derive(Clone)]
-struct Cell(Arc<Mutex<Shared>>);
+struct LeaseCell(Arc<Mutex<Shared>>);
 
-impl Cell {
-    fn lock(&self) -> MutexGuard<'_, Shared> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
+impl LeaseCell {
     fn state(&self) -> LeaseState {
-        self.lock().state
+        self.0.lock().state
     }
 
     /// Extends the deadline of a valid lease.
-    fn prolong(&self, renewal: Renewal) {
-        let mut shared = self.lock();
+    fn extend(&self, renewal: Renewal) {
+        let mut shared = self.0.lock();
         if let LeaseState::Valid { .. } = shared.state {
             let until = renewal.until();
             shared.state = LeaseState::Valid { until };
@@ -44,8 +40,8 @@ impl Cell {
 
     /// Marks the lease as ended. Returns the reason given to the first call.
     fn end(&self, end: LeaseEnd) -> LeaseEnd {
-        let (end, woken) = {
-            let mut shared = self.lock();
+        let (end, wakers) = {
+            let mut shared = self.0.lock();
             match shared.state {
                 LeaseState::Ended(first) => (first, Vec::new()),
                 LeaseState::Valid { .. } => {
@@ -54,12 +50,12 @@ impl Cell {
                 }
             }
         };
-        woken.into_iter().for_each(Waker::wake);
+        wakers.into_iter().for_each(Waker::wake);
         end
     }
 
     fn poll_ended(&self, waker: &Waker) -> Poll<LeaseEnd> {
-        let mut shared = self.lock();
+        let mut shared = self.0.lock();
         if let LeaseState::Ended(end) = shared.state {
             return Poll::Ready(end);
         }
@@ -75,7 +71,7 @@ impl Cell {
 pub struct LeaseHandle {
     store: Store,
     lease: LeaseId,
-    cell: Cell,
+    cell: LeaseCell,
 }
 
 impl LeaseHandle {
@@ -138,7 +134,7 @@ impl LeaseHandle {
     /// extended until the first renewal is acknowledged. This handle remains in the ended
     /// state.
     pub(crate) fn resume<C: Clock>(&self, clock: C) -> KeepAlive<C> {
-        let renewal = self.cell.lock().renewal;
+        let renewal = self.cell.0.lock().renewal;
         KeepAlive::of(&self.store, clock, self.lease, renewal)
     }
 }
@@ -181,9 +177,9 @@ impl<C: Clock> KeepAlive<C> {
         ttl: Duration,
         delay: Duration,
     ) -> Result<Self, LeaseError> {
-        let asked = clock.now();
+        let sent_at = clock.now();
         let granted = store.grant_beyond(ttl, delay).await?;
-        let renewal = Renewal::new(granted.ttl, asked);
+        let renewal = Renewal::new(granted.ttl, sent_at);
         Ok(Self::of(store, clock, granted.lease, renewal))
     }
 
@@ -197,7 +193,7 @@ impl<C: Clock> KeepAlive<C> {
         let handle = LeaseHandle {
             store: store.clone(),
             lease,
-            cell: Cell(Arc::new(Mutex::new(shared))),
+            cell: LeaseCell(Arc::new(Mutex::new(shared))),
         };
         Self {
             store: store.clone(),
@@ -231,14 +227,14 @@ impl<C: Clock> KeepAlive<C> {
                     self.unless_ended(slept).await.unwrap_or(());
                 }
                 Step::Renew(limit) => {
-                    let asked = self.clock.now();
+                    let sent_at = self.clock.now();
                     let store = self.store.within(limit);
                     let renewed = store.keep_alive(self.handle.lease);
                     match self.unless_ended(renewed).await {
                         None => {}
                         Some(Ok(ttl)) => {
-                            self.renewal.renewed(ttl, asked);
-                            self.handle.cell.prolong(self.renewal);
+                            self.renewal.renewed(ttl, sent_at);
+                            self.handle.cell.extend(self.renewal);
                         }
                         Some(Err(LeaseError::NotFound { .. })) => {
                             return self.handle.cell.end(LeaseEnd::Gone);

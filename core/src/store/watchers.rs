@@ -19,30 +19,9 @@ struct Watcher {
 /// The watches of one state machine. A watch is a position in the shared, bounded history.
 /// Per-watcher queues would need their own limits and a way to resynchronize.
 #[derive(Default)]
-pub(super) struct Watchers {
+pub(crate) struct Watchers {
     watchers: BTreeMap<u64, Watcher>,
-    begun: u64,
-}
-
-/// The result of polling a watch.
-pub(super) enum Found {
-    /// The next changes.
-    Changes(Changes),
-    /// No changes yet; the watcher will be woken.
-    Nothing,
-    /// The watch has failed.
-    Lost(WatchError),
-}
-
-impl Found {
-    /// Converts this into a poll result.
-    pub(super) fn polled(self) -> Poll<Result<Changes, WatchError>> {
-        match self {
-            Self::Changes(changes) => Poll::Ready(Ok(changes)),
-            Self::Nothing => Poll::Pending,
-            Self::Lost(error) => Poll::Ready(Err(error)),
-        }
-    }
+    last_id: u64,
 }
 
 impl Watchers {
@@ -58,14 +37,14 @@ impl Watchers {
             return Err(WatchError::TooMany { limit });
         }
         let next = revision.unwrap_or_else(|| machine.revision().next());
-        if let Some(lost) = lost(machine, next) {
-            return Err(lost);
+        if let Some(error) = compaction_error(machine, next) {
+            return Err(error);
         }
-        self.begun += 1;
+        self.last_id += 1;
         let waker = None;
         self.watchers
-            .insert(self.begun, Watcher { range, next, waker });
-        Ok(self.begun)
+            .insert(self.last_id, Watcher { range, next, waker });
+        Ok(self.last_id)
     }
 
     pub(super) fn end(&mut self, watcher: u64) {
@@ -77,16 +56,21 @@ impl Watchers {
     }
 
     /// Returns a watcher's next changes. If there are none, registers `waker`.
-    pub(super) fn take(&mut self, machine: &Machine, watcher: u64, waker: &Waker) -> Found {
+    pub(super) fn poll_next(
+        &mut self,
+        machine: &Machine,
+        watcher: u64,
+        waker: &Waker,
+    ) -> Poll<Result<Changes, WatchError>> {
         let Some(watcher) = self.watchers.get_mut(&watcher) else {
-            return Found::Nothing;
+            return Poll::Pending;
         };
-        if let Some(lost) = lost(machine, watcher.next) {
-            return Found::Lost(lost);
+        if let Some(error) = compaction_error(machine, watcher.next) {
+            return Poll::Ready(Err(error));
         }
         if let Some(changes) = machine.next_changes(&watcher.range, watcher.next) {
             watcher.next = changes.revision.next();
-            return Found::Changes(changes);
+            return Poll::Ready(Ok(changes));
         }
         // The watcher is up to date, so compaction up to the current revision does not
         // affect it.
@@ -95,7 +79,7 @@ impl Watchers {
             Some(known) if known.will_wake(waker) => {}
             _ => watcher.waker = Some(waker.clone()),
         }
-        Found::Nothing
+        Poll::Pending
     }
 
     /// Advances the watchers over the revisions applied after `before`. Returns the wakers
@@ -131,7 +115,7 @@ impl Watchers {
     }
 }
 
-fn lost(machine: &Machine, next: Revision) -> Option<WatchError> {
+fn compaction_error(machine: &Machine, next: Revision) -> Option<WatchError> {
     let compacted = machine.compacted();
     (next < compacted).then_some(WatchError::Compacted {
         requested: next,

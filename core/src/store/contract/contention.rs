@@ -1,71 +1,44 @@
 //! Contract cases for concurrent transactions: no lost updates, exactly one winner.
 
-use std::future::Future;
-use std::pin::Pin;
 use std::sync::Arc;
-use std::task::Poll;
 use std::time::Duration;
 
-use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, broken, same, text};
+use futures_util::future::try_join_all;
+
+use super::Harness;
+use super::verdict::{Verdict, broken, has_keys, has_value, same, succeeds, text};
 use crate::runtime::contract::Broken;
 use crate::runtime::contract::case::promises;
-use crate::store::handle::Store;
-use crate::store::transaction::{Compare, Operation, Transaction};
+use crate::store::{Compare, Operation, Store, Transaction};
 
 promises! {
     "contention.one_wins" "Exactly one of several concurrent creates of a key succeeds." one_wins;
     "contention.g21_conflict" "A compare-and-swap succeeds only if the key is \
-        unchanged." g21_conflict;
+        unchanged." conflict;
     "contention.g21_aborted" "A transaction whose comparisons fail leaves nothing \
-        behind." g21_aborted;
-    "contention.g21_increments" "No concurrent compare-and-swap increment is lost." g21_increments;
+        behind." aborted;
+    "contention.g21_increments" "No concurrent compare-and-swap increment is lost." increments;
     "contention.order" "An acknowledged write is visible through every handle." order;
 }
 
-type Contender = Pin<Box<dyn Future<Output = Result<usize, Broken>> + Send>>;
-
-/// Runs all contenders concurrently and returns their results.
-async fn together(mut contenders: Vec<Contender>) -> Result<Vec<usize>, Broken> {
-    let mut ended: Vec<Option<usize>> = vec![None; contenders.len()];
-    std::future::poll_fn(|context| {
-        for (contender, ended) in contenders.iter_mut().zip(&mut ended) {
-            if ended.is_none()
-                && let Poll::Ready(answer) = contender.as_mut().poll(context)
-            {
-                match answer {
-                    Ok(answer) => *ended = Some(answer),
-                    Err(broken) => return Poll::Ready(Err(broken)),
-                }
-            }
-        }
-        if ended.iter().all(Option::is_some) {
-            return Poll::Ready(Ok(()));
-        }
-        Poll::Pending
-    })
-    .await?;
-    Ok(ended.into_iter().flatten().collect())
-}
-
 async fn one_wins<H: Harness>(harness: Arc<H>) -> Verdict {
-    let mut contenders: Vec<Contender> = Vec::new();
+    let mut contenders = Vec::new();
     for number in 0..8 {
         let store = harness.store().await;
-        contenders.push(Box::pin(async move {
+        contenders.push(async move {
             let create = Transaction::when([Compare::missing("a")])
                 .then([Operation::put("a", format!("{number}"))]);
-            Ok(usize::from(store.transact(create).await?.succeeded))
-        }));
+            Ok::<_, Broken>(usize::from(store.transact(create).await?.succeeded))
+        });
     }
-    let won = together(contenders).await?;
+    let won = try_join_all(contenders).await?;
     same("winners", won.iter().sum::<usize>(), 1)?;
     let winner = won.iter().position(|won| *won == 1);
     let value = text(harness.store().await.get("a").await?.as_ref());
     same("the value", value, winner.map(|winner| winner.to_string()))
 }
 
-async fn g21_conflict<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn conflict<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let read = store.put("a", "1").await?;
     let write = |value| {
@@ -75,34 +48,26 @@ async fn g21_conflict<H: Harness>(harness: Arc<H>) -> Verdict {
     };
     same("the first", write("2").await?.succeeded, true)?;
     same("the second", write("3").await?.succeeded, false)?;
-    same(
-        "the value",
-        text(store.get("a").await?.as_ref()),
-        Some("2".into()),
-    )?;
+    has_value(&store, "a", "2").await?;
     // Writing the same value again creates a new revision.
     let read = store.put("a", "2").await?;
     let again =
         Transaction::when([Compare::mod_revision("a", read)]).then([Operation::put("a", "4")]);
-    same(
-        "on the latest",
-        store.transact(again).await?.succeeded,
-        true,
-    )
+    succeeds("on the latest", &store, again, true).await
 }
 
-async fn g21_aborted<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn aborted<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
     let steps = [Operation::put("b", "2"), Operation::delete("a")];
     let aborted = Transaction::when([Compare::value("a", "9")]).then(steps);
-    let answer = store.transact(aborted).await?;
+    let response = store.transact(aborted).await?;
     same(
         "the response",
-        (answer.succeeded, answer.revision),
+        (response.succeeded, response.revision),
         (false, before),
     )?;
-    same("all keys", all_keys(&store).await?, vec!["a".to_owned()])
+    has_keys(&store, &["a"]).await
 }
 
 const CLIENTS: usize = 5;
@@ -125,26 +90,22 @@ async fn increment<H: Harness>(harness: &H, store: &Store) -> Verdict {
     Err(broken("an increment never succeeds"))
 }
 
-async fn g21_increments<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn increments<H: Harness>(harness: Arc<H>) -> Verdict {
     harness.store().await.put("counter", "0").await?;
-    let mut contenders: Vec<Contender> = Vec::new();
+    let mut contenders = Vec::new();
     for _ in 0..CLIENTS {
         let store = harness.store().await;
         let harness = harness.clone();
-        contenders.push(Box::pin(async move {
+        contenders.push(async move {
             for _ in 0..INCREMENTS {
                 increment(&*harness, &store).await?;
             }
-            Ok(0)
-        }));
+            Ok::<_, Broken>(())
+        });
     }
-    together(contenders).await?;
-    let total = text(harness.store().await.get("counter").await?.as_ref());
-    same(
-        "the counter",
-        total,
-        Some((CLIENTS * INCREMENTS).to_string()),
-    )
+    try_join_all(contenders).await?;
+    let total = (CLIENTS * INCREMENTS).to_string();
+    has_value(&harness.store().await, "counter", &total).await
 }
 
 async fn order<H: Harness>(harness: Arc<H>) -> Verdict {

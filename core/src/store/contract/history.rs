@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use super::harness::Harness;
-use super::verdict::{Verdict, keys_of, next, same, text};
+use super::Harness;
+use super::verdict::{TIMEOUT, Verdict, delivers, has_keys, same, text};
 use crate::runtime::contract::case::promises;
 use crate::runtime::timeout;
-use crate::store::entry::Revision;
-use crate::store::error::{CompactError, ReadError, TransactError, WatchError};
-use crate::store::handle::Store;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
+use crate::store::{
+    CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, WatchError,
+};
 
 promises! {
     "history.reads" "Revisions before a compaction cannot be read; later ones can." reads;
@@ -35,11 +33,11 @@ async fn reads<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, 6).await?;
     store.compact(written[3]).await?;
     let read = |revision| store.read(Read::new(KeyRange::key("a")).at(revision));
-    let refused = ReadError::Compacted {
+    let rejected = ReadError::Compacted {
         requested: written[2],
         compacted: written[3],
     };
-    same("before", read(written[2]).await, Err(refused))?;
+    same("before", read(written[2]).await, Err(rejected))?;
     for (round, revision) in written.iter().enumerate().skip(3) {
         let found = read(*revision).await?.into_first();
         same("from it on", text(found.as_ref()), Some(round.to_string()))?;
@@ -57,11 +55,7 @@ async fn present<H: Harness>(harness: Arc<H>) -> Verdict {
     let before = store.read(all()).await?;
     store.compact(before.revision).await?;
     same("the reading", store.read(all()).await?, before)?;
-    same(
-        "the keys",
-        keys_of(&store, all()).await?,
-        ["a", "b"].map(String::from).into(),
-    )
+    has_keys(&store, &["a", "b"]).await
 }
 
 async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -69,9 +63,9 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, 6).await?;
     store.compact(written[3]).await?;
     // An engine may report the error when the watch starts or on its first poll.
-    let begun = store.watch_from(KeyRange::all(), written[2]).await;
-    let refused = match begun {
-        Ok(mut watch) => timeout(&harness.clock(), super::verdict::PATIENCE, watch.next())
+    let started = store.watch_from(KeyRange::all(), written[2]).await;
+    let rejected = match started {
+        Ok(mut watch) => timeout(&harness.clock(), TIMEOUT, watch.next())
             .await
             .map(Result::err)
             .ok()
@@ -82,14 +76,10 @@ async fn watches<H: Harness>(harness: Arc<H>) -> Verdict {
         requested: written[2],
         compacted: written[3],
     };
-    same("before", refused, Some(expected))?;
+    same("before", rejected, Some(expected))?;
     let mut watch = store.watch_from(KeyRange::all(), written[3]).await?;
     for revision in &written[3..] {
-        same(
-            "from it on",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     Ok(())
 }
@@ -100,35 +90,31 @@ async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
     store.compact(written[2]).await?;
     for requested in [written[1], written[2]] {
         let compacted = written[2];
-        let refused = CompactError::Compacted {
+        let rejected = CompactError::Compacted {
             requested,
             compacted,
         };
-        same("once more", store.compact(requested).await, Err(refused))?;
+        same("once more", store.compact(requested).await, Err(rejected))?;
     }
     let current = written[3];
     let requested = current.next();
-    let refused = CompactError::Future { requested, current };
-    same("the future", store.compact(requested).await, Err(refused))
+    let rejected = CompactError::Future { requested, current };
+    same("the future", store.compact(requested).await, Err(rejected))
 }
 
 async fn slow<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let mut watch = store.watch(KeyRange::all()).await?;
     let written = fill(&store, 6).await?;
-    same(
-        "the first",
-        next(&*harness, &mut watch).await?.revision,
-        written[0],
-    )?;
+    delivers(&*harness, &mut watch, written[0]).await?;
     store.compact(written[4]).await?;
     // Buffered and in-flight changes are delivered in order; then the watch continues or
     // fails.
     let mut expected = written[1];
     loop {
-        match timeout(&harness.clock(), super::verdict::PATIENCE, watch.next()).await {
-            Ok(Ok(told)) => {
-                same("delivered", told.revision, expected)?;
+        match timeout(&harness.clock(), TIMEOUT, watch.next()).await {
+            Ok(Ok(delivered)) => {
+                same("delivered", delivered.revision, expected)?;
                 if expected == written[5] {
                     return Ok(());
                 }
@@ -153,11 +139,7 @@ async fn idle<H: Harness>(harness: Arc<H>) -> Verdict {
     let written = fill(&store, 6).await?;
     store.compact(written[5]).await?;
     let revision = store.put("b", "x").await?;
-    same(
-        "delivered",
-        next(&*harness, &mut watch).await?.revision,
-        revision,
-    )
+    delivers(&*harness, &mut watch, revision).await
 }
 
 async fn bounded<H: Harness>(harness: Arc<H>) -> Verdict {

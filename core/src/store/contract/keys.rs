@@ -2,14 +2,10 @@
 
 use std::sync::Arc;
 
-use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, broken, ensure, same, text};
+use super::Harness;
+use super::verdict::{Verdict, broken, ensure, has_keys, has_value, same};
 use crate::runtime::contract::case::promises;
-use crate::store::bytes::{Key, Value};
-use crate::store::entry::Revision;
-use crate::store::error::{Invalid, ReadError, TransactError};
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
+use crate::store::{Invalid, Key, KeyRange, Read, ReadError, Revision, TransactError, Value};
 
 promises! {
     "keys.put" "A written value is visible through every handle." put;
@@ -25,8 +21,7 @@ promises! {
 
 async fn put<H: Harness>(harness: Arc<H>) -> Verdict {
     harness.store().await.put("a", "1").await?;
-    let found = harness.store().await.get("a").await?;
-    same("the value", text(found.as_ref()), Some("1".into()))
+    has_value(&harness.store().await, "a", "1").await
 }
 
 async fn missing<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -106,31 +101,27 @@ async fn prefix<H: Harness>(harness: Arc<H>) -> Verdict {
         store.put(key, "x").await?;
     }
     same("deleted", store.delete(KeyRange::prefix("a/")).await?, 3)?;
-    same(
-        "what is left",
-        all_keys(&store).await?,
-        ["a", "a0", "b"].map(String::from).into(),
-    )
+    has_keys(&store, &["a", "a0", "b"]).await
 }
 
 async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
     let (key_max, value_max) = (store.limits().key_len_max, store.limits().value_len_max);
-    let refused = store.put("", "1").await;
-    same("an empty key", refused, Err(Invalid::EmptyKey.into()))?;
-    let refused = store.get(vec![b'k'; key_max + 1]).await;
+    let rejected = store.put("", "1").await;
+    same("an empty key", rejected, Err(Invalid::EmptyKey.into()))?;
+    let rejected = store.get(vec![b'k'; key_max + 1]).await;
     let too_long = Invalid::KeyTooLong {
         len: key_max + 1,
         len_max: key_max,
     };
-    same("a long key", refused, Err(ReadError::from(too_long)))?;
-    let refused = store.put("a", vec![0; value_max + 1]).await;
-    let refused = matches!(
-        refused,
+    same("a long key", rejected, Err(ReadError::from(too_long)))?;
+    let rejected = store.put("a", vec![0; value_max + 1]).await;
+    let rejected = matches!(
+        rejected,
         Err(TransactError::Invalid(Invalid::ValueTooLong { .. }))
     );
-    ensure(refused, "an oversized value was not rejected")?;
+    ensure(rejected, "an oversized value was not rejected")?;
     store.put(vec![b'k'; key_max], "1").await?;
     let next_page = KeyRange::since([vec![b'k'; key_max], vec![0]].concat());
     let rest = store.read(Read::new(next_page)).await?;

@@ -2,15 +2,13 @@
 
 use std::sync::Arc;
 
-use super::harness::Harness;
-use super::verdict::{Verdict, all_keys, ensure, same, text};
+use super::Harness;
+use super::verdict::{Verdict, ensure, has_keys, same, succeeds, text};
 use crate::runtime::contract::case::promises;
-use crate::store::entry::Revision;
-use crate::store::error::{Invalid, TransactError};
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Compare, Done, Operand, Operation, Relation, Transaction};
+use crate::store::{
+    Compare, Done, Invalid, KeyRange, LeaseId, Operand, Operation, Read, Relation, Revision,
+    TransactError, Transaction,
+};
 
 promises! {
     "transactions.branches" "The success branch runs if all comparisons hold, otherwise the \
@@ -22,7 +20,7 @@ promises! {
     "transactions.reads" "A read in a transaction sees the steps before it." reads;
     "transactions.previous" "A put returns the previous entry, a delete the number of deleted \
         keys." previous;
-    "transactions.refused" "A rejected transaction has no effect." refused;
+    "transactions.refused" "A rejected transaction has no effect." rejected;
     "transactions.twice" "A transaction that would change a key twice is rejected." twice;
     "transactions.bounds" "A transaction that exceeds the limits is rejected." bounds;
     "transactions.largest" "A transaction of the maximum size is applied and acknowledged." largest;
@@ -36,11 +34,7 @@ async fn branches<H: Harness>(harness: Arc<H>) -> Verdict {
             .then([Operation::put("a", "created")])
             .otherwise([Operation::put("b", "found"), Operation::read("a")])
     };
-    same(
-        "the first time",
-        store.transact(create()).await?.succeeded,
-        true,
-    )?;
+    succeeds("the first time", &store, create(), true).await?;
     let second = store.transact(create()).await?;
     same("the second time", second.succeeded, false)?;
     same("steps", second.done.len(), 2)?;
@@ -77,8 +71,8 @@ async fn compares<H: Harness>(harness: Arc<H>) -> Verdict {
     ] {
         let what = format!("{key} {relation:?} {operand:?}");
         let compare = Compare::new(KeyRange::key(key), relation, operand);
-        let answer = store.transact(Transaction::when([compare])).await?;
-        same(&what, answer.succeeded, expected)?;
+        let response = store.transact(Transaction::when([compare])).await?;
+        same(&what, response.succeeded, expected)?;
     }
     Ok(())
 }
@@ -89,28 +83,25 @@ async fn ranges<H: Harness>(harness: Arc<H>) -> Verdict {
     store.put("a/2", "x").await?;
     store.put("a/2", "x").await?;
     let versions = |range, version| {
-        let compare = Compare::new(range, Relation::Equal, Operand::Version(version));
-        store.transact(Transaction::when([compare]))
+        Transaction::when([Compare::new(
+            range,
+            Relation::Equal,
+            Operand::Version(version),
+        )])
     };
-    same(
+    succeeds(
         "not all",
-        versions(KeyRange::prefix("a/"), 2).await?.succeeded,
+        &store,
+        versions(KeyRange::prefix("a/"), 2),
         false,
-    )?;
-    same(
-        "all",
-        versions(KeyRange::since("a/2"), 2).await?.succeeded,
-        true,
-    )?;
-    same(
-        "no key",
-        versions(KeyRange::prefix("b/"), 0).await?.succeeded,
-        true,
-    )?;
+    )
+    .await?;
+    succeeds("all", &store, versions(KeyRange::since("a/2"), 2), true).await?;
+    succeeds("no key", &store, versions(KeyRange::prefix("b/"), 0), true).await?;
     let empty = Transaction::when([Compare::empty(KeyRange::prefix("a/"))]);
-    same("empty", store.transact(empty).await?.succeeded, false)?;
+    succeeds("empty", &store, empty, false).await?;
     let both = Transaction::when([Compare::exists("a/1"), Compare::missing("a/2")]);
-    same("both", store.transact(both).await?.succeeded, false)
+    succeeds("both", &store, both, false).await
 }
 
 async fn one_revision<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -178,7 +169,7 @@ async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
     same("deleted", *count, 0)
 }
 
-async fn refused<H: Harness>(harness: Arc<H>) -> Verdict {
+async fn rejected<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let before = store.put("a", "1").await?;
     let lease = LeaseId(4_711);
@@ -187,15 +178,15 @@ async fn refused<H: Harness>(harness: Arc<H>) -> Verdict {
         Operation::put("b", "2"),
         Operation::put_leased("c", "2", lease),
     ];
-    let answer = store.transact(Transaction::of(steps)).await;
+    let response = store.transact(Transaction::of(steps)).await;
     same(
         "the response",
-        answer,
+        response,
         Err(TransactError::LeaseNotFound { lease }),
     )?;
     let a = store.get("a").await?;
     same("a", a.map(|entry| entry.mod_revision), Some(before))?;
-    same("all keys", all_keys(&store).await?, vec!["a".to_owned()])
+    has_keys(&store, &["a"]).await
 }
 
 async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -209,40 +200,40 @@ async fn twice<H: Harness>(harness: Arc<H>) -> Verdict {
         [Operation::delete("a"), Operation::put("a", "2")],
     ] {
         let what = format!("{steps:?}");
-        let answer = store.transact(Transaction::of(steps)).await;
-        let refused = matches!(
-            answer,
+        let response = store.transact(Transaction::of(steps)).await;
+        let rejected = matches!(
+            response,
             Err(TransactError::Invalid(Invalid::ChangedTwice { .. }))
         );
-        ensure(refused, format_args!("{what}: {answer:?}"))?;
+        ensure(rejected, format_args!("{what}: {response:?}"))?;
     }
-    same("all keys", all_keys(&store).await?, Vec::new())
+    has_keys(&store, &[]).await
 }
 
 async fn bounds<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     let len_max = store.limits().transaction_len_max;
     let puts = |count| (0..count).map(|number: usize| Operation::put(format!("{number:05}"), "x"));
-    let answer = store.transact(Transaction::of(puts(len_max + 1))).await;
+    let response = store.transact(Transaction::of(puts(len_max + 1))).await;
     let len = len_max + 1;
     let too_long = Invalid::TransactionTooLong { len, len_max };
-    same("too many steps", answer, Err(too_long.into()))?;
-    let answer = store.transact(Transaction::of(puts(len_max))).await?;
-    same("as many as allowed", answer.done.len(), len_max)?;
+    same("too many steps", response, Err(too_long.into()))?;
+    let response = store.transact(Transaction::of(puts(len_max))).await?;
+    same("as many as allowed", response.done.len(), len_max)?;
     let (value, bytes) = (
         store.limits().value_len_max,
         store.limits().transaction_bytes_max,
     );
     let large =
         (0..=bytes / value).map(|number| Operation::put(format!("l{number}"), vec![0; value]));
-    let answer = store.transact(Transaction::of(large)).await;
-    let refused = matches!(
-        answer,
+    let response = store.transact(Transaction::of(large)).await;
+    let rejected = matches!(
+        response,
         Err(TransactError::Invalid(
             Invalid::TransactionTooLarge { .. } | Invalid::TransactionTooLong { .. }
         ))
     );
-    ensure(refused, format_args!("a large transaction: {answer:?}"))
+    ensure(rejected, format_args!("a large transaction: {response:?}"))
 }
 
 async fn largest<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -252,12 +243,12 @@ async fn largest<H: Harness>(harness: Arc<H>) -> Verdict {
         store.limits().transaction_bytes_max,
     );
     let put = |number: usize| Operation::put(format!("l{number:02}"), vec![0; value]);
-    let together = bytes / (value + 3);
+    let count = bytes / (value + 3);
     for _ in 0..2 {
         // In the second round, the response includes the previous values.
-        let all = Transaction::of((0..together).map(put));
-        let answer = store.transact(all).await?;
-        same("steps", answer.done.len(), together)?;
+        let all = Transaction::of((0..count).map(put));
+        let response = store.transact(all).await?;
+        same("steps", response.done.len(), count)?;
     }
     Ok(())
 }
@@ -269,8 +260,8 @@ async fn empty<H: Harness>(harness: Arc<H>) -> Verdict {
         Transaction::default(),
         Transaction::of([Operation::read("a"), Operation::delete("b")]),
     ] {
-        let answer = store.transact(transaction).await?;
-        same("the revision", answer.revision, before)?;
+        let response = store.transact(transaction).await?;
+        same("the revision", response.revision, before)?;
     }
     same("the next put", store.put("a", "2").await?, before.next())
 }

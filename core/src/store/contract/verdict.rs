@@ -1,33 +1,27 @@
 //! Assertions and helpers for the contract cases.
 
 use std::fmt::Debug;
-use std::pin::pin;
-use std::task::Poll;
 use std::time::Duration;
 
-use super::harness::Harness;
+use super::Harness;
 use crate::runtime::contract::Broken;
 use crate::runtime::timeout;
-use crate::store::entry::{Entry, Revision};
-use crate::store::error::{CompactError, LeaseError, ReadError, TransactError, WatchError};
-use crate::store::handle::Store;
-use crate::store::lease::LeaseId;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Operation, Transaction};
-use crate::store::watch::{Changes, Watch};
+use crate::store::{
+    Changes, CompactError, Entry, KeyRange, LeaseError, LeaseId, Operation, Read, ReadError,
+    Revision, Store, TransactError, Transaction, Watch, WatchError,
+};
 
 /// The result of a case.
 pub(super) type Verdict = Result<(), Broken>;
 
 /// Timeout for an expected event. Far longer than any engine needs.
-pub(super) const PATIENCE: Duration = Duration::from_secs(20);
+pub(super) const TIMEOUT: Duration = Duration::from_secs(20);
 
 /// Time to wait when checking that an event does not occur.
-pub(super) const WATCH: Duration = Duration::from_millis(60);
+pub(super) const QUIET_PERIOD: Duration = Duration::from_millis(60);
 
 /// Converts unexpected store errors into case failures.
-macro_rules! breaks {
+macro_rules! unexpected_errors {
     ($($error:ty),+ $(,)?) => {$(
         impl From<$error> for Broken {
             fn from(error: $error) -> Self {
@@ -38,7 +32,7 @@ macro_rules! breaks {
     )+};
 }
 
-breaks!(
+unexpected_errors!(
     ReadError,
     TransactError,
     LeaseError,
@@ -57,19 +51,44 @@ pub(super) async fn put_leased(
     Ok(transacted.revision)
 }
 
-/// Performs a read and returns its keys as strings.
-pub(super) async fn keys_of(store: &Store, read: Read) -> Result<Vec<String>, ReadError> {
-    let reading = store.read(read).await?;
-    Ok(reading
-        .entries
-        .iter()
-        .map(|entry| entry.key.to_string())
-        .collect())
+/// Fails unless a read returns exactly these keys.
+pub(super) async fn reads_keys(
+    what: &str,
+    store: &Store,
+    read: Read,
+    expected: &[&str],
+) -> Verdict {
+    let entries = store.read(read).await?.entries;
+    let keys: Vec<_> = entries.iter().map(|entry| entry.key.to_string()).collect();
+    same(
+        what,
+        keys.iter().map(String::as_str).collect(),
+        expected.to_vec(),
+    )
 }
 
-/// Returns all existing keys as strings.
-pub(super) async fn all_keys(store: &Store) -> Result<Vec<String>, ReadError> {
-    keys_of(store, Read::new(KeyRange::all())).await
+/// Fails unless the store has exactly these keys.
+pub(super) async fn has_keys(store: &Store, expected: &[&str]) -> Verdict {
+    reads_keys("the keys", store, Read::new(KeyRange::all()), expected).await
+}
+
+/// Fails unless a key has this value.
+pub(super) async fn has_value(store: &Store, key: &str, value: &str) -> Verdict {
+    same(
+        key,
+        text(store.get(key).await?.as_ref()),
+        Some(value.into()),
+    )
+}
+
+/// Runs a transaction, and fails unless the result of its comparisons is `expected`.
+pub(super) async fn succeeds(
+    what: &str,
+    store: &Store,
+    transaction: Transaction,
+    expected: bool,
+) -> Verdict {
+    same(what, store.transact(transaction).await?.succeeded, expected)
 }
 
 /// Returns the value of the entry, if any, as a string.
@@ -79,7 +98,7 @@ pub(super) fn text(entry: Option<&Entry>) -> Option<String> {
 
 /// Returns the next changes of a watch, or fails on timeout.
 pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<Changes, Broken> {
-    match timeout(&harness.clock(), PATIENCE, watch.next()).await {
+    match timeout(&harness.clock(), TIMEOUT, watch.next()).await {
         Ok(changes) => Ok(changes?),
         Err(elapsed) => Err(broken(format_args!(
             "the watch delivered no change: {elapsed}"
@@ -87,43 +106,23 @@ pub(super) async fn next<H: Harness>(harness: &H, watch: &mut Watch) -> Result<C
     }
 }
 
+/// Fails unless the next changes of a watch have this revision.
+pub(super) async fn delivers<H: Harness>(
+    harness: &H,
+    watch: &mut Watch,
+    revision: Revision,
+) -> Verdict {
+    same("delivered", next(harness, watch).await?.revision, revision)
+}
+
 /// Fails if the watch yields a change or an error.
 pub(super) async fn silent<H: Harness>(harness: &H, watch: &mut Watch) -> Verdict {
-    match timeout(&harness.clock(), WATCH, watch.next()).await {
-        Ok(told) => Err(broken(format_args!(
-            "the watch unexpectedly delivered {told:?}"
+    match timeout(&harness.clock(), QUIET_PERIOD, watch.next()).await {
+        Ok(delivered) => Err(broken(format_args!(
+            "the watch unexpectedly delivered {delivered:?}"
         ))),
         Err(_) => Ok(()),
     }
-}
-
-/// Runs two futures concurrently until both complete.
-pub(in crate::store) async fn both<A: Future, B: Future>(
-    first: A,
-    second: B,
-) -> (A::Output, B::Output) {
-    let (mut first, mut second) = (pin!(first), pin!(second));
-    let (mut one, mut two) = (None, None);
-    std::future::poll_fn(|context| {
-        if one.is_none()
-            && let Poll::Ready(output) = first.as_mut().poll(context)
-        {
-            one = Some(output);
-        }
-        if two.is_none()
-            && let Poll::Ready(output) = second.as_mut().poll(context)
-        {
-            two = Some(output);
-        }
-        match (one.take(), two.take()) {
-            (Some(first), Some(second)) => Poll::Ready((first, second)),
-            (first, second) => {
-                (one, two) = (first, second);
-                Poll::Pending
-            }
-        }
-    })
-    .await
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "callers pass temporaries")]

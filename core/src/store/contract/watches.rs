@@ -4,13 +4,10 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::task::{Context, Waker};
 
-use super::harness::Harness;
-use super::verdict::{Verdict, broken, ensure, next, put_leased, same, silent, text};
+use super::Harness;
+use super::verdict::{Verdict, broken, delivers, ensure, next, put_leased, same, silent, text};
 use crate::runtime::contract::case::promises;
-use crate::store::entry::Revision;
-use crate::store::range::KeyRange;
-use crate::store::transaction::{Operation, Transaction};
-use crate::store::watch::Change;
+use crate::store::{Change, KeyRange, Operation, Read, Revision, Transaction};
 
 promises! {
     "watches.now" "A watch delivers every change after its start and none before." now;
@@ -32,16 +29,8 @@ async fn now<H: Harness>(harness: Arc<H>) -> Verdict {
     let mut watch = store.watch(KeyRange::all()).await?;
     let first = store.put("a", "1").await?;
     let second = store.put("b", "2").await?;
-    same(
-        "the first",
-        next(&*harness, &mut watch).await?.revision,
-        first,
-    )?;
-    same(
-        "the second",
-        next(&*harness, &mut watch).await?.revision,
-        second,
-    )?;
+    delivers(&*harness, &mut watch, first).await?;
+    delivers(&*harness, &mut watch, second).await?;
     silent(&*harness, &mut watch).await
 }
 
@@ -56,11 +45,7 @@ async fn past<H: Harness>(harness: Arc<H>) -> Verdict {
         written.push(store.put("a", round.to_string()).await?);
     }
     for revision in &written[3..] {
-        same(
-            "delivered",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     silent(&*harness, &mut watch).await
 }
@@ -73,11 +58,7 @@ async fn future<H: Harness>(harness: Arc<H>) -> Verdict {
     for round in 1..=3 {
         store.put("a", round.to_string()).await?;
     }
-    same(
-        "delivered",
-        next(&*harness, &mut watch).await?.revision,
-        from,
-    )?;
+    delivers(&*harness, &mut watch, from).await?;
     silent(&*harness, &mut watch).await
 }
 
@@ -92,9 +73,9 @@ async fn whole<H: Harness>(harness: Arc<H>) -> Verdict {
         Operation::put("m/a", "1"),
     ];
     let revision = store.transact(Transaction::of(steps)).await?.revision;
-    let told = next(&*harness, &mut watch).await?;
-    same("the revision", told.revision, revision)?;
-    let keys: Vec<_> = told
+    let delivered = next(&*harness, &mut watch).await?;
+    same("the revision", delivered.revision, revision)?;
+    let keys: Vec<_> = delivered
         .changes
         .iter()
         .map(|change| change.key().to_string())
@@ -117,8 +98,8 @@ async fn range<H: Harness>(harness: Arc<H>) -> Verdict {
     silent(&*harness, &mut between).await?;
     let a = store.put("a", "x").await?;
     let c = store.put("c", "x").await?;
-    same("a", next(&*harness, &mut one).await?.revision, a)?;
-    same("c", next(&*harness, &mut between).await?.revision, c)
+    delivers(&*harness, &mut one, a).await?;
+    delivers(&*harness, &mut between, c).await
 }
 
 async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -127,10 +108,10 @@ async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
     store.put("a", "1").await?;
     store.put("a", "2").await?;
     store.delete(KeyRange::key("a")).await?;
-    let mut told = Vec::new();
+    let mut delivered = Vec::new();
     for _ in 0..3 {
         for change in next(&*harness, &mut watch).await?.changes {
-            told.push(match change {
+            delivered.push(match change {
                 Change::Put { entry, previous } => (text(Some(&entry)), text(previous.as_ref())),
                 Change::Deleted { previous, .. } => (None, text(previous.as_ref())),
             });
@@ -138,7 +119,7 @@ async fn previous<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let some = |value: &str| Some(value.to_owned());
     let expected = vec![(some("1"), None), (some("2"), some("1")), (None, some("2"))];
-    same("the changes", told, expected)
+    same("the changes", delivered, expected)
 }
 
 async fn lease<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -149,11 +130,11 @@ async fn lease<H: Harness>(harness: Arc<H>) -> Verdict {
     }
     let mut watch = store.watch(KeyRange::all()).await?;
     let revoked = store.revoke(lease).await?;
-    let told = next(&*harness, &mut watch).await?;
-    same("the revision", told.revision, revoked.revision)?;
+    let delivered = next(&*harness, &mut watch).await?;
+    same("the revision", delivered.revision, revoked.revision)?;
     let deleted = |change: &Change| matches!(change, Change::Deleted { .. });
-    let both = told.changes.len() == 2 && told.changes.iter().all(deleted);
-    ensure(both, format_args!("the watch delivered {told:?}"))
+    let both = delivered.changes.len() == 2 && delivered.changes.iter().all(deleted);
+    ensure(both, format_args!("the watch delivered {delivered:?}"))
 }
 
 async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -170,11 +151,7 @@ async fn many<H: Harness>(harness: Arc<H>) -> Verdict {
     drop(watches.remove(2));
     for watch in &mut watches {
         for revision in &written {
-            same(
-                "delivered",
-                next(&*harness, watch).await?.revision,
-                *revision,
-            )?;
+            delivers(&*harness, watch, *revision).await?;
         }
     }
     Ok(())
@@ -189,11 +166,7 @@ async fn dropped_wait<H: Harness>(harness: Arc<H>) -> Verdict {
         ensure(polled.is_pending(), "there was a change already")?;
     }
     let revision = store.put("a", "1").await?;
-    same(
-        "delivered",
-        next(&*harness, &mut watch).await?.revision,
-        revision,
-    )
+    delivers(&*harness, &mut watch, revision).await
 }
 
 async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
@@ -204,11 +177,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
         written.push(store.put("a", round.to_string()).await?);
     }
     for revision in &written[..2] {
-        same(
-            "delivered",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     let position = watch.position();
     drop(watch);
@@ -218,11 +187,7 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
         .watch_from(KeyRange::all(), position)
         .await?;
     for revision in &written[2..] {
-        same(
-            "delivered",
-            next(&*harness, &mut watch).await?.revision,
-            *revision,
-        )?;
+        delivers(&*harness, &mut watch, *revision).await?;
     }
     silent(&*harness, &mut watch).await
 }
@@ -230,15 +195,15 @@ async fn position<H: Harness>(harness: Arc<H>) -> Verdict {
 async fn reading<H: Harness>(harness: Arc<H>) -> Verdict {
     let store = harness.store().await;
     store.put("a", "1").await?;
-    let read = crate::store::read::Read::new(KeyRange::all());
+    let read = Read::new(KeyRange::all());
     let reading = store.read(read).await?;
     let written = store.put("a", "2").await?;
     let from = reading.revision.next();
     let mut watch = store.watch_from(KeyRange::all(), from).await?;
-    let told = next(&*harness, &mut watch).await?;
-    same("delivered", told.revision, written)?;
-    let Some(Change::Put { entry, .. }) = told.changes.first() else {
-        return Err(broken(format_args!("the watch delivered {told:?}")));
+    let delivered = next(&*harness, &mut watch).await?;
+    same("delivered", delivered.revision, written)?;
+    let Some(Change::Put { entry, .. }) = delivered.changes.first() else {
+        return Err(broken(format_args!("the watch delivered {delivered:?}")));
     };
     same("the value", text(Some(entry)), Some("2".into()))
 }

@@ -2,27 +2,22 @@
 
 use std::fmt;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 use std::task::{Context, Poll, Waker};
 use std::time::Duration;
 
 use super::store::LocalOptions;
 use crate::runtime::{AnyRuntime, Clock, Observer as _, Timestamp};
-use crate::store::engine::{Engine, Pending};
-use crate::store::entry::Revision;
-use crate::store::error::{
-    CompactError, LeaseError, ReadError, TransactError, Unavailable, WatchError,
-};
-use crate::store::lease::{Granted, LeaseId, LeaseInfo, Revoked};
 use crate::store::lease_clock::LeaseClock;
-use crate::store::limits::Limits;
 use crate::store::machine::{Applied, Command, Machine, Refusal, Response};
-use crate::store::read::{Read, Reading};
-use crate::store::service::Service;
-use crate::store::settle;
-use crate::store::transaction::{Transacted, Transaction};
-use crate::store::watch::{Changes, Watch, WatchFrom, WatchSource};
+use crate::store::readiness::Readiness;
 use crate::store::watchers::Watchers;
+use crate::store::{
+    Changes, CompactError, Engine, Granted, LeaseError, LeaseId, LeaseInfo, Limits, Pending, Read,
+    ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction, Unavailable,
+    Watch, WatchError, WatchFrom, WatchSource, response,
+};
+use crate::sync::Mutex;
 
 /// The maximum number of leases expired in one step.
 const EXPIRED_AT_ONCE_MAX: usize = 256;
@@ -37,7 +32,7 @@ struct State {
 }
 
 /// The driver's next action.
-pub(super) enum Duty {
+pub(super) enum NextAction {
     /// Expire the leases that are due.
     Due,
     /// Sleep until this deadline.
@@ -52,7 +47,7 @@ pub(super) struct LocalEngine {
     id: u64,
     clock: AnyRuntime,
     options: LocalOptions,
-    pub(super) service: Service,
+    pub(super) readiness: Readiness,
     state: Arc<Mutex<State>>,
 }
 
@@ -64,7 +59,7 @@ impl LocalEngine {
             id: CREATED.fetch_add(1, Ordering::Relaxed),
             clock,
             options,
-            service: Service::default(),
+            readiness: Readiness::default(),
             state: Arc::new(Mutex::new(State {
                 machine,
                 clock: LeaseClock::default(),
@@ -80,20 +75,20 @@ impl LocalEngine {
     pub(super) fn open(&self) {
         let now = self.clock.now();
         {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             if !state.open {
                 state.open = true;
                 state.clock = LeaseClock::restarted(&state.machine, now);
             }
         }
-        self.service.open();
+        self.readiness.open();
     }
 
     /// Stops serving.
     pub(super) fn close(&self) {
-        self.service.end();
+        self.readiness.end();
         let woken = {
-            let mut state = self.lock();
+            let mut state = self.state.lock();
             state.open = false;
             state.watchers.wake_all()
         };
@@ -101,14 +96,14 @@ impl LocalEngine {
     }
 
     /// Returns the driver's next action and registers `waker` to be woken when it changes.
-    pub(super) fn duty(&self, waker: &Waker) -> Duty {
+    pub(super) fn next_action(&self, waker: &Waker) -> NextAction {
         let now = self.clock.now();
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         state.driver = Some(waker.clone());
         match state.clock.next_deadline() {
-            Some(deadline) if deadline <= now => Duty::Due,
-            Some(deadline) => Duty::Until(deadline),
-            None => Duty::Idle,
+            Some(deadline) if deadline <= now => NextAction::Due,
+            Some(deadline) => NextAction::Until(deadline),
+            None => NextAction::Idle,
         }
     }
 
@@ -116,7 +111,7 @@ impl LocalEngine {
     pub(super) fn expire(&self) {
         let now = self.clock.now();
         let (leases, grants) = {
-            let state = self.lock();
+            let state = self.state.lock();
             let due = state.clock.due(now, EXPIRED_AT_ONCE_MAX);
             (due, state.machine.grants())
         };
@@ -124,14 +119,8 @@ impl LocalEngine {
         drop(self.apply(Command::Expire { leases, grants }));
     }
 
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // The state machine panics only on an internal bug, after which its state is lost
-        // anyway.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     fn serving(&self) -> Result<MutexGuard<'_, State>, Unavailable> {
-        let state = self.lock();
+        let state = self.state.lock();
         if state.open {
             Ok(state)
         } else {
@@ -142,24 +131,24 @@ impl LocalEngine {
     /// Applies a command and wakes the affected watchers and the driver.
     fn apply(&self, command: Command) -> Result<Result<Response, Refusal>, Unavailable> {
         let now = self.clock.now();
-        let (answer, woken) = {
+        let (response, woken) = {
             let mut state = self.serving()?;
             let state = &mut *state;
             let deadline = state.clock.next_deadline();
             let Applied {
-                answer,
+                answer: response,
                 before,
                 leases,
             } = state.machine.apply(command.into());
-            state.clock.follow(&leases, now);
+            state.clock.apply_changes(&leases, now);
             let mut woken = state.watchers.advance(&state.machine, before);
             if state.clock.next_deadline() != deadline {
                 woken.extend(state.driver.take());
             }
-            (answer, woken)
+            (response, woken)
         };
         woken.into_iter().for_each(Waker::wake);
-        Ok(answer)
+        Ok(response)
     }
 
     fn begin_watch(&self, from: WatchFrom) -> Result<Watch, WatchError> {
@@ -190,7 +179,7 @@ impl LocalEngine {
         renewed.ok_or(LeaseError::NotFound { lease })
     }
 
-    fn inform(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
+    fn lease_info(&self, lease: LeaseId) -> Result<LeaseInfo, LeaseError> {
         let now = self.clock.now();
         let state = self.serving()?;
         let ttl = state.machine.lease_ttl(lease);
@@ -206,7 +195,7 @@ impl LocalEngine {
 
 impl Engine for LocalEngine {
     fn stored_bytes(&self) -> Option<usize> {
-        Some(self.lock().machine.bytes())
+        Some(self.state.lock().machine.bytes())
     }
 
     fn audited(&self) -> Option<(&AnyRuntime, Option<u128>)> {
@@ -224,7 +213,7 @@ impl Engine for LocalEngine {
 
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             self.serving()?.machine.read(&read)
         })
     }
@@ -235,8 +224,8 @@ impl Engine for LocalEngine {
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::transacted(self.apply(Command::Transact(transaction))?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::transacted(self.apply(Command::Transact(transaction))?)
         })
     }
 
@@ -247,35 +236,35 @@ impl Engine for LocalEngine {
         limit: Duration,
     ) -> Pending<'_, Granted, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::granted(self.apply(Command::Grant { lease, ttl })?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::granted(self.apply(Command::Grant { lease, ttl })?)
         })
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             self.renew(lease)
         })
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::revoked(self.apply(Command::Revoke(lease))?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::revoked(self.apply(Command::Revoke(lease))?)
         })
     }
 
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            self.inform(lease)
+            self.readiness.opened(&self.clock, limit).await?;
+            self.lease_info(lease)
         })
     }
 
     fn leases(&self, limit: Duration) -> Pending<'_, Vec<LeaseId>, ReadError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             let state = self.serving()?;
             Ok(state.machine.leases().map(|(lease, _)| lease).collect())
         })
@@ -283,15 +272,15 @@ impl Engine for LocalEngine {
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
+            self.readiness.opened(&self.clock, limit).await?;
             self.begin_watch(from)
         })
     }
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
         Box::pin(async move {
-            self.service.opened(&self.clock, limit).await?;
-            settle::compacted(self.apply(Command::Compact(revision))?)
+            self.readiness.opened(&self.clock, limit).await?;
+            response::compacted(self.apply(Command::Compact(revision))?)
         })
     }
 }
@@ -310,27 +299,20 @@ struct LocalWatch {
     number: u64,
 }
 
-impl LocalWatch {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-}
-
 impl WatchSource for LocalWatch {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<Changes, WatchError>> {
-        let mut state = self.lock();
+        let mut state = self.state.lock();
         let state = &mut *state;
         if !state.open {
             return Poll::Ready(Err(Unavailable::NotRunning.into()));
         }
-        let found = state
+        state
             .watchers
-            .take(&state.machine, self.number, context.waker());
-        found.polled()
+            .poll_next(&state.machine, self.number, context.waker())
     }
 
     fn position(&self) -> Revision {
-        let state = self.lock();
+        let state = self.state.lock();
         // The watcher is registered for the lifetime of `self`.
         state.watchers.position(self.number).unwrap_or_default()
     }
@@ -338,6 +320,6 @@ impl WatchSource for LocalWatch {
 
 impl Drop for LocalWatch {
     fn drop(&mut self) {
-        self.lock().watchers.end(self.number);
+        self.state.lock().watchers.end(self.number);
     }
 }

@@ -8,17 +8,12 @@ use super::command::{Applied, Command, LeaseChange, Proposal, Refusal, Response,
 use super::evaluate;
 use super::key_space::KeySpace;
 use super::leases::Leases;
-use super::sessions::{Known, Sessions};
+use super::sessions::{Lookup, Sessions};
 use super::snapshot::{self, SnapshotError};
-use crate::store::bytes::Key;
-use crate::store::entry::Revision;
-use crate::store::error::ReadError;
-use crate::store::lease::{Granted, LeaseId, Revoked};
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::read::{Read, Reading};
-use crate::store::transaction::{Done, Operation, Transacted, Transaction};
-use crate::store::watch::Changes;
+use crate::store::{
+    Changes, Done, Granted, Key, KeyRange, LeaseId, Limits, Operation, Read, ReadError, Reading,
+    Revision, Revoked, Transacted, Transaction,
+};
 
 /// The deterministic state machine of a store.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -91,16 +86,16 @@ impl Machine {
     pub fn apply(&mut self, proposal: Proposal) -> Applied {
         let before = self.revision();
         let mut leases = Vec::new();
-        let known = match proposal.stamp {
-            Some(stamp) => self.sessions.known(stamp),
-            None => Known::Fresh,
+        let lookup = match proposal.stamp {
+            Some(stamp) => self.sessions.lookup(stamp),
+            None => Lookup::Fresh,
         };
-        let answer = match known {
-            Known::Answered(answer) => answer,
-            Known::Fresh => {
-                let answer = self.act(proposal.command, &mut leases);
+        let answer = match lookup {
+            Lookup::Cached(answer) => answer,
+            Lookup::Fresh => {
+                let answer = self.execute(proposal.command, &mut leases);
                 if let Some(stamp) = proposal.stamp {
-                    self.sessions.remember(stamp, answer.clone(), &self.limits);
+                    self.sessions.cache(stamp, answer.clone(), &self.limits);
                 }
                 answer
             }
@@ -174,7 +169,7 @@ impl Machine {
         self.leases.keys(lease)
     }
 
-    fn act(
+    fn execute(
         &mut self,
         command: Command,
         changes: &mut Vec<LeaseChange>,

@@ -11,12 +11,9 @@ use serde::{Deserialize, Serialize};
 use super::apply::Machine;
 use super::command::SessionId;
 use super::key_space::Version;
-use super::sessions::Answer;
+use super::sessions::CachedResponse;
 use super::snapshot::SnapshotError;
-use crate::store::bytes::Key;
-use crate::store::entry::Revision;
-use crate::store::lease::LeaseId;
-use crate::store::limits::Limits;
+use crate::store::{Key, LeaseId, Limits, Revision};
 
 /// The maximum number of items in a piece, which bounds the time to decode it.
 const ITEMS_MAX: usize = 4_096;
@@ -53,7 +50,7 @@ pub(super) enum Item {
         forgotten: u64,
         used: u64,
     },
-    Answer(SessionId, u64, Answer),
+    Answer(SessionId, u64, CachedResponse),
     End {
         hash: u64,
     },

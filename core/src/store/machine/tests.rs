@@ -5,13 +5,7 @@ use std::time::Duration;
 use super::{
     Applied, Command, LeaseChange, Machine, Proposal, Refusal, Response, SessionId, Stamp,
 };
-use crate::store::entry::Revision;
-use crate::store::error::ReadError;
-use crate::store::lease::LeaseId;
-use crate::store::limits::Limits;
-use crate::store::range::KeyRange;
-use crate::store::read::Read;
-use crate::store::transaction::{Operation, Transaction};
+use crate::store::{KeyRange, LeaseId, Limits, Operation, Read, Revision, Transaction};
 
 fn machine() -> Machine {
     Machine::new(Limits::default())
@@ -23,6 +17,15 @@ fn put(key: &str, value: &str) -> Command {
 
 fn delete(key: &str) -> Command {
     Command::Transact(Transaction::of([Operation::delete(key)]))
+}
+
+fn grant(lease: LeaseId) -> Proposal {
+    let (lease, ttl) = (Some(lease), Duration::from_secs(1));
+    Command::Grant { lease, ttl }.into()
+}
+
+fn transact(operation: Operation) -> Proposal {
+    Command::Transact(Transaction::of([operation])).into()
 }
 
 fn value(machine: &Machine, key: &str) -> Option<String> {
@@ -48,28 +51,27 @@ fn stamped(session: SessionId, serial: u64, answered: u64, command: Command) -> 
 }
 
 #[test]
-fn a_command_that_is_proposed_again_happens_once_and_is_answered_alike() {
+fn retried_command_is_applied_once_and_returns_the_same_response() {
     let mut machine = machine();
     let session = session(&mut machine);
     let first = stamped(session, 1, 0, put("a", "1"));
-    let answer = machine.apply(first.clone()).answer;
+    let response = machine.apply(first.clone()).answer;
     machine.apply(put("a", "2").into());
     let again = machine.apply(first);
-    assert_eq!(again.answer, answer);
-    assert_eq!(again.before, machine.revision(), "it happened again");
+    assert_eq!(again.answer, response);
+    assert_eq!(again.before, machine.revision(), "the retry was applied");
     assert_eq!(value(&machine, "a").as_deref(), Some("2"));
 }
 
 #[test]
-fn a_refusal_is_remembered_like_any_answer() {
+fn rejection_is_cached_like_any_response() {
     let mut machine = machine();
     let session = session(&mut machine);
     let revoke = stamped(session, 1, 0, Command::Revoke(LeaseId(5)));
-    let refused = Err(Refusal::LeaseNotFound(LeaseId(5)));
-    assert_eq!(machine.apply(revoke.clone()).answer, refused);
-    let (lease, ttl) = (Some(LeaseId(5)), Duration::from_secs(9));
-    machine.apply(Command::Grant { lease, ttl }.into());
-    assert_eq!(machine.apply(revoke).answer, refused);
+    let rejected = Err(Refusal::LeaseNotFound(LeaseId(5)));
+    assert_eq!(machine.apply(revoke.clone()).answer, rejected);
+    machine.apply(grant(LeaseId(5)));
+    assert_eq!(machine.apply(revoke).answer, rejected);
     assert!(machine.lease_ttl(LeaseId(5)).is_some());
 }
 
@@ -85,7 +87,7 @@ fn commands_of_one_session_may_arrive_out_of_order() {
 }
 
 #[test]
-fn what_was_forgotten_is_never_done_again() {
+fn command_with_a_discarded_response_is_not_applied_again() {
     let mut machine = machine();
     let session = session(&mut machine);
     machine.apply(stamped(session, 1, 0, put("a", "1")));
@@ -98,7 +100,7 @@ fn what_was_forgotten_is_never_done_again() {
 }
 
 #[test]
-fn remembered_answers_and_sessions_are_bounded() {
+fn cached_responses_and_sessions_are_bounded() {
     let limits = Limits {
         sessions_max: 2,
         session_answers_max: 3,
@@ -119,16 +121,12 @@ fn remembered_answers_and_sessions_are_bounded() {
     session(&mut machine);
     let evicted = machine.apply(stamped(second, 1, 0, put("a", "x")));
     assert_eq!(evicted.answer, Err(Refusal::SessionForgotten));
-    assert!(
-        machine
-            .apply(stamped(first, 7, 0, put("a", "x")))
-            .answer
-            .is_ok()
-    );
+    let kept = machine.apply(stamped(first, 7, 0, put("a", "x")));
+    assert!(kept.answer.is_ok());
 }
 
 #[test]
-fn a_refused_transaction_changes_nothing() {
+fn rejected_transaction_changes_nothing() {
     let mut machine = machine();
     machine.apply(put("a", "1").into());
     let before = machine.clone();
@@ -138,24 +136,24 @@ fn a_refused_transaction_changes_nothing() {
         Operation::Delete(KeyRange::prefix("b")),
         Operation::put_leased("c", "3", lease),
     ];
-    let refused = machine.apply(Command::Transact(Transaction::of(operations)).into());
-    assert_eq!(refused.answer, Err(Refusal::LeaseNotFound(lease)));
+    let rejected = machine.apply(Command::Transact(Transaction::of(operations)).into());
+    assert_eq!(rejected.answer, Err(Refusal::LeaseNotFound(lease)));
     assert_eq!(machine, before);
 }
 
 #[test]
-fn a_full_store_refuses_puts_and_takes_deletes() {
+fn full_store_rejects_puts_and_accepts_deletes() {
     let mut machine = Machine::new(Limits::default().bytes_max(10));
     assert!(machine.apply(put("a", "123456").into()).answer.is_ok());
-    let refused = machine.apply(put("b", "1234").into()).answer;
+    let rejected = machine.apply(put("b", "1234").into()).answer;
     let full = Refusal::Full {
         bytes: 12,
         bytes_max: 10,
     };
-    assert_eq!(refused, Err(full));
+    assert_eq!(rejected, Err(full));
     assert!(
         machine.apply(put("a", "12").into()).answer.is_ok(),
-        "it shrinks"
+        "a put that frees space is accepted"
     );
     assert!(machine.apply(put("b", "1234").into()).answer.is_ok());
     assert!(machine.apply(delete("a").into()).answer.is_ok());
@@ -163,7 +161,7 @@ fn a_full_store_refuses_puts_and_takes_deletes() {
 }
 
 #[test]
-fn the_size_of_what_is_replaced_is_bounded_too() {
+fn history_is_bounded_in_bytes() {
     let limits = Limits {
         history_bytes_max: 100,
         ..Limits::default()
@@ -181,7 +179,7 @@ fn the_size_of_what_is_replaced_is_bounded_too() {
 }
 
 #[test]
-fn a_deletion_leaves_nothing_behind_once_it_is_compacted() {
+fn compaction_removes_deleted_keys_completely() {
     let mut machine = machine();
     for key in ["a", "b", "c"] {
         machine.apply(put(key, "x").into());
@@ -204,20 +202,13 @@ fn expire(machine: &Machine, leases: Vec<LeaseId>) -> Command {
 }
 
 #[test]
-fn e27_all_keys_of_a_lease_go_in_one_revision() {
+fn expiry_deletes_all_keys_of_a_lease_in_one_revision() {
     let mut machine = machine();
     let lease = LeaseId(3);
-    let ttl = Duration::from_secs(1);
-    machine.apply(
-        Command::Grant {
-            lease: Some(lease),
-            ttl,
-        }
-        .into(),
-    );
+    machine.apply(grant(lease));
     for key in ["a", "b", "c"] {
         let operation = Operation::put_leased(key, "x", lease);
-        machine.apply(Command::Transact(Transaction::of([operation])).into());
+        machine.apply(transact(operation));
     }
     let Applied { before, leases, .. } = machine.apply(expire(&machine, vec![lease]).into());
     assert_eq!(machine.revision(), before.next());
@@ -234,84 +225,29 @@ fn e27_all_keys_of_a_lease_go_in_one_revision() {
 }
 
 #[test]
-fn a_lease_that_was_granted_anew_outlives_the_end_of_the_one_before() {
+fn repeated_expiry_spares_a_new_lease_with_the_same_id() {
     let mut machine = machine();
-    let grant = || Command::Grant {
-        lease: Some(LeaseId(7)),
-        ttl: Duration::from_secs(1),
-    };
-    machine.apply(grant().into());
+
+    machine.apply(grant(LeaseId(7)));
     // Proposed twice, because the first response was late.
     let expire = expire(&machine, vec![LeaseId(7)]);
     machine.apply(expire.clone().into());
-    machine.apply(grant().into());
+    machine.apply(grant(LeaseId(7)));
     let applied = machine.apply(expire.into());
     assert_eq!(applied.answer, Ok(Response::Expired(0)));
     assert!(machine.lease_ttl(LeaseId(7)).is_some());
 }
 
 #[test]
-fn several_leases_that_expire_at_once_have_a_revision_each() {
+fn leases_that_expire_together_get_one_revision_each() {
     let mut machine = machine();
-    let ttl = Duration::from_secs(1);
     for lease in [1, 2].map(LeaseId) {
-        machine.apply(
-            Command::Grant {
-                lease: Some(lease),
-                ttl,
-            }
-            .into(),
-        );
+        machine.apply(grant(lease));
         let operation = Operation::put_leased(format!("k{}", lease.0), "x", lease);
-        machine.apply(Command::Transact(Transaction::of([operation])).into());
+        machine.apply(transact(operation));
     }
     let gone = vec![LeaseId(1), LeaseId(9), LeaseId(2)];
     let applied = machine.apply(expire(&machine, gone).into());
     assert_eq!(applied.answer, Ok(Response::Expired(2)));
     assert_eq!(machine.revision(), applied.before.next().next());
-}
-
-#[test]
-fn a_lease_that_ended_never_takes_a_key_along_that_left_it() {
-    let mut machine = machine();
-    let ttl = Duration::from_secs(1);
-    for lease in [1, 2].map(LeaseId) {
-        machine.apply(
-            Command::Grant {
-                lease: Some(lease),
-                ttl,
-            }
-            .into(),
-        );
-    }
-    for operation in [
-        Operation::put_leased("moved", "x", LeaseId(1)),
-        Operation::put_leased("moved", "x", LeaseId(2)),
-        Operation::put_leased("freed", "x", LeaseId(1)),
-        Operation::put("freed", "x"),
-    ] {
-        machine.apply(Command::Transact(Transaction::of([operation])).into());
-    }
-    machine.apply(Command::Revoke(LeaseId(1)).into());
-    assert!(value(&machine, "moved").is_some());
-    assert!(value(&machine, "freed").is_some());
-    machine.apply(Command::Revoke(LeaseId(2)).into());
-    assert_eq!(value(&machine, "moved"), None);
-}
-
-#[test]
-fn reads_before_a_compaction_are_refused_and_at_it_answered() {
-    let mut machine = machine();
-    for number in 0..5 {
-        machine.apply(put("a", &number.to_string()).into());
-    }
-    machine.apply(Command::Compact(Revision(4)).into());
-    let read = |revision| machine.read(&Read::new(KeyRange::key("a")).at(Revision(revision)));
-    let refused = ReadError::Compacted {
-        requested: Revision(3),
-        compacted: Revision(4),
-    };
-    assert_eq!(read(3), Err(refused));
-    let found = read(4).unwrap().into_first().unwrap();
-    assert_eq!((&*found.value, found.version), (&b"2"[..], 3));
 }

@@ -3,7 +3,7 @@
 use openraft::EntryPayload;
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::consensus::{Entry, LogId, Vote};
+use super::adapter::{Entry, LogId, Vote};
 use crate::event::{Event, LogEntry, LogPosition, StoreEvent};
 use crate::label::Label;
 use crate::process::Node;
@@ -11,28 +11,28 @@ use crate::runtime::{Identity as _, NodeId};
 
 /// Emits the log events of one store.
 #[derive(Clone)]
-pub(super) struct LogEvents {
+pub(crate) struct LogEvents {
     store: Label,
     node: Node,
 }
 
 impl LogEvents {
-    pub(super) fn of(node: &Node, store: Label) -> Self {
+    pub(crate) fn of(node: &Node, store: Label) -> Self {
         let node = node.clone();
         Self { store, node }
     }
 
-    fn announce(&self, event: StoreEvent) {
+    fn emit(&self, event: StoreEvent) {
         self.node.announce(&Event::Store(event));
     }
 
-    pub(super) fn opened(
+    pub(crate) fn opened(
         &self,
         vote: Option<Vote>,
         snapshot: Option<LogId>,
         entries: Vec<LogEntry>,
     ) {
-        self.announce(StoreEvent::Opened {
+        self.emit(StoreEvent::Opened {
             store: self.store.clone(),
             term: vote.map_or(0, |vote| vote.leader_id().term),
             snapshot: snapshot.map(position),
@@ -40,27 +40,27 @@ impl LogEvents {
         });
     }
 
-    pub(super) fn voted(&self, vote: &Vote) {
+    pub(crate) fn voted(&self, vote: &Vote) {
         // A committed vote was not cast by this node: it records a leader that others
         // elected.
         let candidate = vote.leader_id().voted_for();
         let Some(candidate) = candidate.filter(|_| !vote.is_committed()) else {
             return;
         };
-        self.announce(StoreEvent::Voted {
+        self.emit(StoreEvent::Voted {
             store: self.store.clone(),
             term: vote.leader_id().term,
             candidate: NodeId(candidate),
         });
     }
 
-    pub(super) fn led(&self, term: u64) {
+    pub(crate) fn led(&self, term: u64) {
         let store = self.store.clone();
-        self.announce(StoreEvent::Led { store, term });
+        self.emit(StoreEvent::Led { store, term });
     }
 
     /// Reports the leader that the node follows, unless it equals `last`.
-    pub(super) fn follow(
+    pub(crate) fn follow(
         &self,
         own: u32,
         (term, leader): (u64, Option<u32>),
@@ -76,25 +76,25 @@ impl LogEvents {
         }
     }
 
-    pub(super) fn stored(&self, entries: Vec<LogEntry>) {
+    pub(crate) fn stored(&self, entries: Vec<LogEntry>) {
         let store = self.store.clone();
-        self.announce(StoreEvent::Stored { store, entries });
+        self.emit(StoreEvent::Stored { store, entries });
     }
 
-    pub(super) fn truncated(&self, since: u64) {
+    pub(crate) fn truncated(&self, since: u64) {
         let store = self.store.clone();
-        self.announce(StoreEvent::Truncated { store, since });
+        self.emit(StoreEvent::Truncated { store, since });
     }
 
-    pub(super) fn installed(&self, last: LogId) {
-        self.announce(StoreEvent::Installed {
+    pub(crate) fn installed(&self, last: LogId) {
+        self.emit(StoreEvent::Installed {
             store: self.store.clone(),
             last: position(last),
         });
     }
 
     /// Logs the progress of a snapshot transfer to this node.
-    pub(super) fn receiving(&self, bytes: u64, total_bytes: u64) {
+    pub(crate) fn receiving(&self, bytes: u64, total_bytes: u64) {
         let runtime = self.node.runtime();
         tracing::info!(
             target: "steadfast",
@@ -107,8 +107,8 @@ impl LogEvents {
         );
     }
 
-    pub(super) fn applied(&self, since: LogId, last: LogId) {
-        self.announce(StoreEvent::Applied {
+    pub(crate) fn applied(&self, since: LogId, last: LogId) {
+        self.emit(StoreEvent::Applied {
             store: self.store.clone(),
             since: since.index,
             last: position(last),
@@ -125,7 +125,7 @@ fn position(log_id: LogId) -> LogPosition {
 }
 
 /// Converts an entry to its representation in events.
-pub(super) fn log_entry(entry: &Entry) -> LogEntry {
+pub(crate) fn log_entry(entry: &Entry) -> LogEntry {
     let bytes = postcard::to_allocvec(&entry.payload).expect("encoding an entry cannot fail");
     let voters = match &entry.payload {
         EntryPayload::Membership(members) => {

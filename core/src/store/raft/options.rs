@@ -8,7 +8,7 @@ use openraft::{Config, SnapshotPolicy};
 use crate::label::Label;
 use crate::process::SpawnError;
 use crate::runtime::{FileName, NodeId, Port};
-use crate::store::limits::Limits;
+use crate::store::Limits;
 
 /// Options for a replicated store. All nodes must use the same `limits`, `port` and
 /// `voters`.
@@ -56,10 +56,10 @@ pub struct RaftOptions {
 }
 
 /// Upper bound for durations, so that their multiples do not overflow.
-const LONGEST: Duration = Duration::from_secs(365 * 86_400);
+const DURATION_MAX: Duration = Duration::from_secs(365 * 86_400);
 
 /// Upper bound for entry counts, for the same reason.
-const MOST_ENTRIES: u64 = u64::MAX / 4;
+const ENTRIES_MAX: u64 = u64::MAX / 4;
 
 /// The minimum margin between the heartbeat interval and the election timeout. The leader
 /// lease must fit between the two.
@@ -139,7 +139,10 @@ impl RaftOptions {
     /// Returns [`SpawnError::InvalidOption`] with the name of the first invalid option.
     pub fn check(&self) -> Result<(), SpawnError> {
         let snapshot = FileName::new(format!("{}/snapshot-{:020}", self.files, 0));
-        let (heartbeat, election) = (self.heartbeat.min(LONGEST), self.election.min(LONGEST));
+        let (heartbeat, election) = (
+            self.heartbeat.min(DURATION_MAX),
+            self.election.min(DURATION_MAX),
+        );
         let rules = [
             (
                 self.port.0 < u16::MAX,
@@ -174,33 +177,33 @@ impl RaftOptions {
     }
 
     /// Clamps values that could overflow.
-    pub(super) fn bounded(mut self) -> Self {
-        self.heartbeat = self.heartbeat.min(LONGEST);
-        self.election = self.election.min(LONGEST);
-        self.snapshot_after = self.snapshot_after.clamp(1, MOST_ENTRIES);
-        self.log_kept = self.log_kept.min(MOST_ENTRIES);
-        self.start_limit = self.start_limit.min(LONGEST);
+    pub(crate) fn bounded(mut self) -> Self {
+        self.heartbeat = self.heartbeat.min(DURATION_MAX);
+        self.election = self.election.min(DURATION_MAX);
+        self.snapshot_after = self.snapshot_after.clamp(1, ENTRIES_MAX);
+        self.log_kept = self.log_kept.min(ENTRIES_MAX);
+        self.start_limit = self.start_limit.min(DURATION_MAX);
         self
     }
 
     /// Returns the leader lease: the time after a leader's message during which no vote is
     /// granted. It is shorter than any election timeout because nodes receive messages at
     /// different times.
-    pub(super) fn lease(&self) -> Duration {
+    pub(crate) fn lease(&self) -> Duration {
         Duration::from_millis(self.config().election_timeout_max)
     }
 
     /// Returns the size of a log segment, in bytes.
-    pub(super) fn segment_len(&self) -> usize {
+    pub(crate) fn segment_len(&self) -> usize {
         (self.snapshot_bytes / 4).clamp(1 << 12, 1 << 23) as usize
     }
 
     /// Returns the size of a piece of a snapshot, in bytes.
-    pub(super) fn piece_len(&self) -> usize {
+    pub(crate) fn piece_len(&self) -> usize {
         (self.snapshot_bytes / 32).clamp(1 << 10, 1 << 20) as usize
     }
 
-    pub(super) fn config(&self) -> Config {
+    pub(crate) fn config(&self) -> Config {
         let millis = |duration: Duration| u64::try_from(duration.as_millis()).unwrap_or(u64::MAX);
         let shortest = millis(self.heartbeat) + 1;
         Config {
@@ -224,12 +227,50 @@ impl RaftOptions {
     }
 }
 
+/// Timeouts for elections and RPCs.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Timeouts {
+    /// The leader lease: the time after a leader's message during which no vote is granted.
+    pub(crate) lease: Duration,
+    /// The minimum time without a leader before this node requests pre-votes.
+    pub(crate) election: Duration,
+    /// The heartbeat interval, which is also the response timeout.
+    pub(crate) heartbeat: Duration,
+}
+
+impl Timeouts {
+    pub(crate) fn of(options: &RaftOptions) -> Self {
+        Self {
+            lease: options.lease(),
+            election: options.election,
+            heartbeat: options.heartbeat,
+        }
+    }
+
+    /// Returns an election timeout of 1 to 1.5 times the minimum, randomized so that two
+    /// nodes rarely start at once.
+    pub(crate) fn election_timeout(&self, random: u64) -> Duration {
+        self.election + fraction(self.election / 2, random)
+    }
+
+    /// Returns the delay after a failed pre-vote.
+    pub(crate) fn retry_timeout(&self, random: u64) -> Duration {
+        self.election / 2 + fraction(self.election / 2, random)
+    }
+}
+
+/// Returns a uniformly distributed fraction of `whole`.
+fn fraction(whole: Duration, random: u64) -> Duration {
+    let nanos = u64::try_from(whole.as_nanos()).unwrap_or(u64::MAX);
+    Duration::from_nanos(random % nanos.max(1))
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
 
     /// Returns the option that is invalid after `change`, if any.
-    fn refused(change: impl FnOnce(&mut RaftOptions)) -> Option<&'static str> {
+    fn invalid_option(change: impl FnOnce(&mut RaftOptions)) -> Option<&'static str> {
         let mut options = RaftOptions::new([NodeId(1)]);
         change(&mut options);
         match options.check() {
@@ -240,32 +281,47 @@ mod tests {
     }
 
     #[test]
-    fn an_option_that_cannot_work_is_refused_by_its_name() {
+    fn invalid_option_is_rejected_with_its_name() {
         let millis = Duration::from_millis;
-        assert_eq!(refused(|_| {}), None);
-        assert_eq!(refused(|it| it.port = Port(u16::MAX)), Some("port"));
-        assert_eq!(refused(|it| it.files = "../other".into()), Some("files"));
-        assert_eq!(refused(|it| it.files = "".into()), Some("files"));
+        assert_eq!(invalid_option(|_| {}), None);
+        assert_eq!(invalid_option(|it| it.port = Port(u16::MAX)), Some("port"));
         assert_eq!(
-            refused(|it| it.files = "a".repeat(190).into()),
+            invalid_option(|it| it.files = "../other".into()),
+            Some("files")
+        );
+        assert_eq!(invalid_option(|it| it.files = "".into()), Some("files"));
+        assert_eq!(
+            invalid_option(|it| it.files = "a".repeat(190).into()),
             Some("files")
         );
         assert_eq!(
-            refused(|it| it.heartbeat = Duration::ZERO),
+            invalid_option(|it| it.heartbeat = Duration::ZERO),
             Some("heartbeat")
         );
         assert_eq!(
-            refused(|it| it.heartbeat = millis(1) / 2),
+            invalid_option(|it| it.heartbeat = millis(1) / 2),
             Some("heartbeat")
         );
-        assert_eq!(refused(|it| it.heartbeat = Duration::MAX), Some("election"));
-        assert_eq!(refused(|it| it.election = Duration::ZERO), Some("election"));
-        assert_eq!(refused(|it| it.election = it.heartbeat), Some("election"));
-        assert_eq!(refused(|it| it.in_flight_max = 0), Some("in_flight_max"));
+        assert_eq!(
+            invalid_option(|it| it.heartbeat = Duration::MAX),
+            Some("election")
+        );
+        assert_eq!(
+            invalid_option(|it| it.election = Duration::ZERO),
+            Some("election")
+        );
+        assert_eq!(
+            invalid_option(|it| it.election = it.heartbeat),
+            Some("election")
+        );
+        assert_eq!(
+            invalid_option(|it| it.in_flight_max = 0),
+            Some("in_flight_max")
+        );
     }
 
     #[test]
-    fn whatever_is_not_refused_leaves_a_time_in_which_votes_are_given() {
+    fn leader_lease_is_shorter_than_any_valid_election_timeout() {
         let lengths = [1, 2, 3, 10, 50, 51, 53, 200, 10_000, u64::MAX];
         for heartbeat in lengths.map(Duration::from_millis) {
             for election in lengths.map(Duration::from_millis) {
@@ -280,6 +336,19 @@ mod tests {
                     options.config().validate().unwrap();
                 }
             }
+        }
+    }
+
+    #[test]
+    fn pre_vote_starts_after_the_leader_lease_has_expired() {
+        let options = RaftOptions::new([NodeId(1), NodeId(2), NodeId(3)]);
+        let timeouts = Timeouts::of(&options);
+        for random in [0, 1, 99_999_999, u64::MAX] {
+            let first = timeouts.election_timeout(random);
+            assert!(first > timeouts.lease && first >= options.election);
+            assert!(first < options.election * 3 / 2);
+            let again = timeouts.retry_timeout(random);
+            assert!(again >= options.election / 2 && again < options.election);
         }
     }
 }

@@ -1,0 +1,19 @@
+//! Encoding with postcard, for messages and files.
+
+use serde::Serialize;
+use serde::de::DeserializeOwned;
+
+/// Encodes a value.
+pub(crate) fn encode(message: &impl Serialize) -> Vec<u8> {
+    postcard::to_allocvec(message).expect("encoding a value cannot fail")
+}
+
+/// Decodes a value. Returns `None` if it is malformed.
+pub(crate) fn decode<T: DeserializeOwned>(bytes: &[u8]) -> Option<T> {
+    postcard::from_bytes(bytes).ok()
+}
+
+/// Returns the encoded size of a value, in bytes.
+pub(crate) fn encoded_len(value: &impl Serialize) -> usize {
+    postcard::experimental::serialized_size(value).expect("encoding a value cannot fail")
+}

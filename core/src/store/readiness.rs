@@ -1,0 +1,235 @@
+//! Tracking and awaiting a store's readiness on its node.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use super::error::Unavailable;
+use crate::process::{Context, ExitReason};
+use crate::runtime::{BoxFuture, Clock, Timestamp, timeout};
+use crate::sync::Mutex;
+
+/// The time allowed for a supervisor to restart a store that it stopped in a group restart.
+const RESTART_LIMIT: Duration = Duration::from_secs(1);
+
+#[derive(Default)]
+struct State {
+    open: bool,
+    /// Whether the store process is running.
+    is_running: bool,
+    /// Whether a supervisor may restart the process.
+    restarts: bool,
+    /// The deadline for that restart, if the supervisor stopped the process.
+    until: Option<Timestamp>,
+    changes: u64,
+    last_waiter: u64,
+    waiting: BTreeMap<u64, Waker>,
+}
+
+/// The readiness state of one store, shared by its process and its clients.
+#[derive(Clone, Default)]
+pub(crate) struct Readiness(Arc<Mutex<State>>);
+
+impl Readiness {
+    fn change(&self, change: impl FnOnce(&mut State)) {
+        let woken = {
+            let mut state = self.0.lock();
+            change(&mut state);
+            state.changes += 1;
+            std::mem::take(&mut state.waiting)
+        };
+        woken.into_values().for_each(Waker::wake);
+    }
+
+    /// Records that the store process has started.
+    pub(super) fn begin(&self) {
+        self.change(|state| (state.is_running, state.until) = (true, None));
+    }
+
+    /// Records that the store is serving requests.
+    pub(super) fn open(&self) {
+        self.change(|state| state.open = true);
+    }
+
+    /// Records that the process is exiting on request.
+    pub(super) fn stopping(&self, now: Timestamp) {
+        self.change(|state| state.until = Some(now + RESTART_LIMIT));
+    }
+
+    /// Records that the process has exited.
+    pub(super) fn end(&self) {
+        self.change(|state| (state.open, state.is_running) = (false, false));
+    }
+
+    /// Waits up to `limit` until the store is serving. Fails immediately if it has stopped
+    /// and no supervisor will restart it.
+    ///
+    /// # Cancel safety
+    ///
+    /// This method is cancel safe.
+    pub(super) async fn opened(
+        &self,
+        clock: &impl Clock,
+        limit: Duration,
+    ) -> Result<(), Unavailable> {
+        let mut deadline = None;
+        loop {
+            let (until, seen) = {
+                let state = self.0.lock();
+                if state.open {
+                    return Ok(());
+                }
+                if !state.is_running && !state.restarts {
+                    return Err(Unavailable::NotRunning);
+                }
+                (state.until.filter(|_| !state.is_running), state.changes)
+            };
+            let now = clock.now();
+            let deadline = *deadline.get_or_insert(now + limit);
+            let remaining = until
+                .map_or(deadline, |until| until.min(deadline))
+                .since(now);
+            if timeout(clock, remaining, self.changed(seen)).await.is_err() {
+                return Err(Unavailable::NotRunning);
+            }
+        }
+    }
+
+    /// Waits until the change counter differs from `seen`.
+    async fn changed(&self, seen: u64) {
+        let mut wait = Wait {
+            readiness: self,
+            number: None,
+        };
+        std::future::poll_fn(|task| {
+            let mut state = self.0.lock();
+            if state.changes != seen {
+                return Poll::Ready(());
+            }
+            let number = *wait.number.get_or_insert_with(|| {
+                state.last_waiter += 1;
+                state.last_waiter
+            });
+            state.waiting.insert(number, task.waker().clone());
+            Poll::Pending
+        })
+        .await;
+    }
+}
+
+struct Wait<'a> {
+    readiness: &'a Readiness,
+    number: Option<u64>,
+}
+
+impl Drop for Wait<'_> {
+    fn drop(&mut self) {
+        if let Some(number) = self.number {
+            self.readiness.0.lock().waiting.remove(&number);
+        }
+    }
+}
+
+/// A factory that creates the body of a store's process on each start.
+pub(super) type Body = Box<dyn Fn(Context) -> BoxFuture<'static, ExitReason> + Send + Sync>;
+
+/// A guard held by a store's child spec. While it exists, a supervisor may restart the
+/// process.
+pub(super) struct Restartable(Readiness);
+
+impl Restartable {
+    pub(super) fn of(readiness: &Readiness) -> Self {
+        readiness.change(|state| state.restarts = true);
+        Self(readiness.clone())
+    }
+
+    /// Records that the process has started.
+    pub(super) fn begin(&self) {
+        self.0.begin();
+    }
+}
+
+impl Drop for Restartable {
+    fn drop(&mut self) {
+        self.0.change(|state| state.restarts = false);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::runtime::Spawner as _;
+    use crate::testing::run;
+
+    const LIMIT: Duration = Duration::from_secs(5);
+
+    #[test]
+    fn starting_store_is_awaited_until_the_timeout() {
+        run(0, async |node| {
+            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let restarts = Restartable::of(&readiness);
+            let started_at = clock.now();
+            let timed_out = readiness.opened(clock, LIMIT).await;
+            assert_eq!(timed_out, Err(Unavailable::NotRunning));
+            assert_eq!(clock.now().since(started_at), LIMIT);
+
+            for _ in 0..2 {
+                restarts.begin();
+                let opening = readiness.clone();
+                let sleep = clock.sleep(LIMIT / 2);
+                let opens = clock.spawn("opens".into(), async move {
+                    sleep.await;
+                    opening.open();
+                });
+                assert_eq!(readiness.opened(clock, LIMIT).await, Ok(()));
+                drop(opens);
+                readiness.end();
+            }
+        });
+    }
+
+    #[test]
+    fn stopped_store_without_a_supervisor_fails_immediately() {
+        run(0, async |node| {
+            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let fails_immediately = async |readiness: &Readiness| {
+                let started_at = clock.now();
+                let result = readiness.opened(clock, LIMIT).await;
+                result == Err(Unavailable::NotRunning) && clock.now() == started_at
+            };
+            // Without a supervisor, after its only run.
+            readiness.begin();
+            readiness.open();
+            readiness.end();
+            assert!(fails_immediately(&readiness).await);
+            // After its supervisor stops restarting it.
+            let restarts = Restartable::of(&readiness);
+            restarts.begin();
+            readiness.end();
+            drop(restarts);
+            assert!(fails_immediately(&readiness).await);
+        });
+    }
+
+    #[test]
+    fn store_stopped_by_its_supervisor_is_awaited_for_the_restart_limit() {
+        run(0, async |node| {
+            let (clock, readiness) = (node.runtime(), Readiness::default());
+            let restarts = Restartable::of(&readiness);
+            restarts.begin();
+            readiness.open();
+            readiness.stopping(clock.now());
+            readiness.end();
+            for wait in [RESTART_LIMIT, Duration::ZERO] {
+                let started_at = clock.now();
+                let result = readiness.opened(clock, LIMIT).await;
+                assert_eq!(result, Err(Unavailable::NotRunning));
+                assert_eq!(clock.now().since(started_at), wait);
+            }
+            restarts.begin();
+            readiness.open();
+            assert_eq!(readiness.opened(clock, LIMIT).await, Ok(()));
+        });
+    }
+}

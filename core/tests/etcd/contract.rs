@@ -1,0 +1,89 @@
+//! The store contract, checked against a real etcd.
+
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use steadfast::process::Node;
+use steadfast::runtime::tokio::TokioRuntime;
+use steadfast::store::Store;
+use steadfast::store::contract::{Harness, cases};
+
+use super::server::{Server, connect, is_etcd_missing, node, run, wait_until_serving};
+
+struct EtcdHarness {
+    server: Mutex<Server>,
+    node: Node<TokioRuntime>,
+    store: Store,
+}
+
+impl EtcdHarness {
+    async fn start() -> Self {
+        let (server, node) = (Server::start(), node());
+        let store = connect(&node, [&server]);
+        wait_until_serving(&node, &store).await;
+        Self {
+            server: Mutex::new(server),
+            node,
+            store,
+        }
+    }
+}
+
+impl Harness for EtcdHarness {
+    type Clock = TokioRuntime;
+
+    async fn store(&self) -> Store {
+        self.store.clone()
+    }
+
+    fn clock(&self) -> TokioRuntime {
+        self.node.runtime().clone()
+    }
+
+    async fn depose(&self) {
+        let mut server = self.server.lock().unwrap();
+        server.kill();
+        server.run();
+    }
+
+    fn ttl(&self) -> Duration {
+        Duration::from_secs(1)
+    }
+
+    fn slack(&self) -> Duration {
+        // etcd checks for expired leases twice a second, and other tests add load.
+        Duration::from_secs(3)
+    }
+}
+
+/// Number of concurrent contract cases. Cases mostly wait.
+const CONCURRENCY: usize = 6;
+
+#[test]
+fn contract_holds_on_etcd() {
+    if is_etcd_missing() {
+        return;
+    }
+    let broken = Mutex::new(Vec::new());
+    std::thread::scope(|scope| {
+        for share in 0..CONCURRENCY {
+            let broken = &broken;
+            scope.spawn(move || {
+                for case in cases::<EtcdHarness>()
+                    .iter()
+                    .skip(share)
+                    .step_by(CONCURRENCY)
+                {
+                    let verdict =
+                        run(async { case.run(Arc::new(EtcdHarness::start().await)).await });
+                    if let Err(found) = verdict {
+                        let found = format!("{}: {} But: {found}", case.id(), case.claim());
+                        broken.lock().unwrap().push(found);
+                    }
+                }
+            });
+        }
+    });
+    let broken = broken.into_inner().unwrap();
+    assert!(broken.is_empty(), "\n{}\n", broken.join("\n"));
+}
