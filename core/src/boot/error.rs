@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::label::Label;
-use crate::process::{ExitReason, SpawnError, ends_a_process};
+use crate::process::{ExitReason, SpawnError, impl_into_exit_reason};
 use crate::supervision::SpecError;
 
 /// An error computing the start order. Nothing was started, and retrying with the same spec
@@ -180,7 +180,7 @@ pub enum RestartServiceError {
     WouldDeadlock,
 }
 
-ends_a_process!(
+impl_into_exit_reason!(
     BootError,
     BootSpecError,
     PlanError,

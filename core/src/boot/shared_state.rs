@@ -67,7 +67,7 @@ impl SharedState {
         let mut table = self.table.lock();
         for event in change(&mut table) {
             // Emit under the lock, so that events are ordered like the updates.
-            context.announce(&Event::Boot(event));
+            context.emit(&Event::Boot(event));
         }
     }
 
@@ -98,25 +98,25 @@ impl SharedState {
 pub(super) struct TopListener(pub(super) Arc<SharedState>);
 
 impl Listener for TopListener {
-    fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
+    fn on_start(&self, context: &Context, supervisor: &SupervisorRef) {
         let mut supervisors = self.0.supervisors.lock();
         supervisors.node = Some(context.node().clone());
         supervisors.top = Some(supervisor.clone());
     }
 
-    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 /// A listener that records the supervisor of the services and handles its events.
 pub(super) struct ServicesListener(pub(super) Arc<SharedState>);
 
 impl Listener for ServicesListener {
-    fn begun(&self, context: &Context, supervisor: &SupervisorRef) {
+    fn on_start(&self, context: &Context, supervisor: &SupervisorRef) {
         self.0.supervisors.lock().services = Some(supervisor.clone());
         self.0.update(context, ServiceTable::begin);
     }
 
-    fn heard(&self, context: &Context, event: &SupervisionEvent) {
+    fn on_event(&self, context: &Context, event: &SupervisionEvent) {
         let now = context.runtime().now();
         self.0
             .update(context, |table| table.handle_event(event, now));

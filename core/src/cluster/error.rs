@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
-use crate::process::{ExitReason, ends_a_process};
+use crate::process::{ExitReason, impl_into_exit_reason};
 use crate::runtime::NodeId;
 use crate::store::{ReadError, TransactError};
 use crate::types::Key;
@@ -142,4 +142,4 @@ pub enum ChildError {
     TimedOut(Duration),
 }
 
-ends_a_process!(RemoteError, ChildError);
+impl_into_exit_reason!(RemoteError, ChildError);

@@ -44,7 +44,7 @@ impl StoreClient {
     }
 
     pub(crate) fn emit(&self, event: CoordinationEvent) {
-        self.node.announce(&Event::Coordination(event));
+        self.node.emit(&Event::Coordination(event));
     }
 
     /// Reports an error of the store as an incident.

@@ -11,7 +11,7 @@ use super::excerpt::excerpt;
 use super::retry::{RetryBudget, is_retryable};
 use crate::event::{ConsensusEvent, CoordinationEvent};
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::runtime::{AnyRuntime, BoxFuture, Runtime};
 use crate::store::{
     Compare, Consistency, Entry, Key, KeyRange, Operation, Read, ReadError, Revision,
@@ -351,4 +351,4 @@ pub enum ConsensusError {
     },
 }
 
-ends_a_process!(ConsensusError);
+impl_into_exit_reason!(ConsensusError);

@@ -306,11 +306,11 @@ impl Shared {
 }
 
 impl Listener for Shared {
-    fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
+    fn on_start(&self, _context: &Context, supervisor: &SupervisorRef) {
         *self.supervisor.lock() = Some(supervisor.clone());
     }
 
-    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 /// The maximum stored length of a process path, in characters.

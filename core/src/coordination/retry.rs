@@ -63,7 +63,7 @@ impl<'a> Backoff<'a> {
     ) -> Result<Reading, ReadError> {
         loop {
             match self.client.store.read(read.clone()).await {
-                Err(ReadError::Unavailable(unavailable)) if unavailable.may_pass() => {
+                Err(ReadError::Unavailable(unavailable)) if unavailable.is_retryable() => {
                     self.sleep(operation, unavailable).await;
                 }
                 result => return result,
@@ -106,7 +106,7 @@ impl<'a> Backoff<'a> {
 pub(crate) const fn is_retryable(error: &TransactError) -> bool {
     match error {
         TransactError::Unknown(_) => true,
-        TransactError::Unavailable(error) => error.may_pass(),
+        TransactError::Unavailable(error) => error.is_retryable(),
         TransactError::Invalid(_)
         | TransactError::LeaseNotFound { .. }
         | TransactError::Full { .. } => false,
@@ -204,7 +204,8 @@ impl<'a> RetryBudget<'a> {
                 Ok(reading) => return Ok(reading),
                 Err(error) => error,
             };
-            let is_retryable = matches!(&error, ReadError::Unavailable(error) if error.may_pass());
+            let is_retryable =
+                matches!(&error, ReadError::Unavailable(error) if error.is_retryable());
             if !is_retryable || !self.sleep(operation, error.clone()).await {
                 return Err(error);
             }

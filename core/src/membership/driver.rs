@@ -266,7 +266,7 @@ impl Driver {
             .hub
             .with_reports(|reports| reports.record_message(from, now, quiet_period));
         if is_reachable {
-            self.context.node().heard_of(from);
+            self.context.node().record_contact(from);
         }
         match &mut self.role {
             Role::Member(protocol) => match outranking_identity(protocol.identity(), &decoded) {
@@ -407,7 +407,7 @@ impl Driver {
         if self.hub.raise(problem) {
             if rejection == OpenError::OtherGroup {
                 let event = MembershipEvent::ForeignCluster { peer };
-                self.context.announce(&Event::Membership(event));
+                self.context.emit(&Event::Membership(event));
             }
             self.report(error, Severity::Warning);
         }

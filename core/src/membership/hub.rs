@@ -160,7 +160,7 @@ impl Hub {
     pub(super) fn renew(&self, context: &Context, identity: Identity) {
         let mut state = self.state.lock();
         state.generation = Some(identity.generation);
-        announce_renewal(context, identity.member(), identity.generation);
+        emit_renewal(context, identity.member(), identity.generation);
     }
 
     /// Updates the roster from the protocol's table, and publishes the changes as events
@@ -177,7 +177,7 @@ impl Hub {
             }
             for event in changes.iter().filter_map(event_of) {
                 // Emit under the lock, so that events are ordered like roster updates.
-                context.announce(&Event::Membership(event));
+                context.emit(&Event::Membership(event));
             }
             for queue in queues.values_mut() {
                 readers.extend(queue.push(&changes, || roster.peers()));
@@ -202,7 +202,7 @@ impl Hub {
             state.leaving = false;
             state.roster.clear();
             let member = self.own();
-            context.announce(&Event::Membership(MembershipEvent::Departed { member }));
+            context.emit(&Event::Membership(MembershipEvent::Departed { member }));
             wakers.append(&mut state.leave_waiters);
             for queue in state.queues.values_mut() {
                 wakers.extend(queue.restart(Vec::new()));
@@ -344,7 +344,7 @@ impl Hub {
         let generation = state.generation.map_or(0, |last| last.saturating_add(1));
         state.generation = Some(generation);
         if generation > 0 {
-            announce_renewal(context, self.own(), generation);
+            emit_renewal(context, self.own(), generation);
         }
         self.identity(generation)
     }
@@ -355,8 +355,8 @@ impl Hub {
     }
 }
 
-fn announce_renewal(context: &Context, member: Member, generation: u32) {
-    context.announce(&Event::Membership(MembershipEvent::IdentityRenewed {
+fn emit_renewal(context: &Context, member: Member, generation: u32) {
+    context.emit(&Event::Membership(MembershipEvent::IdentityRenewed {
         member,
         generation,
     }));

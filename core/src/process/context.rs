@@ -290,8 +290,8 @@ impl<R: Runtime> Context<R> {
     }
 
     /// Emits an event.
-    pub(crate) fn announce(&self, event: &Event) {
-        self.node.announce(event);
+    pub(crate) fn emit(&self, event: &Event) {
+        self.node.emit(event);
     }
 
     /// Spawns a child of this process. Intended for custom supervisors; other code should

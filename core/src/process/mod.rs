@@ -28,7 +28,7 @@ mod table;
 mod task;
 
 pub use crate::types::ProcessId;
-pub(crate) use crate::types::ends_a_process;
+pub(crate) use crate::types::impl_into_exit_reason;
 pub use crate::types::{ErrorCause, ExitReason, IntoExit};
 pub use context::{Context, ProcessSpec};
 pub(crate) use control::Start;
@@ -40,6 +40,5 @@ pub use mailbox::{
 };
 pub(crate) use node::ExitHook;
 pub use node::{Node, SpawnError};
-pub(crate) use panic_location as panic_place;
 pub use signal::{MonitorRef, Signal};
 pub(crate) use table::{Descendant, Link};

@@ -219,7 +219,7 @@ impl<R: Runtime> Node<R> {
     }
 
     /// Emits an event to the observer and to `tracing`.
-    pub(crate) fn announce(&self, event: &Event) {
+    pub(crate) fn emit(&self, event: &Event) {
         self.0.reporter.log(&self.0.runtime, event);
         self.0.runtime.observe(event);
     }
@@ -239,15 +239,15 @@ impl<R: Runtime> Node<R> {
     }
 
     /// Records contact from a peer, which ends its outage if one was reported.
-    pub(crate) fn heard_of(&self, peer: NodeId) {
-        self.0.reporter.heard_of(&self.0.runtime, peer);
+    pub(crate) fn record_contact(&self, peer: NodeId) {
+        self.0.reporter.record_contact(&self.0.runtime, peer);
     }
 
     /// Builds and emits an event only if an observer or a `tracing` subscriber may consume
     /// it. For high-volume events.
     pub(crate) fn emit_if_observed(&self, event: impl FnOnce() -> Event) {
         if self.0.runtime.is_observed() || crate::telemetry::is_enabled() {
-            self.announce(&event());
+            self.emit(&event());
         }
     }
 
@@ -380,7 +380,7 @@ impl<R: Runtime> Node<R> {
 
     /// Returns `true` if a process is alive and has not begun to exit. Once `false`, it
     /// stays `false`, and the exit hooks have run or will run.
-    pub(crate) fn is_well(&self, process: ProcessId) -> bool {
+    pub(crate) fn is_live_process(&self, process: ProcessId) -> bool {
         self.table().admits(Some(process))
     }
 
@@ -597,7 +597,7 @@ impl Node {
 
 impl FailureBook for Node {
     fn emit(&self, event: Event) {
-        Self::announce(self, &event);
+        Self::emit(self, &event);
     }
 
     fn report(&self, incident: Event, log_state: LogState) {

@@ -13,7 +13,7 @@ thread_local! {
 
 /// Installs a panic hook that records locations and then calls the previous hook.
 #[allow(dead_code, reason = "only the production runtime calls it")]
-pub(crate) fn remember() {
+pub(crate) fn install_hook() {
     static ONCE: Once = Once::new();
     ONCE.call_once(|| {
         let previous = std::panic::take_hook();
@@ -39,7 +39,7 @@ mod tests {
 
     #[test]
     fn location_of_a_caught_panic_is_returned_once() {
-        remember();
+        install_hook();
         let line = line!() + 1;
         let caught = std::panic::catch_unwind(|| panic!("no tea")).unwrap_err();
         let text = panic_text(&*caught);

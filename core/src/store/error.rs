@@ -9,7 +9,7 @@ use std::time::Duration;
 use super::bytes::Key;
 use super::entry::Revision;
 use super::lease::LeaseId;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::runtime::NodeId;
 
 /// The request is invalid regardless of the store's contents. It had no effect and is not
@@ -139,7 +139,7 @@ pub enum Unavailable {
 
 impl Unavailable {
     /// Returns `true` if a retry may succeed.
-    pub(crate) const fn may_pass(&self) -> bool {
+    pub(crate) const fn is_retryable(&self) -> bool {
         match self {
             Self::NotRunning
             | Self::NotLeader { .. }
@@ -368,7 +368,7 @@ pub enum WatchError {
     },
 }
 
-ends_a_process!(
+impl_into_exit_reason!(
     ReadError,
     TransactError,
     LeaseError,

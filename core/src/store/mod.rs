@@ -50,8 +50,6 @@
 //! | [`etcd`] | the engine backed by an etcd cluster |
 //! | [`contract`] | the tests that every engine passes |
 
-#[cfg(test)]
-pub(crate) mod between;
 mod bytes;
 mod check;
 pub mod contract;
@@ -60,6 +58,8 @@ mod entry;
 mod error;
 pub mod etcd;
 mod handle;
+#[cfg(test)]
+pub(crate) mod interceptor;
 mod keep_alive;
 mod lease;
 mod lease_clock;

@@ -111,7 +111,7 @@ mod tests {
 
     #[test]
     fn terminated_children_are_reported_once_and_a_stuck_child_is_still_killed() {
-        testing::story(SEEDS, LIMIT, |node| async move {
+        testing::for_each_seed(SEEDS, LIMIT, |node| async move {
             let pool = pool(&node).await;
             for number in 0..MANY {
                 let child = Child::worker("idle", |_| pending::<()>()).shutdown(IMMEDIATE);
@@ -126,7 +126,7 @@ mod tests {
 
     #[test]
     fn terminated_tasks_are_reported_once() {
-        testing::story(SEEDS, LIMIT, |node| async move {
+        testing::for_each_seed(SEEDS, LIMIT, |node| async move {
             let options = TaskSupervisorOptions::default().shutdown(IMMEDIATE);
             let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
             let caller = node.start(ProcessSpec::new("caller"), {
@@ -166,7 +166,7 @@ mod tests {
             context.ready();
             signal.await;
         }
-        testing::story(SEEDS, LIMIT, |node| async move {
+        testing::for_each_seed(SEEDS, LIMIT, |node| async move {
             let pool = pool(&node).await;
             for _ in 0..MANY {
                 let child = Child::worker("graceful", child).acknowledged(TIMEOUT);
@@ -180,7 +180,7 @@ mod tests {
 
     #[test]
     fn child_whose_exit_is_queued_behind_other_signals_is_not_killed() {
-        testing::story(SEEDS, LIMIT, |node| async move {
+        testing::for_each_seed(SEEDS, LIMIT, |node| async move {
             let pool = pool(&node).await;
             let supervisor = pool.id();
             let child = move |context: Context<TestRuntime>| async move {

@@ -286,9 +286,9 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
 
     fn emit(&self, event: SupervisionEvent) {
         let event = Event::Supervision(event);
-        self.context.announce(&event);
+        self.context.emit(&event);
         if let (Some(listener), Event::Supervision(event)) = (&self.listener, &event) {
-            listener.heard(&self.context, event);
+            listener.on_event(&self.context, event);
         }
     }
 
@@ -330,8 +330,8 @@ impl<M: Machine<Factory> + Send + Unpin> Driver<M> {
 /// Implementations must not block or panic, because they run inline in the supervisor.
 pub(crate) trait Listener: Send + Sync {
     /// Called when the supervisor's process starts, before its children do.
-    fn begun(&self, context: &Context, supervisor: &SupervisorRef);
+    fn on_start(&self, context: &Context, supervisor: &SupervisorRef);
 
     /// Called immediately after each event is emitted.
-    fn heard(&self, context: &Context, event: &SupervisionEvent);
+    fn on_event(&self, context: &Context, event: &SupervisionEvent);
 }

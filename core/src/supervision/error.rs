@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::policy::SpecError;
 use crate::label::Label;
-use crate::process::{ExitReason, ProcessId, SpawnError, ends_a_process};
+use crate::process::{ExitReason, ProcessId, SpawnError, impl_into_exit_reason};
 
 /// An error starting a supervisor. None of its processes is left running.
 ///
@@ -294,7 +294,7 @@ impl ChildFailed {
     }
 }
 
-ends_a_process!(
+impl_into_exit_reason!(
     SpecError,
     StartError,
     CallError,

@@ -108,7 +108,7 @@ pub(super) async fn run_static(
         return reason;
     }
     let (flags, supervisor) = (spec.flags, context.id());
-    context.announce(&Event::Supervision(SupervisionEvent::SupervisorStarted {
+    context.emit(&Event::Supervision(SupervisionEvent::SupervisorStarted {
         supervisor,
         strategy: flags.strategy,
         intensity: flags.limit.intensity,
@@ -121,7 +121,7 @@ pub(super) async fn run_static(
     let client = Client::new(context.node().clone(), supervisor, sender);
     let handle = SupervisorRef::new(client);
     if let Some(listener) = &spec.listener {
-        listener.begun(&context, &handle);
+        listener.on_start(&context, &handle);
     }
     let driver = Driver::new(context, machine, receiver, StartInfo::new(handle), error);
     Box::pin(driver.listener(spec.listener).run()).await
@@ -226,7 +226,7 @@ pub(super) async fn run_dynamic(
     error: Option<StartErrorSlot>,
 ) -> ExitReason {
     let supervisor = context.id();
-    context.announce(&Event::Supervision(SupervisionEvent::SupervisorStarted {
+    context.emit(&Event::Supervision(SupervisionEvent::SupervisorStarted {
         supervisor,
         strategy: Strategy::OneForOne,
         intensity: flags.limit.intensity,

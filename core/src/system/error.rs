@@ -5,7 +5,7 @@ use std::fmt;
 
 use crate::coordination::{LockError, ReleaseError, SessionError};
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::registry::RegistryError;
 #[cfg(feature = "raft")]
 use crate::store::{ChangeMembersError, FoundError};
@@ -83,7 +83,7 @@ pub enum SystemError {
     },
 }
 
-ends_a_process!(SystemError);
+impl_into_exit_reason!(SystemError);
 
 /// Prints the error and its causes in readable form, because `main` prints a returned error
 /// with `Debug`.

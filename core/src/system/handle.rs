@@ -292,12 +292,12 @@ fn ended(tree: &'static str, reason: ExitReason) -> Result<(), SystemError> {
 /// The application's supervisor holds this listener, which keeps the system alive for as
 /// long as the application's processes run.
 impl Listener for System {
-    fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
+    fn on_start(&self, _context: &Context, supervisor: &SupervisorRef) {
         self.0.application.get_or_init(|| supervisor.clone());
         self.0.components.sources.set_application(supervisor);
     }
 
-    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 impl fmt::Debug for System {

@@ -83,7 +83,7 @@ pub(super) fn sources(
     };
     #[cfg(feature = "tokio")]
     if has_sockets(node) {
-        crate::process::panic_place::remember();
+        crate::process::panic_location::install_hook();
     }
     Sources::new(node, system, settings)
 }

@@ -20,7 +20,7 @@ pub(crate) fn is_enabled() -> bool {
 }
 
 /// Returns `true` if a subscriber may be interested in the high-volume `debug` events.
-pub(crate) fn is_heard_in_detail() -> bool {
+pub(crate) fn is_debug_enabled() -> bool {
     LevelFilter::current() >= LevelFilter::DEBUG
 }
 

@@ -154,7 +154,7 @@ mod tests;
 
 #[cfg(feature = "raft")]
 pub(crate) use engine_log::without_engine_log;
-pub(crate) use events::{is_enabled, is_heard_in_detail};
+pub(crate) use events::{is_debug_enabled, is_enabled};
 #[cfg(feature = "http")]
 pub(crate) use metrics::Metrics;
 pub(crate) use peers::{PeerView, Presence};

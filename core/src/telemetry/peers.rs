@@ -144,7 +144,7 @@ impl Peers {
 
     /// Records contact from a peer. Returns the outage that this ends, and whether its
     /// start was logged. Called for every message, so it is cheap when there is no outage.
-    pub(super) fn heard_of(
+    pub(super) fn record_contact(
         &self,
         node: NodeId,
         now: impl FnOnce() -> Timestamp,
@@ -267,10 +267,10 @@ mod tests {
             .filter_map(|second| peers.unreachable(PEER, at(second)))
             .collect();
         assert_eq!(reminded, [599, 599]);
-        let (ended, logged) = peers.heard_of(PEER, || at(1_400)).unwrap();
+        let (ended, logged) = peers.record_contact(PEER, || at(1_400)).unwrap();
         assert!(logged);
         assert_eq!(ended.duration, Duration::from_secs(1_278));
-        assert_eq!(peers.heard_of(PEER, || at(1_401)), None);
+        assert_eq!(peers.record_contact(PEER, || at(1_401)), None);
         assert_eq!(peers.unreachable(PEER, at(1_402)), Some(0));
     }
 
@@ -286,7 +286,7 @@ mod tests {
         assert_eq!(peers.membership(&down, at(15)), None);
         assert_eq!(peers.unreachable(PEER, at(16)), None);
         // A message that was still in flight does not end the outage.
-        assert_eq!(peers.heard_of(PEER, || at(17)), None);
+        assert_eq!(peers.record_contact(PEER, || at(17)), None);
         let view = peers.view(at(17));
         assert_eq!(view[0].presence, Presence::Down(Incarnation(1)));
         assert_eq!(view[0].unreachable_since, Some(at(10)));
@@ -319,6 +319,6 @@ mod tests {
             .filter(|second| peers.unreachable(PEER, at(*second)).is_some())
             .collect();
         assert_eq!(logged, [25]);
-        assert!(peers.heard_of(PEER, || at(30)).unwrap().1);
+        assert!(peers.record_contact(PEER, || at(30)).unwrap().1);
     }
 }

@@ -111,8 +111,8 @@ impl Reporter {
     }
 
     /// Records contact from a peer. Called for every message.
-    pub(crate) fn heard_of(&self, runtime: &AnyRuntime, peer: NodeId) {
-        let Some((ended, logged)) = self.peers.heard_of(peer, || runtime.now()) else {
+    pub(crate) fn record_contact(&self, runtime: &AnyRuntime, peer: NodeId) {
+        let Some((ended, logged)) = self.peers.record_contact(peer, || runtime.now()) else {
             return;
         };
         let EndedOutage {

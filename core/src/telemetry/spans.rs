@@ -6,14 +6,14 @@
 use tracing::{Span, debug_span};
 
 use super::emit::{Field as _, milliseconds};
-use super::is_heard_in_detail;
+use super::is_debug_enabled;
 use crate::runtime::OneLine;
 use crate::types::{FencingToken, LeaseId, ProcessId};
 
 /// Returns a span for the lifetime of a process. A process that works on behalf of a caller
 /// joins the caller's trace. Any other starts a new trace.
 pub(crate) fn process(process: ProcessId, path: &str, has_callers: bool) -> Option<Span> {
-    if !is_heard_in_detail() {
+    if !is_debug_enabled() {
         return None;
     }
     let span = if has_callers {
@@ -29,7 +29,7 @@ pub(crate) fn process(process: ProcessId, path: &str, has_callers: bool) -> Opti
 
 /// Returns a span for a mailbox call, from send to reply.
 pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
-    if !is_heard_in_detail() {
+    if !is_debug_enabled() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "call", otel.kind = "client",
@@ -39,7 +39,7 @@ pub(crate) fn call(message: &str, limit: std::time::Duration) -> Span {
 
 /// Returns a span for a store request.
 pub(crate) fn store(operation: &'static str, engine: &'static str) -> Span {
-    if !is_heard_in_detail() {
+    if !is_debug_enabled() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "store", otel.name = operation, otel.kind = "client",
@@ -48,7 +48,7 @@ pub(crate) fn store(operation: &'static str, engine: &'static str) -> Span {
 
 /// Returns a span for the wait for a lock or leadership.
 pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
-    if !is_heard_in_detail() {
+    if !is_debug_enabled() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "acquire",
@@ -58,7 +58,7 @@ pub(crate) fn acquire(name: &str, session: LeaseId) -> Span {
 
 /// Returns a span for the time that a lock or leadership is held.
 pub(crate) fn hold(name: &str, session: LeaseId, token: FencingToken) -> Span {
-    if !is_heard_in_detail() {
+    if !is_debug_enabled() {
         return Span::none();
     }
     debug_span!(target: "steadfast::span", "hold",

@@ -71,7 +71,7 @@ impl Wake for TaskWaker {
 /// # Panics
 ///
 /// Panics if an invariant is violated, or if [`run`] panics.
-pub(crate) fn story<F>(seeds: u64, limit: Duration, body: impl Fn(Node<TestRuntime>) -> F)
+pub(crate) fn for_each_seed<F>(seeds: u64, limit: Duration, body: impl Fn(Node<TestRuntime>) -> F)
 where
     F: Future<Output = ()>,
 {
@@ -80,7 +80,7 @@ where
             let again = node.clone();
             body(node).await;
             assert!(again.stop(limit).await, "seed {seed}: killed");
-            again.runtime().assert_books_balance();
+            again.runtime().assert_all_settled();
             assert_exits_reported_once(&again.runtime().events());
         });
     }
@@ -135,7 +135,7 @@ where
 ///
 /// Panics if either invariant is violated.
 #[track_caller]
-pub(crate) fn assert_books_balance(events: Vec<Event>) {
+pub(crate) fn assert_all_settled(events: Vec<Event>) {
     let mut alive: BTreeSet<ProcessId> = BTreeSet::new();
     let mut open = BTreeMap::new();
     for event in events {
@@ -188,14 +188,14 @@ impl TestRuntime {
         self.shared.lock().events.clone()
     }
 
-    /// Calls [`assert_books_balance`] on the events emitted so far.
+    /// Calls [`assert_all_settled`] on the events emitted so far.
     ///
     /// # Panics
     ///
     /// Panics if either invariant is violated.
     #[track_caller]
-    pub(crate) fn assert_books_balance(&self) {
-        assert_books_balance(self.events());
+    pub(crate) fn assert_all_settled(&self) {
+        assert_all_settled(self.events());
     }
 
     fn waker(&self, task: u64) -> Waker {

@@ -164,7 +164,7 @@ impl From<&str> for ExitReason {
 
 /// Implements `From<E> for ExitReason` for each error type, so that process bodies can use
 /// `?`.
-macro_rules! ends_a_process {
+macro_rules! impl_into_exit_reason {
     ($($error:ty),+ $(,)?) => {$(
         impl From<$error> for $crate::types::ExitReason {
             fn from(error: $error) -> Self {
@@ -173,4 +173,4 @@ macro_rules! ends_a_process {
         }
     )+};
 }
-pub(crate) use ends_a_process;
+pub(crate) use impl_into_exit_reason;

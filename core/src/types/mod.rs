@@ -11,7 +11,7 @@ mod registry;
 mod store;
 
 pub use coordination::{FencingToken, LockKind, LossCause, SessionEnd};
-pub(crate) use exit::ends_a_process;
+pub(crate) use exit::impl_into_exit_reason;
 pub use exit::{ErrorCause, ExitReason, IntoExit};
 pub use failure::{FailureId, Settlement, Severity};
 pub use identity::{Incarnation, Member, NodeId, ProcessId};

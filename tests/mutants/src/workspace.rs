@@ -36,7 +36,7 @@ const SKIPPED: [(&str, &str); 13] = [
     ("core/src/system", "no scenario uses it"),
     ("core/src/telemetry", "log messages"),
     ("core/src/testing", "tests"),
-    ("core/src/store/between.rs", "tests"),
+    ("core/src/store/interceptor.rs", "tests"),
     ("core/src/store/machine/model.rs", "tests"),
     ("core/src/types", "data"),
     ("core/src/lib.rs", "no code"),

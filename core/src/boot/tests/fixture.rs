@@ -23,9 +23,9 @@ pub(super) const fn millis(millis: u64) -> Duration {
     Duration::from_millis(millis)
 }
 
-/// See [`testing::story`].
+/// See [`testing::for_each_seed`].
 pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
-    testing::story(SEEDS, seconds(600), body);
+    testing::for_each_seed(SEEDS, seconds(600), body);
 }
 
 /// Controls the behaviour of services and health checks from a test.

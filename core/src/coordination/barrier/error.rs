@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::coordination::queue::QueueError;
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::store::{ReadError, TransactError};
 use crate::types::SessionEnd;
 
@@ -141,4 +141,4 @@ impl BarrierError {
     }
 }
 
-ends_a_process!(BarrierError);
+impl_into_exit_reason!(BarrierError);

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::store::{ReadError, TransactError, Unknown};
 
 /// A counter operation failed. It had no effect, unless the error is
@@ -77,4 +77,4 @@ pub enum CounterError {
     },
 }
 
-ends_a_process!(CounterError);
+impl_into_exit_reason!(CounterError);

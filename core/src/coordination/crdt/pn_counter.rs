@@ -6,7 +6,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 
 /// The changes of one participant. Both sums only grow, so the higher ones are the later
 /// ones.
@@ -147,7 +147,7 @@ pub enum PnCounterError {
     },
 }
 
-ends_a_process!(PnCounterError);
+impl_into_exit_reason!(PnCounterError);
 
 #[cfg(test)]
 mod tests {

@@ -7,7 +7,7 @@ use std::fmt;
 use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 
 /// The causal order of two events, according to their vector clocks.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
@@ -150,7 +150,7 @@ pub enum VectorClockError {
     },
 }
 
-ends_a_process!(VectorClockError);
+impl_into_exit_reason!(VectorClockError);
 
 #[cfg(test)]
 mod tests {

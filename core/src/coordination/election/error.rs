@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::coordination::queue::QueueError;
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::store::{ReadError, TransactError};
 use crate::types::{LossCause, SessionEnd};
 
@@ -113,4 +113,4 @@ impl ElectionError {
     }
 }
 
-ends_a_process!(ElectionError);
+impl_into_exit_reason!(ElectionError);

@@ -112,7 +112,8 @@ impl ObserverState {
                 Err(error) => {
                     self.watch = None;
                     // If the error is permanent, the next read returns it.
-                    self.stale |= matches!(&error, WatchError::Unavailable(it) if !it.may_pass());
+                    self.stale |=
+                        matches!(&error, WatchError::Unavailable(it) if !it.is_retryable());
                     backoff.sleep(operation, error).await;
                 }
             }

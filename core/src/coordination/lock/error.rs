@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use crate::coordination::queue::QueueError;
 use crate::label::Label;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::store::{ReadError, TransactError};
 use crate::types::{LockKind, SessionEnd};
 
@@ -142,4 +142,4 @@ impl LockError {
     }
 }
 
-ends_a_process!(LockError);
+impl_into_exit_reason!(LockError);

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::store::{ReadError, TransactError};
 use crate::types::{LossCause, SessionEnd};
 
@@ -67,4 +67,4 @@ pub enum ReleaseError {
     Unconfirmed(#[source] TransactError),
 }
 
-ends_a_process!(ReleaseError);
+impl_into_exit_reason!(ReleaseError);

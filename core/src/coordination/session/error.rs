@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::store::{LeaseError, TransactError};
 use crate::supervision::StartChildError;
 
@@ -47,4 +47,4 @@ pub enum CloseError {
     Unconfirmed(#[source] LeaseError),
 }
 
-ends_a_process!(SessionError, CloseError);
+impl_into_exit_reason!(SessionError, CloseError);

@@ -9,7 +9,7 @@ use super::fixture::Fixture;
 use crate::coordination::{Coordinator, CoordinatorOptions};
 use crate::process::{Node, ProcessSpec};
 use crate::runtime::{Clock as _, Entropy as _, EntropyStream, NodeId};
-use crate::store::between::Between;
+use crate::store::interceptor::Interceptor;
 use crate::store::{
     Consistency, Engine, LeaseError, LeaseId, Pending, Read, ReadError, Reading, Revoked, Store,
     TransactError, Transacted, Transaction, Unavailable, Unknown, Watch, WatchError, WatchFrom,
@@ -246,7 +246,7 @@ impl FaultyStore {
     }
 }
 
-impl Between for FaultyStore {
+impl Interceptor for FaultyStore {
     fn inner(&self) -> &dyn Engine {
         &*self.engine
     }

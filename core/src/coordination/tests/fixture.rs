@@ -121,7 +121,7 @@ impl Fixture {
     pub(super) async fn finish(self) {
         let orderly = self.node.stop(Duration::from_secs(60)).await;
         assert!(orderly, "a process did not stop in time");
-        self.node.runtime().assert_books_balance();
+        self.node.runtime().assert_all_settled();
     }
 }
 

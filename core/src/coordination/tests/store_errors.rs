@@ -11,7 +11,7 @@ use crate::coordination::{
     LockError, Mutex, ReleaseError, SessionEnd,
 };
 use crate::runtime::{Clock as _, timeout};
-use crate::store::between::Between;
+use crate::store::interceptor::Interceptor;
 use crate::store::{
     Engine, LeaseError, LeaseId, Operation, Pending, Read, ReadError, Reading, Revoked, Store,
     TransactError, Transacted, Transaction, Unavailable, Unknown,
@@ -42,7 +42,7 @@ impl fmt::Debug for FailingEngine {
     }
 }
 
-impl Between for FailingEngine {
+impl Interceptor for FailingEngine {
     fn inner(&self) -> &dyn Engine {
         &*self.inner
     }

@@ -62,7 +62,7 @@ impl<R: Runtime> Context<R> {
         let node = self.node().clone();
         let process = self.id();
         Box::new(move |discarded| {
-            node.announce(&Event::Process(ProcessEvent::MessageDiscarded {
+            node.emit(&Event::Process(ProcessEvent::MessageDiscarded {
                 process,
                 discarded,
             }));

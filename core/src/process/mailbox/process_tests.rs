@@ -17,7 +17,7 @@ const SHORT: Duration = Duration::from_millis(5);
 const SEEDS: u64 = 50;
 
 fn on_node<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
-    testing::story(SEEDS, LONG, body);
+    testing::for_each_seed(SEEDS, LONG, body);
 }
 
 fn discards(node: &Node<TestRuntime>) -> Vec<(ProcessId, u64)> {

@@ -15,7 +15,7 @@ use super::shared_view::Shared;
 use super::view::Role;
 use crate::failure::Severity;
 use crate::label::Label;
-use crate::process::{Context, ExitReason, ends_a_process};
+use crate::process::{Context, ExitReason, impl_into_exit_reason};
 use crate::runtime::{AnyRuntime, Clock};
 use crate::store::{
     self, Compare, KeepAlive, KeyRange, LeaseEnd, Operation, Read, Revision, Store, Transaction,
@@ -359,4 +359,4 @@ pub enum ConsistencyError {
     },
 }
 
-ends_a_process!(ConsistencyError);
+impl_into_exit_reason!(ConsistencyError);

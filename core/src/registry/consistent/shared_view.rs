@@ -222,13 +222,13 @@ impl Shared {
 
     fn notify(&self, effects: &Effects) {
         if let Some(event) = &effects.before {
-            self.host.announce(event.clone());
+            self.host.emit(event.clone());
         }
         if !effects.changes.is_empty() {
             self.host.changed(&effects.changes);
         }
         if let Some(event) = &effects.after {
-            self.host.announce(event.clone());
+            self.host.emit(event.clone());
         }
     }
 }

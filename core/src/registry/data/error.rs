@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::key::{Key, Keys};
 use super::metadata::Metadata;
 use crate::label::Label;
-use crate::process::{ProcessId, ends_a_process};
+use crate::process::{ProcessId, impl_into_exit_reason};
 
 /// An error from a registry operation.
 ///
@@ -149,7 +149,7 @@ pub enum RegistryError {
     },
 }
 
-ends_a_process!(RegistryError);
+impl_into_exit_reason!(RegistryError);
 
 impl RegistryError {
     pub(crate) fn unavailable(why: impl Into<Label>) -> Self {

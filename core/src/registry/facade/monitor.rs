@@ -62,7 +62,7 @@ fn check_health(registry: &Registry) -> Result<BackendHealth, Label> {
 }
 
 fn report_transition(registry: &Registry, transition: Transition) {
-    registry.announce(RegistryEvent::BackendHealthChanged {
+    registry.emit(RegistryEvent::BackendHealthChanged {
         registry: registry.name().clone(),
         backend: registry.backend_kind().into(),
         from: transition.from,
@@ -80,7 +80,7 @@ async fn try_fail_over(context: &Context, registry: &Registry, fail_over: &FailO
     let backend = registry.config().backend_spec_for(&fail_over.to);
     if let Err(error) = registry.switch_to(backend, options).await {
         let (name, why) = (registry.name(), ErrorCause::new(&error));
-        context.announce(&Event::Failure(FailureEvent::Incident {
+        context.emit(&Event::Failure(FailureEvent::Incident {
             severity: Severity::Error,
             failure: None,
             what: format!("fail-over of registry {name} was refused: {why}").into(),

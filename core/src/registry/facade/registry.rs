@@ -170,8 +170,8 @@ impl<R: Runtime> Registry<R> {
         self.shared.name()
     }
 
-    pub(super) fn announce(&self, event: RegistryEvent) {
-        self.shared.host.announce(event);
+    pub(super) fn emit(&self, event: RegistryEvent) {
+        self.shared.host.emit(event);
     }
 
     /// Returns the initial configuration. A switch may have replaced the backend since.

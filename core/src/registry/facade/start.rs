@@ -7,7 +7,7 @@ use super::shared::Shared;
 use super::supervisors::{self, SupervisionTree};
 use crate::event::{Event, RegistryEvent};
 use crate::label::Label;
-use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
+use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{BackendParts, BackendSpec, Host, SharedHost};
 use crate::registry::config::{ConfigError, RegistryConfig};
 use crate::registry::data::{Change, RegistryError};
@@ -42,7 +42,7 @@ pub enum StartRegistryError {
     Child(#[from] StartChildError),
 }
 
-ends_a_process!(StartRegistryError);
+impl_into_exit_reason!(StartRegistryError);
 
 /// Constructs the backend of a registry.
 type Constructor<'a> = Box<dyn FnOnce(&Node, SharedHost) -> BackendParts + 'a>;
@@ -110,7 +110,7 @@ pub(super) fn assemble(
         hub: hub.clone(),
     });
     let BackendParts { backend, driver } = make(&node, host.clone());
-    host.announce(RegistryEvent::RegistryStarted {
+    host.emit(RegistryEvent::RegistryStarted {
         registry: host.registry().clone(),
         backend: backend.kind().into(),
     });
@@ -149,7 +149,7 @@ impl Host for NodeHost {
     }
 
     fn admits(&self, process: ProcessId) -> bool {
-        self.node.is_well(process)
+        self.node.is_live_process(process)
     }
 
     fn lives(&self, process: ProcessId) -> bool {
@@ -157,21 +157,20 @@ impl Host for NodeHost {
     }
 
     fn changed(&self, changes: &[Change]) {
-        let is_observed =
-            self.node.runtime().is_observed() || crate::telemetry::is_heard_in_detail();
+        let is_observed = self.node.runtime().is_observed() || crate::telemetry::is_debug_enabled();
         if is_observed {
             for change in changes {
-                self.announce(change.fact(&self.registry));
+                self.emit(change.fact(&self.registry));
             }
         }
         self.hub.changed(changes);
     }
 
-    fn announce(&self, event: RegistryEvent) {
+    fn emit(&self, event: RegistryEvent) {
         // The last handle may be dropped after the node has stopped. Closing the scopes
         // then must not emit events for that node.
         if !self.node.has_stopped() {
-            self.node.announce(&Event::Registry(event));
+            self.node.emit(&Event::Registry(event));
         }
     }
 

@@ -199,7 +199,7 @@ pub(super) async fn start_next_driver(
 struct TopListener(Arc<SupervisionTree>);
 
 impl Listener for TopListener {
-    fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
+    fn on_start(&self, _context: &Context, supervisor: &SupervisorRef) {
         let mut state = self.0.state.lock();
         state.top = Some(supervisor.clone());
         // It starts with one group, which runs the active backend's driver.
@@ -207,16 +207,16 @@ impl Listener for TopListener {
         state.next = None;
     }
 
-    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
 }
 
 /// A listener that records the handle of a driver's supervisor.
 struct DriverListener(Arc<SupervisionTree>, usize);
 
 impl Listener for DriverListener {
-    fn begun(&self, _context: &Context, supervisor: &SupervisorRef) {
+    fn on_start(&self, _context: &Context, supervisor: &SupervisorRef) {
         self.0.state.lock().driver_supervisors[self.1] = Some(supervisor.clone());
     }
 
-    fn heard(&self, _context: &Context, _event: &SupervisionEvent) {}
+    fn on_event(&self, _context: &Context, _event: &SupervisionEvent) {}
 }

@@ -10,7 +10,7 @@ use super::shared::ClosedGate;
 use super::supervisors::{self, SupervisionTree};
 use crate::event::RegistryEvent;
 use crate::label::Label;
-use crate::process::{ExitReason, Node, ProcessId, ends_a_process};
+use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{Backend, BackendParts, BackendSnapshot, BackendSpec, NameConflict};
 use crate::registry::data::{Cause, Change, Entry, Key, Query, RegistryError, Rule};
 use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
@@ -150,7 +150,7 @@ pub enum SwitchError {
     },
 }
 
-ends_a_process!(SwitchError);
+impl_into_exit_reason!(SwitchError);
 
 fn describe_first(names: &[(Key, ProcessId)]) -> String {
     let first = names.first();
@@ -229,7 +229,7 @@ impl Switch {
             // The new backend is active despite this error.
             return;
         }
-        self.registry.announce(RegistryEvent::SwitchRefused {
+        self.registry.emit(RegistryEvent::SwitchRefused {
             registry: self.registry.name().clone(),
             from: self.registry.backend_kind().into(),
             to: to.into(),
@@ -414,7 +414,7 @@ impl Switch {
             let cause = Cause::Conflict { winner, rule };
             let change = Change::Unregistered { entry, cause };
             shared.host.changed(&[change]);
-            shared.host.announce(RegistryEvent::ConflictLost {
+            shared.host.emit(RegistryEvent::ConflictLost {
                 registry: registry(),
                 key,
                 winner,
@@ -423,7 +423,7 @@ impl Switch {
             });
             exits.extend(exit.map(|reason| (loser, reason)));
         }
-        shared.host.announce(RegistryEvent::BackendSwitched {
+        shared.host.emit(RegistryEvent::BackendSwitched {
             registry: registry(),
             from: switched.from.clone(),
             to: switched.to.clone(),

@@ -7,7 +7,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::label::Label;
 use crate::membership::OpenError;
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::runtime::NodeId;
 
 /// A replication problem reported to the operator. The registry keeps running unless the
@@ -55,7 +55,7 @@ pub enum ReplicationError {
     Closed,
 }
 
-ends_a_process!(ReplicationError);
+impl_into_exit_reason!(ReplicationError);
 
 /// Counts of messages dropped by a replicated registry, cumulative across driver restarts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -81,7 +81,7 @@ fn run_on<F: Future<Output = ()>>(
             node.stop(LIMIT).await;
             node.runtime().events()
         });
-        testing::assert_books_balance(events);
+        testing::assert_all_settled(events);
     }
 }
 

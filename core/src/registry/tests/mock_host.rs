@@ -79,7 +79,7 @@ impl Host for MockHost {
         self.state().batches.push(changes.to_vec());
     }
 
-    fn announce(&self, event: RegistryEvent) {
+    fn emit(&self, event: RegistryEvent) {
         self.state().events.push(event);
     }
 

@@ -64,7 +64,7 @@ impl<H> fmt::Debug for Case<H> {
 
 /// Declares a file's cases as id, claim and check function. A `Harness` trait with a `pass`
 /// method must be in scope.
-macro_rules! promises {
+macro_rules! contract_cases {
     ($($id:literal $claim:literal $case:ident;)*) => {
         /// Returns the cases of this file.
         pub(super) fn cases<H: Harness>() -> Vec<$crate::runtime::contract::Case<H>> {
@@ -78,7 +78,7 @@ macro_rules! promises {
         }
     };
 }
-pub(crate) use promises;
+pub(crate) use contract_cases;
 
 /// Returns the verdict of `case`, or a failure if `timer` completes first.
 pub(crate) async fn run_with_timeout(

@@ -4,13 +4,13 @@ use std::sync::Arc;
 use std::task::Poll;
 use std::time::Duration;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES, TIMEOUT, WINDOW, eventually, poll_once, race};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{Clock, Elapsed, Spawner, TaskEnd, Timestamp, timeout};
 
-promises! {
+contract_cases! {
     "clock.monotonic" "The clock never goes back." monotonic;
     "clock.advances" "The clock advances as time passes." advances;
     "clock.shared" "All clones of a value read the same clock." shared;

@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES, WINDOW, eventually, exchange, race, two_nodes};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{Network, NodeId, Port};
 
-promises! {
+contract_cases! {
     "network.delivers" "A message that is sent often enough arrives, between any two \
         nodes." delivers;
     "network.to_itself" "A node may send to itself." to_itself;

@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{FileName, Storage, StorageError};
 
-promises! {
+contract_cases! {
     "durability.append" "Data that was appended and synced survives a crash." append;
     "durability.append_synced" "Data written with `append_synced` survives a crash." append_synced;
     "durability.replace" "A synced replace survives a crash." replace;

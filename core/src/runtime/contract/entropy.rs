@@ -3,12 +3,12 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES};
 use super::verdict::{Verdict, ensure};
 use crate::runtime::Entropy;
 
-promises! {
+contract_cases! {
     "entropy.varies" "The numbers of a stream differ from each other." varies;
     "entropy.labels" "Streams under different labels are different." labels;
     "entropy.nodes" "Streams of different nodes are different." nodes;

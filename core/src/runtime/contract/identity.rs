@@ -2,12 +2,12 @@
 
 use std::sync::Arc;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::Identity;
 
-promises! {
+contract_cases! {
     "identity.node" "A runtime returns the id of its node." node;
     "identity.constant" "Node and incarnation are the same on all clones of a value, also after \
         the next incarnation began." constant;

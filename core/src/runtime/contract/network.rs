@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{
     Harness, NODES, STRANGER, WINDOW, eventually, exchange, poll_once, race, two_nodes,
 };
@@ -10,7 +10,7 @@ use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{BindError, Network, Port, SendError, Spawner, TaskEnd};
 
-promises! {
+contract_cases! {
     "network.port_in_use" "A port has one inbox at a time; it is free again once that inbox is \
         dropped." port_in_use;
     "network.port_per_node" "Each node has ports of its own." port_per_node;

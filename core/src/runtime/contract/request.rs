@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES, STRANGER, TIMEOUT, WINDOW, eventually, poll_once, race};
 use super::verdict::{Broken, Verdict, ensure, ensure_eq};
 use crate::label::Label;
@@ -11,7 +11,7 @@ use crate::runtime::{
     Clock, Port, RequestError, RequestLimits, Requester, Responder, Spawner, TaskHandle,
 };
 
-promises! {
+contract_cases! {
     "request.answered" "A request receives its own response and no other." matching_response;
     "request.limit" "A request without a response times out, and never early." limit;
     "request.late" "A late response is dropped and leaves no state behind." late;

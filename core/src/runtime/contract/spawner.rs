@@ -3,13 +3,13 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES, WINDOW, eventually, poll_once};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::label::Label;
 use crate::runtime::{Clock, Spawner, TaskEnd, Timestamp};
 
-promises! {
+contract_cases! {
     "spawner.returned" "A task that returns is reported as returned." returned;
     "spawner.panicked" "A task that panics is reported as panicked, with the text." panicked;
     "spawner.panic_is_contained" "A panic inside a task ends no other task." panic_is_contained;

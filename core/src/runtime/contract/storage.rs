@@ -4,12 +4,12 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::Poll;
 
-use super::case::promises;
+use super::case::contract_cases;
 use super::harness::{Harness, NODES, eventually};
 use super::verdict::{Verdict, ensure, ensure_eq};
 use crate::runtime::{FileName, Storage, StorageError};
 
-promises! {
+contract_cases! {
     "storage.missing" "Reading a missing file fails with an error that names the file." missing;
     "storage.append" "Appends add to the end, creating the file." append;
     "storage.append_nothing" "Appending nothing creates the file." append_nothing;

@@ -22,7 +22,7 @@ use tokio::net::{TcpListener, TcpStream};
 use self::respond::Responder;
 use super::sources::Sources;
 use crate::label::Label;
-use crate::process::{Context, ends_a_process};
+use crate::process::{Context, impl_into_exit_reason};
 use crate::runtime::{AnyRuntime, BoxFuture, Clock as _, timeout};
 use crate::supervision::ChildSpec;
 use crate::telemetry;
@@ -50,7 +50,7 @@ struct HttpError {
     source: io::Error,
 }
 
-ends_a_process!(HttpError);
+impl_into_exit_reason!(HttpError);
 
 /// The server's bound address, once known. A restarted server binds the same address.
 #[derive(Clone, Default)]

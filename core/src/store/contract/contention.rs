@@ -8,10 +8,10 @@ use futures_util::future::try_join_all;
 use super::Harness;
 use super::verdict::{Verdict, broken, has_keys, has_value, same, succeeds, text};
 use crate::runtime::contract::Broken;
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::store::{Compare, Operation, Store, Transaction};
 
-promises! {
+contract_cases! {
     "contention.one_wins" "Exactly one of several concurrent creates of a key succeeds." one_wins;
     "contention.g21_conflict" "A compare-and-swap succeeds only if the key is \
         unchanged." conflict;

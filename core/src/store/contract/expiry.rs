@@ -6,14 +6,14 @@ use std::time::Duration;
 use super::Harness;
 use super::verdict::{TIMEOUT, Verdict, broken, delivers, ensure, has_keys, put_leased, same};
 use crate::runtime::contract::Broken;
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::runtime::{Clock, Timestamp, timeout};
 use crate::store::{
     KeepAlive, KeyRange, LeaseEnd, LeaseError, LeaseId, LeaseState, ReadError, Store, WatchError,
 };
 use crate::sync::join;
 
-promises! {
+contract_cases! {
     "expiry.e20_time" "An unrenewed lease expires after its TTL, neither earlier nor much \
         later." expires_on_time;
     "expiry.e20_renewed" "Each renewal extends a lease by its full TTL." renewal_extends;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::Harness;
 use super::verdict::{TIMEOUT, Verdict, delivers, has_keys, same, text};
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::runtime::timeout;
 use crate::store::{
     CompactError, KeyRange, Read, ReadError, Revision, Store, TransactError, WatchError,
 };
 
-promises! {
+contract_cases! {
     "history.reads" "Revisions before a compaction cannot be read; later ones can." reads;
     "history.present" "A compaction does not change the current state." present;
     "history.watches" "A watch from a compacted revision is rejected; a later one starts." watches;

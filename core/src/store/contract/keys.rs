@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::Harness;
 use super::verdict::{Verdict, broken, ensure, has_keys, has_value, same};
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::store::{Invalid, Key, KeyRange, Read, ReadError, Revision, TransactError, Value};
 
-promises! {
+contract_cases! {
     "keys.put" "A written value is visible through every handle." put;
     "keys.missing" "A key that was never put, or was deleted, does not exist." missing;
     "keys.revisions" "Every write increments the revision; a read does not." revisions;

@@ -5,10 +5,10 @@ use std::time::Duration;
 
 use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, put_leased, same};
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::store::{Invalid, KeyRange, LeaseError, LeaseId, TransactError};
 
-promises! {
+contract_cases! {
     "leases.distinct" "Every grant creates a distinct lease." distinct;
     "leases.e29_identities" "Invalid or duplicate IDs and invalid TTLs are \
         rejected." invalid_grants;

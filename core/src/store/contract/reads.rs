@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use super::Harness;
 use super::verdict::{Verdict, reads_keys, same, text};
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::store::{Consistency, KeyRange, Order, Read, ReadError, Revision, Store, TransactError};
 
-promises! {
+contract_cases! {
     "reads.range" "A range is read in the order of keys, its end excluded." range;
     "reads.limit" "A truncated read reports the truncation and the total key count." limit;
     "reads.order" "Entries can be sorted by create or mod revision, in either direction." order;

@@ -4,13 +4,13 @@ use std::sync::Arc;
 
 use super::Harness;
 use super::verdict::{Verdict, ensure, has_keys, same, succeeds, text};
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::store::{
     Compare, Done, Invalid, KeyRange, LeaseId, Operand, Operation, Read, Relation, Revision,
     TransactError, Transaction,
 };
 
-promises! {
+contract_cases! {
     "transactions.branches" "The success branch runs if all comparisons hold, otherwise the \
         failure branch." branches;
     "transactions.compares" "Values, versions, revisions and leases are compared by etcd's \

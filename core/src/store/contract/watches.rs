@@ -6,10 +6,10 @@ use std::task::{Context, Waker};
 
 use super::Harness;
 use super::verdict::{Verdict, broken, delivers, ensure, next, put_leased, same, silent, text};
-use crate::runtime::contract::case::promises;
+use crate::runtime::contract::case::contract_cases;
 use crate::store::{Change, KeyRange, Operation, Read, Revision, Transaction};
 
-promises! {
+contract_cases! {
     "watches.now" "A watch delivers every change after its start and none before." now;
     "watches.past" "A watch from an earlier revision delivers all later changes exactly once." past;
     "watches.future" "A watch from a future revision delivers no earlier changes." future;

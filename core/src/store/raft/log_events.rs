@@ -23,7 +23,7 @@ impl LogEvents {
     }
 
     fn emit(&self, event: StoreEvent) {
-        self.node.announce(&Event::Store(event));
+        self.node.emit(&Event::Store(event));
     }
 
     pub(crate) fn opened(

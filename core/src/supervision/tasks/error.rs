@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use crate::label::Label;
-use crate::process::{ExitReason, ProcessId, SpawnError, ends_a_process};
+use crate::process::{ExitReason, ProcessId, SpawnError, impl_into_exit_reason};
 
 /// An error starting a task. The task was not started.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
@@ -90,4 +90,4 @@ pub enum StreamOptionsError {
     NoRoom,
 }
 
-ends_a_process!(StartTaskError, TaskError, StreamOptionsError);
+impl_into_exit_reason!(StartTaskError, TaskError, StreamOptionsError);

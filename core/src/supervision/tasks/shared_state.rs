@@ -211,7 +211,7 @@ impl SharedState {
     }
 
     pub(super) fn emit(&self, event: SupervisionEvent) {
-        self.node.announce(&Event::Supervision(event));
+        self.node.emit(&Event::Supervision(event));
     }
 
     fn abandon(record: TaskRecord) {

@@ -75,7 +75,7 @@ fn run(
     options: TaskSupervisorOptions,
 ) -> impl Future<Output = ExitReason> + Send + use<> {
     // Emit before the handle can start tasks, so that this event precedes theirs.
-    context.announce(&Event::Supervision(SupervisionEvent::SupervisorStarted {
+    context.emit(&Event::Supervision(SupervisionEvent::SupervisorStarted {
         supervisor: context.id(),
         strategy: Strategy::OneForOne,
         // Tasks are temporary: none is ever restarted.

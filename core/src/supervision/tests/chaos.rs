@@ -149,7 +149,7 @@ fn random_failures_and_calls_preserve_order_and_limits() {
                 supervisor.stop(seconds(100)).await.unwrap();
             }
             assert_eq!(node.process_count(), 0);
-            node.runtime().assert_books_balance();
+            node.runtime().assert_all_settled();
             let events = node.runtime().events();
             assert_exits_reported_once(&events);
             stops_go_in_reverse(seed, &events);

@@ -20,9 +20,9 @@ pub(super) type Rt = TestRuntime;
 /// Number of interleavings per test.
 const SEEDS: u64 = 40;
 
-/// See [`testing::story`].
+/// See [`testing::for_each_seed`].
 pub(super) fn for_all_seeds<F: Future<Output = ()>>(body: impl Fn(Node<Rt>) -> F) {
-    testing::story(SEEDS, seconds(600), body);
+    testing::for_each_seed(SEEDS, seconds(600), body);
 }
 
 pub(super) const fn seconds(seconds: u64) -> Duration {

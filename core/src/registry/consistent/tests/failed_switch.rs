@@ -10,7 +10,7 @@ use super::fixture::{TTL, WITHIN, consistent_spec, run, run_in_memory};
 use crate::registry::consistent::ConsistentConfig;
 use crate::registry::{BackendConfig, SwitchError, SwitchOptions};
 use crate::runtime::Clock;
-use crate::store::between::Between;
+use crate::store::interceptor::Interceptor;
 use crate::store::{
     Engine, LeaseError, LeaseId, Pending, Revoked, Store, TransactError, Transacted, Transaction,
     Unavailable,
@@ -32,7 +32,7 @@ impl FailingEngine {
     }
 }
 
-impl Between for FailingEngine {
+impl Interceptor for FailingEngine {
     fn inner(&self) -> &dyn Engine {
         &*self.inner
     }

@@ -16,7 +16,7 @@ use crate::testing::{self, TestRuntime};
 const SEEDS: u64 = 20;
 
 fn for_each_seed<F: Future<Output = ()>>(body: impl Fn(Node<TestRuntime>) -> F) {
-    testing::story(SEEDS, Duration::from_secs(5), body);
+    testing::for_each_seed(SEEDS, Duration::from_secs(5), body);
 }
 
 #[test]

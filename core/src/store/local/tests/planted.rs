@@ -5,8 +5,8 @@ use std::task::{Context, Poll};
 use std::time::Duration;
 
 use super::fixture::{Fixture, TTL, Wrap};
-use crate::store::between::Between;
 use crate::store::contract::cases;
+use crate::store::interceptor::Interceptor;
 use crate::store::{
     Changes, CompactError, Engine, Granted, Key, KeyRange, LeaseError, LeaseId, Operation, Pending,
     Read, ReadError, Reading, Revision, Revoked, TransactError, Transacted, Transaction, Watch,
@@ -35,7 +35,7 @@ enum Bug {
 #[derive(Debug)]
 struct FaultyEngine(Bug, Arc<dyn Engine>);
 
-impl Between for FaultyEngine {
+impl Interceptor for FaultyEngine {
     fn inner(&self) -> &dyn Engine {
         &*self.1
     }

@@ -26,7 +26,7 @@ fn contract_holds_under_any_interleaving() {
                     panic!("seed {seed}: {}: {} But: {broken}", case.id(), case.claim());
                 }
                 assert!(node.stop(Duration::from_secs(5)).await, "killed");
-                node.runtime().assert_books_balance();
+                node.runtime().assert_all_settled();
             });
         }
     }

@@ -20,7 +20,7 @@ use openraft::EntryPayload;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::runtime::{AnyRuntime, BoxFuture, Clock, StorageError};
 use crate::store::machine::{Assembler, Machine, Pieces, SnapshotError};
 use crate::store::raft::client::RaftEngine;
@@ -80,7 +80,7 @@ pub enum BackupError {
     },
 }
 
-ends_a_process!(BackupError);
+impl_into_exit_reason!(BackupError);
 
 impl Backup {
     /// Returns the ID of the source cluster, if it had one.

@@ -10,7 +10,7 @@ use std::time::Duration;
 use openraft::{CommittedLeaderId, Membership as Members};
 
 use super::backup::{Backup, BackupError};
-use crate::process::{SpawnError, ends_a_process};
+use crate::process::{SpawnError, impl_into_exit_reason};
 use crate::runtime::{AnyRuntime, Clock, Entropy, FileName, Identity as _, StorageError};
 use crate::store::machine::Machine;
 use crate::store::raft::adapter::{LogId, Membership, Meta, Vote};
@@ -73,7 +73,7 @@ pub enum FoundError {
     Storage(#[from] StorageError),
 }
 
-ends_a_process!(FoundError);
+impl_into_exit_reason!(FoundError);
 
 /// Bootstraps a cluster whose only member is the node that owns `storage`.
 pub(crate) async fn create_cluster(

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use openraft::raft::VoteRequest;
 
-use crate::process::ends_a_process;
+use crate::process::impl_into_exit_reason;
 use crate::runtime::{Clock, NodeId, Timestamp, timeout};
 use crate::store::Unavailable;
 use crate::store::raft::adapter::Vote;
@@ -50,7 +50,7 @@ pub enum TransferError {
     },
 }
 
-ends_a_process!(TransferError);
+impl_into_exit_reason!(TransferError);
 
 /// The progress of a transfer.
 enum TransferState {

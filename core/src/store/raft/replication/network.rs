@@ -248,7 +248,7 @@ impl Peer {
             Err(_) => return outcome,
             Ok(_) => {
                 if std::mem::take(&mut self.is_reported) {
-                    self.peers.node.heard_of(self.target);
+                    self.peers.node.record_contact(self.target);
                 }
                 return outcome;
             }

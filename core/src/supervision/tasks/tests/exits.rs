@@ -41,7 +41,7 @@ fn dropped_handle_stops_its_task() {
 
 #[test]
 fn killed_caller_stops_its_owned_tasks_but_not_detached_ones() {
-    testing::story(SEEDS, LONG, |node| async move {
+    testing::for_each_seed(SEEDS, LONG, |node| async move {
         let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
         let tasks = tasks.unwrap();
         let started = tasks.clone();
@@ -86,7 +86,7 @@ fn start_above_max_children_is_rejected() {
 
 #[test]
 fn stopping_supervisor_rejects_new_tasks_and_stops_all_concurrently() {
-    testing::story(SEEDS, LONG, |node| async move {
+    testing::for_each_seed(SEEDS, LONG, |node| async move {
         let options = TaskSupervisorOptions::default().shutdown(ShutdownPolicy::Timeout(LONG));
         let tasks = TaskSupervisor::start(&node, "tasks", options).unwrap();
         let (started, rejected) = (tasks.clone(), Arc::new(AtomicUsize::new(0)));
@@ -198,7 +198,7 @@ fn supervisor_observes_each_exit_once() {
 
 #[test]
 fn value_returned_as_the_supervisor_is_killed_is_delivered() {
-    testing::story(SEEDS, LONG, |node| async move {
+    testing::for_each_seed(SEEDS, LONG, |node| async move {
         let tasks = TaskSupervisor::start(&node, "tasks", TaskSupervisorOptions::default());
         let tasks = tasks.unwrap();
         let supervisor = tasks.id().unwrap();
@@ -236,7 +236,7 @@ fn failure_in_a_dropped_handle_is_settled() {
 
 #[test]
 fn handle_stays_valid_across_supervisor_restarts() {
-    testing::story(SEEDS, LONG, |node| async move {
+    testing::for_each_seed(SEEDS, LONG, |node| async move {
         let (child, tasks) = TaskSupervisor::child_spec("tasks", TaskSupervisorOptions::default());
         let spec = SupervisorSpec::new(Strategy::OneForOne).child(child);
         let started = tasks.clone();

@@ -39,7 +39,7 @@ pub(super) fn each_seed<B, F>(
                 (node.runtime().clone(), caller)
             }
         });
-        runtime.assert_books_balance();
+        runtime.assert_all_settled();
         let events = runtime.events();
         check(&events, &exit_reason(&events, caller));
     }

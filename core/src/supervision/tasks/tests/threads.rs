@@ -10,7 +10,7 @@ use crate::runtime::tokio::TokioRuntime;
 use crate::runtime::{Clock, NodeId};
 use crate::supervision::ShutdownPolicy;
 use crate::supervision::tasks::*;
-use crate::testing::assert_books_balance;
+use crate::testing::assert_all_settled;
 
 type TaskContext = Context<TokioRuntime>;
 
@@ -113,5 +113,5 @@ fn concurrent_callers_leak_no_task_and_lose_no_failure() {
             "{process}: {reason}"
         );
     }
-    assert_books_balance(events);
+    assert_all_settled(events);
 }

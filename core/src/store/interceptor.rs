@@ -10,7 +10,7 @@ use super::{
 };
 
 /// An engine that overrides some operations and delegates the rest to an inner engine.
-pub(crate) trait Between: Send + Sync + fmt::Debug {
+pub(crate) trait Interceptor: Send + Sync + fmt::Debug {
     /// Returns the inner engine.
     fn inner(&self) -> &dyn Engine;
 
@@ -52,7 +52,7 @@ pub(crate) trait Between: Send + Sync + fmt::Debug {
     }
 }
 
-impl<T: Between> Engine for T {
+impl<T: Interceptor> Engine for T {
     fn kind(&self) -> &'static str {
         "between"
     }
@@ -62,7 +62,7 @@ impl<T: Between> Engine for T {
     }
 
     fn read(&self, read: Read, limit: Duration) -> Pending<'_, Reading, ReadError> {
-        Between::read(self, read, limit)
+        Interceptor::read(self, read, limit)
     }
 
     fn transact(
@@ -70,7 +70,7 @@ impl<T: Between> Engine for T {
         transaction: Transaction,
         limit: Duration,
     ) -> Pending<'_, Transacted, TransactError> {
-        Between::transact(self, transaction, limit)
+        Interceptor::transact(self, transaction, limit)
     }
 
     fn grant(
@@ -79,15 +79,15 @@ impl<T: Between> Engine for T {
         ttl: Duration,
         limit: Duration,
     ) -> Pending<'_, Granted, LeaseError> {
-        Between::grant(self, lease, ttl, limit)
+        Interceptor::grant(self, lease, ttl, limit)
     }
 
     fn keep_alive(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Duration, LeaseError> {
-        Between::keep_alive(self, lease, limit)
+        Interceptor::keep_alive(self, lease, limit)
     }
 
     fn revoke(&self, lease: LeaseId, limit: Duration) -> Pending<'_, Revoked, LeaseError> {
-        Between::revoke(self, lease, limit)
+        Interceptor::revoke(self, lease, limit)
     }
 
     fn lease(&self, lease: LeaseId, limit: Duration) -> Pending<'_, LeaseInfo, LeaseError> {
@@ -99,10 +99,10 @@ impl<T: Between> Engine for T {
     }
 
     fn watch(&self, from: WatchFrom, limit: Duration) -> Pending<'_, Watch, WatchError> {
-        Between::watch(self, from, limit)
+        Interceptor::watch(self, from, limit)
     }
 
     fn compact(&self, revision: Revision, limit: Duration) -> Pending<'_, (), CompactError> {
-        Between::compact(self, revision, limit)
+        Interceptor::compact(self, revision, limit)
     }
 }
