@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use super::error::ConfigError;
+use super::error::MembershipConfigError;
 use super::wire::{ENVELOPE_LEN, Packet};
 use crate::label::Label;
 use crate::runtime::{NodeId, Port};
@@ -238,14 +238,14 @@ impl MembershipConfig {
     ///
     /// # Errors
     ///
-    /// Returns [`ConfigError`] for the first invalid setting.
-    pub fn validate(&self) -> Result<(), ConfigError> {
+    /// Returns [`MembershipConfigError`] for the first invalid setting.
+    pub fn validate(&self) -> Result<(), MembershipConfigError> {
         if self.cluster.is_empty() {
-            return Err(ConfigError::NamelessCluster);
+            return Err(MembershipConfigError::NamelessCluster);
         }
         if self.seeds.len() > Self::SEEDS_MAX {
             let seeds = self.seeds.len();
-            return Err(ConfigError::TooManySeeds { seeds });
+            return Err(MembershipConfigError::TooManySeeds { seeds });
         }
         let periods = [
             ("probe_period", self.probe_period),
@@ -258,17 +258,17 @@ impl MembershipConfig {
         ];
         for (field, period) in periods {
             if !(Self::PERIOD_MIN..=Self::PERIOD_MAX).contains(&period) {
-                return Err(ConfigError::PeriodOutOfRange { field, period });
+                return Err(MembershipConfigError::PeriodOutOfRange { field, period });
             }
         }
         if self.probe_timeout * 2 > self.probe_period {
             let (timeout, period) = (self.probe_timeout, self.probe_period);
-            return Err(ConfigError::ProbeTimeoutTooLong { timeout, period });
+            return Err(MembershipConfigError::ProbeTimeoutTooLong { timeout, period });
         }
         self.validate_counts()
     }
 
-    fn validate_counts(&self) -> Result<(), ConfigError> {
+    fn validate_counts(&self) -> Result<(), MembershipConfigError> {
         let fanout_max = u32::from(Self::FANOUT_MAX);
         let counts = [
             ("indirect_probes", self.indirect_probes.into(), fanout_max),
@@ -282,12 +282,12 @@ impl MembershipConfig {
         let capacity = ("inbox_capacity", self.inbox_capacity, 1_000_000);
         for (field, count, max) in counts.into_iter().chain([capacity]) {
             if count == 0 || count > max {
-                return Err(ConfigError::CountOutOfRange { field, count, max });
+                return Err(MembershipConfigError::CountOutOfRange { field, count, max });
             }
         }
         if !(Self::MESSAGE_LEN_MIN..=Self::MESSAGE_LEN_MAX).contains(&self.message_len_max) {
             let len = self.message_len_max;
-            return Err(ConfigError::MessageLenOutOfRange { len });
+            return Err(MembershipConfigError::MessageLenOutOfRange { len });
         }
         Ok(())
     }
@@ -309,8 +309,8 @@ mod tests {
         let second = Duration::from_secs(1);
         let field = |config: MembershipConfig| match config.validate() {
             Err(
-                ConfigError::PeriodOutOfRange { field, .. }
-                | ConfigError::CountOutOfRange { field, .. },
+                MembershipConfigError::PeriodOutOfRange { field, .. }
+                | MembershipConfigError::CountOutOfRange { field, .. },
             ) => field,
             other => panic!("{other:?}"),
         };
@@ -329,22 +329,22 @@ mod tests {
         let lan = || MembershipConfig::lan("c");
         assert_eq!(
             MembershipConfig::lan("").validate(),
-            Err(ConfigError::NamelessCluster)
+            Err(MembershipConfigError::NamelessCluster)
         );
         let seeds = MembershipConfig::SEEDS_MAX + 1;
         assert_eq!(
             lan().seeds((0..seeds as u32).map(NodeId)).validate(),
-            Err(ConfigError::TooManySeeds { seeds })
+            Err(MembershipConfigError::TooManySeeds { seeds })
         );
         let (period, timeout) = (Duration::from_secs(1), Duration::from_millis(501));
         assert_eq!(
             lan().probe(period, timeout).validate(),
-            Err(ConfigError::ProbeTimeoutTooLong { timeout, period })
+            Err(MembershipConfigError::ProbeTimeoutTooLong { timeout, period })
         );
         let len = MembershipConfig::MESSAGE_LEN_MIN - 1;
         assert_eq!(
             lan().message_len_max(len).validate(),
-            Err(ConfigError::MessageLenOutOfRange { len })
+            Err(MembershipConfigError::MessageLenOutOfRange { len })
         );
         assert_eq!(lan().message_len_max(len + 1).validate(), Ok(()));
     }

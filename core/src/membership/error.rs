@@ -9,7 +9,7 @@ use crate::types::Member;
 /// An invalid membership configuration. Nothing was created. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum ConfigError {
+pub enum MembershipConfigError {
     /// The name of the cluster is empty.
     #[error("the cluster has no name")]
     NamelessCluster,

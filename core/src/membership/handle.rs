@@ -7,10 +7,10 @@ use std::time::Duration;
 
 use super::config::MembershipConfig;
 use super::driver;
-use super::error::{ConfigError, JoinError, LeaveError};
+use super::error::{JoinError, LeaveError, MembershipConfigError};
 use super::hub::{Hub, MembershipCounts};
 use super::roster::{Peer, PeerState};
-use super::subscription::Subscription;
+use super::subscription::MembershipSubscription;
 use crate::label::Label;
 use crate::runtime::{AnyRuntime, Incarnation, NodeId, Runtime};
 use crate::supervision::ChildSpec;
@@ -34,8 +34,8 @@ impl<R: Runtime> Membership<R> {
     ///
     /// # Errors
     ///
-    /// Returns [`ConfigError`] if `config` is invalid.
-    pub fn new(runtime: &R, config: MembershipConfig) -> Result<Self, ConfigError> {
+    /// Returns [`MembershipConfigError`] if `config` is invalid.
+    pub fn new(runtime: &R, config: MembershipConfig) -> Result<Self, MembershipConfigError> {
         config.validate()?;
         let hub = Hub::new(AnyRuntime::new(runtime.clone()), config);
         Ok(Self(hub, PhantomData))
@@ -109,17 +109,17 @@ impl<R: Runtime> Membership<R> {
     }
 
     /// Subscribes to changes of the other members, buffering up to
-    /// [`Subscription::CAPACITY`] changes.
+    /// [`MembershipSubscription::CAPACITY`] changes.
     #[must_use = "dropping the subscription unsubscribes"]
-    pub fn subscribe(&self) -> Subscription<R> {
-        self.subscribe_with(Subscription::<R>::CAPACITY)
+    pub fn subscribe(&self) -> MembershipSubscription<R> {
+        self.subscribe_with(MembershipSubscription::<R>::CAPACITY)
     }
 
     /// Like [`subscribe`](Self::subscribe), with the given capacity (at least 1).
     #[must_use = "dropping the subscription unsubscribes"]
-    pub fn subscribe_with(&self, capacity: usize) -> Subscription<R> {
+    pub fn subscribe_with(&self, capacity: usize) -> MembershipSubscription<R> {
         let number = self.0.subscribe(capacity);
-        Subscription::new(self.0.clone(), number)
+        MembershipSubscription::new(self.0.clone(), number)
     }
 
     /// Joins the cluster through `node`, using it as a seed. Returns without waiting. A

@@ -65,13 +65,11 @@ mod wire;
 
 pub use crate::types::Member;
 pub use config::MembershipConfig;
-pub use error::{
-    ConfigError as MembershipConfigError, JoinError, LeaveError, MembershipError, ProtocolError,
-};
+pub use error::{JoinError, LeaveError, MembershipConfigError, MembershipError, ProtocolError};
 pub use handle::Membership;
 pub use hub::MembershipCounts;
 pub use roster::{Peer, PeerState};
-pub use subscription::{MemberChange, Subscription as MembershipSubscription};
+pub use subscription::{MemberChange, MembershipSubscription};
 pub(crate) use wire::{ENVELOPE_LEN, Envelope, OpenError};
 
 /// Renamed to [`MembershipSubscription`].

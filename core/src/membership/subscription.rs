@@ -101,13 +101,13 @@ impl Queue {
 /// it unsubscribes.
 ///
 /// It survives driver restarts, during which it delivers no new changes.
-pub struct Subscription<R: Runtime = AnyRuntime> {
+pub struct MembershipSubscription<R: Runtime = AnyRuntime> {
     hub: Arc<Hub>,
     number: u64,
     runtime: PhantomData<fn() -> R>,
 }
 
-impl<R: Runtime> Subscription<R> {
+impl<R: Runtime> MembershipSubscription<R> {
     /// The default number of buffered changes.
     pub const CAPACITY: usize = 1_024;
 
@@ -143,13 +143,13 @@ impl<R: Runtime> Subscription<R> {
     }
 }
 
-impl<R: Runtime> Drop for Subscription<R> {
+impl<R: Runtime> Drop for MembershipSubscription<R> {
     fn drop(&mut self) {
         self.hub.unsubscribe(self.number);
     }
 }
 
-impl<R: Runtime> fmt::Debug for Subscription<R> {
+impl<R: Runtime> fmt::Debug for MembershipSubscription<R> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription")
             .field("number", &self.number)

@@ -129,20 +129,19 @@ pub use backend::{
     PartitionStats, PrepareTakeover, ScopeStats, SharedHost, TransferEntry,
 };
 pub use config::{
-    BackendConfig, ConfigError as RegistryConfigError, FailOver, MonitorConfig, RegistryConfig,
-    StoreConfig,
+    BackendConfig, FailOver, MonitorConfig, RegistryConfig, RegistryConfigError, StoreConfig,
 };
 pub use data::{
-    Caller, Cause, Change as RegistryChange, Condition, Entry as RegistryEntry, EntryParts, Handle,
-    Key as RegistryKey, Keys, Metadata, MetadataUpdate, Query, Registered, Registration,
-    RegistryError, Removal, Rule, Update, Updated, Value as MetadataValue,
+    Caller, Cause, Condition, EntryParts, Handle, Key as RegistryKey, Keys, Metadata,
+    MetadataUpdate, Query, Registered, Registration, RegistryChange, RegistryEntry, RegistryError,
+    Removal, Rule, Update, Updated, Value as MetadataValue,
 };
 pub use facade::{
-    CallResult, Cleared, Dispatched, KeyGuard, Operation as RegistryOperation, OperationStats,
-    Outcome, RegisterAllError, Registry, StartRegistryError, Subscription as RegistrySubscription,
-    SwitchError, SwitchOptions, Switched, Via, ViaCallError, ViaError,
+    CallResult, Cleared, Dispatched, KeyGuard, OperationStats, Outcome, RegisterAllError, Registry,
+    RegistryOperation, RegistrySubscription, StartRegistryError, SwitchError, SwitchOptions,
+    Switched, Via, ViaCallError, ViaError,
 };
-pub use local::{Local, LocalOptions as MemoryOptions};
+pub use local::{Local, MemoryOptions};
 pub use watch::{Notice, Snapshot};
 
 /// Renamed to [`Caller`].

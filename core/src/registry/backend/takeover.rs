@@ -5,13 +5,13 @@ use std::collections::BTreeMap;
 use super::answer::Answer;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::data::{Entry, Key, Keys, RegistryError, Stamp, Value};
+use crate::registry::data::{Key, Keys, RegistryEntry, RegistryError, Stamp, Value};
 
 /// A registration together with its backend-internal state.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct TransferEntry {
     /// The entry as visible to readers.
-    pub entry: Entry,
+    pub entry: RegistryEntry,
     /// The time of the claim, if the backend resolves conflicts by rule. A successor of the
     /// same kind must preserve it, because a newer claim would lose conflicts.
     pub claimed: Option<Stamp>,

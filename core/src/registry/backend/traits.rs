@@ -10,8 +10,8 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::data::{
-    Change, Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update,
-    Updated, Value,
+    Key, Keys, Query, Registered, Registration, RegistryChange, RegistryEntry, RegistryError,
+    Removal, Update, Updated, Value,
 };
 use crate::runtime::{Incarnation, NodeId};
 
@@ -46,7 +46,7 @@ pub trait Host: Send + Sync {
     /// for every change visible on this node, under the lock that serializes changes to the
     /// affected names. The changes of one call form one batch. Never calls back into the
     /// backend.
-    fn changed(&self, changes: &[Change]);
+    fn changed(&self, changes: &[RegistryChange]);
 
     /// Emits an event that is not a change to an entry. Like [`changed`](Self::changed), it
     /// never calls back into the backend.
@@ -131,7 +131,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// Returns `UnknownScope`, `NotRegistered`, `Changed` (the holder is not the expected
     /// process), `NotJoined` (groups), `NotOwner`, `NotLocal` (the holder is on another
     /// node), `Unsupported` (no process specified for a group) or `Unavailable`.
-    fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>>;
+    fn unregister(&self, removal: Removal) -> Answer<Result<RegistryEntry, RegistryError>>;
 
     /// Removes every registration of `owner` in the scope that matches the query,
     /// atomically per name. Returns the removed entries, sorted by name.
@@ -144,7 +144,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Answer<Result<Vec<Entry>, RegistryError>>;
+    ) -> Answer<Result<Vec<RegistryEntry>, RegistryError>>;
 
     /// Updates the metadata of a unique name. An update that leaves the metadata unchanged
     /// produces no notification.
@@ -170,7 +170,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// # Errors
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
-    fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError>;
+    fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError>;
 
     /// Returns all registrations of a name, sorted by process and revision: at most one for
     /// a unique name, one per join for a group.
@@ -178,7 +178,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// # Errors
     ///
     /// Returns `UnknownScope` if the scope is not open.
-    fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError>;
+    fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError>;
 
     /// Returns the registrations that match a query, from one consistent snapshot. They are
     /// sorted by name, process and revision, and truncated to the query's limit.
@@ -186,7 +186,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
     /// # Errors
     ///
     /// Returns `UnknownScope` if the scope is not open.
-    fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError>;
+    fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError>;
 
     /// Returns the number of entries that [`select`](Self::select) would return.
     ///
@@ -208,7 +208,7 @@ pub trait Backend: Send + Sync + fmt::Debug {
         scope: &str,
         query: &Query,
         f: &mut dyn FnMut(),
-    ) -> Result<Vec<Entry>, RegistryError>;
+    ) -> Result<Vec<RegistryEntry>, RegistryError>;
 
     /// Returns the names that a process is registered under, sorted and deduplicated.
     fn held_by(&self, process: ProcessId) -> Vec<Key>;

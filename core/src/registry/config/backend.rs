@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::registry::ConfigError;
+use super::registry::RegistryConfigError;
 use crate::membership::MembershipConfig;
 use crate::registry::consistent::{ConsistentConfig, ConsistentConfigError};
 use crate::registry::local::Local;
@@ -106,14 +106,14 @@ impl BackendConfig {
     }
 
     /// Validates the configuration. `path` is its field path, used in errors.
-    pub(crate) fn validate(&self, path: &str) -> Result<(), ConfigError> {
+    pub(crate) fn validate(&self, path: &str) -> Result<(), RegistryConfigError> {
         match self {
             Self::Memory {} => Ok(()),
-            Self::Partitioned { partitions: 0 } => Err(ConfigError::Zero {
+            Self::Partitioned { partitions: 0 } => Err(RegistryConfigError::Zero {
                 field: format!("{path}.partitions").into(),
             }),
             Self::Partitioned { partitions } if *partitions > Local::PARTITIONS_MAX => {
-                Err(ConfigError::TooLarge {
+                Err(RegistryConfigError::TooLarge {
                     field: format!("{path}.partitions").into(),
                     value: *partitions,
                     most: Local::PARTITIONS_MAX,
@@ -127,9 +127,11 @@ impl BackendConfig {
             Self::Consistent { session, .. } => {
                 session
                     .validate()
-                    .map_err(|ConsistentConfigError::Zero { field }| ConfigError::Zero {
-                        field: format!("{path}.session.{field}").into(),
-                    })
+                    .map_err(
+                        |ConsistentConfigError::Zero { field }| RegistryConfigError::Zero {
+                            field: format!("{path}.session.{field}").into(),
+                        },
+                    )
             }
         }
     }
@@ -139,20 +141,22 @@ fn validate_replicated(
     path: &str,
     membership: &MembershipConfig,
     replication: &ReplicatedConfig,
-) -> Result<(), ConfigError> {
+) -> Result<(), RegistryConfigError> {
     membership
         .validate()
-        .map_err(|source| ConfigError::Membership {
+        .map_err(|source| RegistryConfigError::Membership {
             field: format!("{path}.membership").into(),
             source,
         })?;
     replication
         .validate()
-        .map_err(|ReplicatedConfigError::Zero { field }| ConfigError::Zero {
-            field: format!("{path}.replication.{field}").into(),
-        })?;
+        .map_err(
+            |ReplicatedConfigError::Zero { field }| RegistryConfigError::Zero {
+                field: format!("{path}.replication.{field}").into(),
+            },
+        )?;
     if membership.port == replication.port {
-        return Err(ConfigError::SamePort {
+        return Err(RegistryConfigError::SamePort {
             one: format!("{path}.membership.port").into(),
             other: format!("{path}.replication.port").into(),
             port: replication.port,

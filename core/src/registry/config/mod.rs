@@ -12,4 +12,4 @@ mod registry;
 
 pub use backend::{BackendConfig, StoreConfig};
 pub use monitor::{FailOver, MonitorConfig};
-pub use registry::{ConfigError, RegistryConfig};
+pub use registry::{RegistryConfig, RegistryConfigError};

@@ -5,7 +5,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::backend::BackendConfig;
-use super::registry::ConfigError;
+use super::registry::RegistryConfigError;
 
 /// A policy that replaces an unhealthy backend with another one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -113,8 +113,8 @@ impl MonitorConfig {
         self
     }
 
-    pub(crate) fn validate(&self) -> Result<(), ConfigError> {
-        let zero = |field: &str| ConfigError::Zero {
+    pub(crate) fn validate(&self) -> Result<(), RegistryConfigError> {
+        let zero = |field: &str| RegistryConfigError::Zero {
             field: field.into(),
         };
         if self.interval_ms == 0 {

@@ -12,7 +12,7 @@ use crate::membership;
 use crate::registry::backend::BackendSpec;
 use crate::registry::consistent::{Consistent, ConsistentConfig};
 use crate::registry::data::{Keys, RegistryError, check_scope};
-use crate::registry::local::{Local, LocalOptions};
+use crate::registry::local::{Local, MemoryOptions};
 use crate::registry::replicated::clustered;
 use crate::runtime::{Port, Runtime};
 
@@ -70,7 +70,7 @@ impl Default for RegistryConfig {
             owner_only: false,
             indexes: Vec::new(),
             scopes: BTreeMap::new(),
-            entries_max: LocalOptions::new().entries_max,
+            entries_max: MemoryOptions::new().entries_max,
             watch_capacity: 1024,
             deadline_ms: 5_000,
             monitor: None,
@@ -81,7 +81,7 @@ impl Default for RegistryConfig {
 /// An invalid registry configuration. Nothing was started. Not retryable.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[non_exhaustive]
-pub enum ConfigError {
+pub enum RegistryConfigError {
     /// A value that must be positive is zero.
     #[error("{field} must not be zero")]
     Zero {
@@ -205,19 +205,19 @@ impl RegistryConfig {
     /// # Errors
     ///
     /// Returns the first validation error found.
-    pub fn validate(&self) -> Result<(), ConfigError> {
+    pub fn validate(&self) -> Result<(), RegistryConfigError> {
         self.backend.validate("backend")?;
         for (position, field) in self.indexes.iter().enumerate() {
             if field.is_empty() {
-                return Err(ConfigError::EmptyIndex);
+                return Err(RegistryConfigError::EmptyIndex);
             }
             if self.indexes[..position].contains(field) {
                 let field = field.clone();
-                return Err(ConfigError::DuplicateIndex { field });
+                return Err(RegistryConfigError::DuplicateIndex { field });
             }
         }
         for scope in self.scopes.keys() {
-            check_scope(scope).map_err(|source| ConfigError::Scope {
+            check_scope(scope).map_err(|source| RegistryConfigError::Scope {
                 scope: scope.clone(),
                 source,
             })?;
@@ -229,7 +229,7 @@ impl RegistryConfig {
         ];
         if let Some((field, _)) = checks.into_iter().find(|(_, zero)| *zero) {
             let field = field.into();
-            return Err(ConfigError::Zero { field });
+            return Err(RegistryConfigError::Zero { field });
         }
         self.monitor
             .as_ref()
@@ -242,14 +242,14 @@ impl RegistryConfig {
     /// # Errors
     ///
     /// Returns the first validation error found.
-    pub fn backend_spec<R: Runtime>(&self) -> Result<BackendSpec<R>, ConfigError> {
+    pub fn backend_spec<R: Runtime>(&self) -> Result<BackendSpec<R>, RegistryConfigError> {
         self.validate()?;
         Ok(self.backend_spec_for(&self.backend).cast())
     }
 
     /// Returns a spec of `backend` with this configuration's common options.
     pub(crate) fn backend_spec_for(&self, backend: &BackendConfig) -> BackendSpec {
-        let mut options = LocalOptions::new().entries_max(self.entries_max);
+        let mut options = MemoryOptions::new().entries_max(self.entries_max);
         options.owner_only = self.owner_only;
         options.indexed.clone_from(&self.indexes);
         match backend {

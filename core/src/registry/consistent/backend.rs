@@ -13,10 +13,10 @@ use crate::registry::backend::{
     PrepareTakeover, ScopeStats, TransferEntry,
 };
 use crate::registry::data::{
-    Cause, Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update,
-    Updated, Value,
+    Cause, Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError, Removal,
+    Update, Updated, Value,
 };
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::tables::{keys, sorted_keys, table_reads, unknown_scope};
 
 type Response<T> = Answer<Result<T, RegistryError>>;
@@ -138,7 +138,7 @@ impl Backend for Consistent {
         }))
     }
 
-    fn unregister(&self, removal: Removal) -> Response<Entry> {
+    fn unregister(&self, removal: Removal) -> Response<RegistryEntry> {
         self.submit(|reply| Job::Unregister { removal, reply })
     }
 
@@ -147,7 +147,7 @@ impl Backend for Consistent {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Response<Vec<Entry>> {
+    ) -> Response<Vec<RegistryEntry>> {
         Answer::Now(self.shared.step(|view| {
             if let Err(error) = keys(&view.table, scope) {
                 return (Err(error), Effects::default());
@@ -181,7 +181,7 @@ impl Backend for Consistent {
     table_reads!();
 
     fn put_meta(&self, field: Label, value: Value) -> Response<Option<Value>> {
-        let limit = LocalOptions::META_MAX;
+        let limit = MemoryOptions::META_MAX;
         {
             let view = self.shared.lock();
             if !view.fields.contains_key(&field) && view.fields.len() >= limit {

@@ -3,7 +3,8 @@
 use crate::label::Label;
 use crate::process::reply::ReplySender;
 use crate::registry::data::{
-    Entry, Metadata, Registered, Registration, RegistryError, Removal, Update, Updated, Value,
+    Metadata, Registered, Registration, RegistryEntry, RegistryError, Removal, Update, Updated,
+    Value,
 };
 use crate::store;
 
@@ -21,7 +22,7 @@ pub(super) enum Job {
     },
     Unregister {
         removal: Removal,
-        reply: Reply<Entry>,
+        reply: Reply<RegistryEntry>,
     },
     Update {
         update: Update,
@@ -56,8 +57,8 @@ pub(super) enum Pending {
     },
     Unregister {
         store_key: store::Key,
-        entry: Entry,
-        reply: Reply<Entry>,
+        entry: RegistryEntry,
+        reply: Reply<RegistryEntry>,
     },
     Update {
         store_key: store::Key,

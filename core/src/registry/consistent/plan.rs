@@ -10,7 +10,7 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{
-    Entry, Key, Keys, Registered, Registration, RegistryError, Removal, Update, Updated,
+    Key, Keys, Registered, Registration, RegistryEntry, RegistryError, Removal, Update, Updated,
     apply_update,
 };
 use crate::registry::tables::{Admits, Batch, NameClaim, already_registered, keys};
@@ -232,7 +232,10 @@ impl View {
     }
 
     /// Returns the store key and the local registration that a removal targets.
-    fn removal_target(&self, removal: &Removal) -> Result<(store::Key, Entry), RegistryError> {
+    fn removal_target(
+        &self,
+        removal: &Removal,
+    ) -> Result<(store::Key, RegistryEntry), RegistryError> {
         let key = &removal.key;
         let keys = keys(&self.table, &key.scope)?;
         let probe = || self.table.probe(key);

@@ -12,7 +12,7 @@ use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::backend::{BackendSnapshot, PartitionStats, TransferEntry};
 use crate::registry::data::{
-    Cause, Change, Entry, EntryParts, Handle, Key, Keys, RegistryError, Value,
+    Cause, EntryParts, Handle, Key, Keys, RegistryChange, RegistryEntry, RegistryError, Value,
 };
 use crate::registry::tables::{Admits, Rules, Table};
 use crate::runtime::{Incarnation, NodeId, Timestamp};
@@ -36,13 +36,13 @@ impl StoredRow {
     }
 
     /// Returns the entry if it is visible to readers.
-    pub(super) fn entry(&self) -> Option<Entry> {
+    pub(super) fn entry(&self) -> Option<RegistryEntry> {
         Some(self.entry_at(self.revision?))
     }
 
     /// Returns the entry with the given revision.
-    pub(super) fn entry_at(&self, revision: u64) -> Entry {
-        Entry::from(EntryParts {
+    pub(super) fn entry_at(&self, revision: u64) -> RegistryEntry {
+        RegistryEntry::from(EntryParts {
             key: self.key.clone(),
             process: self.row.process,
             metadata: self.row.metadata.clone(),
@@ -70,7 +70,7 @@ pub(super) enum Role {
 /// The side effects of a change to the view.
 #[derive(Default)]
 pub(super) struct Effects {
-    pub(super) changes: Vec<Change>,
+    pub(super) changes: Vec<RegistryChange>,
     /// Exit signals to send.
     pub(super) exits: Vec<(ProcessId, ExitReason)>,
     /// Events to emit before and after the changes.
@@ -196,7 +196,7 @@ impl View {
         let entry = stored.entry_at(self.revision);
         self.table.add(&entry);
         self.counts.registered += 1;
-        out.changes.push(Change::Registered(entry));
+        out.changes.push(RegistryChange::Registered(entry));
     }
 
     /// Hides a registration from readers.
@@ -210,7 +210,8 @@ impl View {
         let (key, process) = (&stored.key, stored.row.process);
         if let Some(entry) = self.table.remove(key, process, revision) {
             self.counts.removed += 1;
-            out.changes.push(Change::Unregistered { entry, cause });
+            out.changes
+                .push(RegistryChange::Unregistered { entry, cause });
         }
     }
 
@@ -498,7 +499,7 @@ impl View {
         self.table.replace(&old, &entry);
         if metadata_changed {
             let before = old.metadata.clone();
-            out.changes.push(Change::Updated { entry, before });
+            out.changes.push(RegistryChange::Updated { entry, before });
         }
     }
 

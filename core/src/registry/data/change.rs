@@ -1,6 +1,6 @@
 //! Registry changes, as delivered to subscriptions.
 
-use super::entry::Entry;
+use super::entry::RegistryEntry;
 use super::metadata::Metadata;
 use crate::event::RegistryEvent;
 use crate::label::Label;
@@ -9,13 +9,13 @@ pub use crate::types::{Cause, Rule};
 
 /// A change to the registrations visible on a node.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub enum Change {
+pub enum RegistryChange {
     /// A process was registered under a name, or joined a group.
-    Registered(Entry),
+    Registered(RegistryEntry),
     /// A holder's metadata was replaced.
     Updated {
         /// The updated registration.
-        entry: Entry,
+        entry: RegistryEntry,
         /// The previous metadata. A filtered subscription can use it to detect that the
         /// entry stopped matching.
         before: Metadata,
@@ -23,13 +23,13 @@ pub enum Change {
     /// A registration was removed.
     Unregistered {
         /// The last state of the registration.
-        entry: Entry,
+        entry: RegistryEntry,
         /// The cause of the removal.
         cause: Cause,
     },
 }
 
-impl Change {
+impl RegistryChange {
     /// Returns the event that a host emits for this change.
     #[must_use]
     pub fn fact(&self, registry: &Label) -> RegistryEvent {
@@ -63,7 +63,7 @@ impl Change {
     }
 
     /// Consumes the change and returns its [`entry`](Self::entry).
-    pub(crate) fn into_entry(self) -> Entry {
+    pub(crate) fn into_entry(self) -> RegistryEntry {
         match self {
             Self::Registered(entry)
             | Self::Updated { entry, .. }
@@ -74,7 +74,7 @@ impl Change {
     /// Returns the affected registration: its new state, or its last state if it was
     /// removed.
     #[must_use]
-    pub const fn entry(&self) -> &Entry {
+    pub const fn entry(&self) -> &RegistryEntry {
         match self {
             Self::Registered(entry)
             | Self::Updated { entry, .. }

@@ -38,9 +38,9 @@ impl fmt::Debug for Handle {
 /// An entry is a snapshot: the holder may have exited since it was read. Cheap to clone,
 /// because clones share one allocation. Its fields are those of [`EntryParts`].
 #[derive(Clone, PartialEq, Eq)]
-pub struct Entry(Arc<EntryParts>);
+pub struct RegistryEntry(Arc<EntryParts>);
 
-/// The fields of an [`Entry`].
+/// The fields of an [`RegistryEntry`].
 #[derive(Debug, Clone)]
 pub struct EntryParts {
     /// The scope and the name.
@@ -73,13 +73,13 @@ impl PartialEq for EntryParts {
 
 impl Eq for EntryParts {}
 
-impl From<EntryParts> for Entry {
+impl From<EntryParts> for RegistryEntry {
     fn from(parts: EntryParts) -> Self {
         Self(Arc::new(parts))
     }
 }
 
-impl Deref for Entry {
+impl Deref for RegistryEntry {
     type Target = EntryParts;
 
     fn deref(&self) -> &EntryParts {
@@ -87,13 +87,13 @@ impl Deref for Entry {
     }
 }
 
-impl fmt::Debug for Entry {
+impl fmt::Debug for RegistryEntry {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.0.fmt(f)
     }
 }
 
-impl Entry {
+impl RegistryEntry {
     /// Returns a weak reference to the entry.
     pub(crate) fn downgrade(&self) -> WeakEntry {
         WeakEntry(Arc::downgrade(&self.0))
@@ -107,7 +107,7 @@ pub(crate) struct WeakEntry(Weak<EntryParts>);
 impl WeakEntry {
     /// Returns the entry if it has not been dropped.
     #[inline(always)]
-    pub(crate) fn upgrade(&self) -> Option<Entry> {
-        self.0.upgrade().map(Entry)
+    pub(crate) fn upgrade(&self) -> Option<RegistryEntry> {
+        self.0.upgrade().map(RegistryEntry)
     }
 }

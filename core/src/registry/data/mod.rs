@@ -17,9 +17,9 @@ mod operation;
 mod query;
 mod stamp;
 
-pub use change::{Cause, Change, Rule};
+pub use change::{Cause, RegistryChange, Rule};
 pub(super) use entry::WeakEntry;
-pub use entry::{Entry, EntryParts, Handle};
+pub use entry::{EntryParts, Handle, RegistryEntry};
 pub use error::{Caller, RegistryError};
 pub(super) use key::check_scope;
 pub use key::{Key, Keys};

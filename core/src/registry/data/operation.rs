@@ -2,7 +2,7 @@
 
 use std::fmt;
 
-use super::entry::{Entry, Handle};
+use super::entry::{Handle, RegistryEntry};
 use super::key::Key;
 use super::metadata::Metadata;
 use crate::label::Label;
@@ -79,7 +79,7 @@ impl Registration {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Registered {
     /// The resulting registration.
-    pub entry: Entry,
+    pub entry: RegistryEntry,
     /// Whether the registration is new. Re-registering a held name replaces the metadata
     /// and handle and keeps the priority.
     pub fresh: bool,
@@ -221,7 +221,7 @@ impl Update {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Updated {
     /// The updated registration.
-    pub entry: Entry,
+    pub entry: RegistryEntry,
     /// The previous metadata.
     pub before: Metadata,
 }

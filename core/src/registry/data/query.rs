@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::entry::Entry;
+use super::entry::RegistryEntry;
 use super::error::RegistryError;
 use super::key::Key;
 use super::metadata::{Metadata, Value};
@@ -139,12 +139,12 @@ impl Query {
     /// Returns `true` if the registration matches, ignoring the limit. This defines the
     /// semantics of a query; an index must yield the same matches.
     #[must_use]
-    pub fn matches(&self, entry: &Entry) -> bool {
+    pub fn matches(&self, entry: &RegistryEntry) -> bool {
         self.matches_parts(&entry.key, entry.process, &entry.metadata)
     }
 
     /// Returns `true` if the registration would match with the given metadata.
-    pub(crate) fn matches_with(&self, entry: &Entry, metadata: &Metadata) -> bool {
+    pub(crate) fn matches_with(&self, entry: &RegistryEntry, metadata: &Metadata) -> bool {
         self.matches_parts(&entry.key, entry.process, metadata)
     }
 

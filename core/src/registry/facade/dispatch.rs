@@ -5,7 +5,7 @@ use std::panic::{AssertUnwindSafe, catch_unwind};
 use super::shared::Shared;
 use crate::label::Label;
 use crate::process::{Address, DeliveryError, ProcessId};
-use crate::registry::data::Entry;
+use crate::registry::data::RegistryEntry;
 use crate::runtime::panic_text;
 
 /// The outcome of sending a message to one group member.
@@ -39,7 +39,7 @@ pub struct Dispatched {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct CallResult<T> {
     /// The member.
-    pub entry: Entry,
+    pub entry: RegistryEntry,
     /// The return value of the call, or its panic message.
     pub done: Result<T, Label>,
 }
@@ -47,7 +47,7 @@ pub struct CallResult<T> {
 /// Sends a clone of the message to each local member.
 pub(super) fn send<M: Clone + Send + 'static>(
     shared: &Shared,
-    members: Vec<Entry>,
+    members: Vec<RegistryEntry>,
     message: &M,
 ) -> Vec<Dispatched> {
     let sent = members.into_iter().map(|entry| Dispatched {
@@ -64,8 +64,8 @@ pub(super) fn send<M: Clone + Send + 'static>(
 /// Calls `f` with each local member.
 pub(super) fn call<T>(
     shared: &Shared,
-    members: Vec<Entry>,
-    mut f: impl FnMut(&Entry) -> T,
+    members: Vec<RegistryEntry>,
+    mut f: impl FnMut(&RegistryEntry) -> T,
 ) -> Vec<CallResult<T>> {
     let members = members.into_iter();
     let local = members.filter(|entry| shared.host.is_local(entry.process));
@@ -78,7 +78,7 @@ pub(super) fn call<T>(
     called.collect()
 }
 
-fn send_one<M: Clone + Send + 'static>(entry: &Entry, message: &M) -> Outcome {
+fn send_one<M: Clone + Send + 'static>(entry: &RegistryEntry, message: &M) -> Outcome {
     let handle = entry.handle.as_ref();
     let Some(address) = handle.and_then(|handle| handle.get::<Address<M>>()) else {
         return Outcome::NoHandle;

@@ -11,7 +11,7 @@ use crate::registry::data::RegistryError;
 /// A mutating registry operation.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-pub enum Operation {
+pub enum RegistryOperation {
     /// Opening a scope.
     OpenScope,
     /// Closing a scope.
@@ -34,7 +34,7 @@ pub enum Operation {
     HandOver,
 }
 
-impl Operation {
+impl RegistryOperation {
     /// All operations, in declaration order.
     pub const ALL: [Self; 10] = [
         Self::OpenScope,
@@ -50,7 +50,7 @@ impl Operation {
     ];
 }
 
-impl fmt::Display for Operation {
+impl fmt::Display for RegistryOperation {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(match self {
             Self::OpenScope => "open_scope",
@@ -75,7 +75,7 @@ impl fmt::Display for Operation {
 #[non_exhaustive]
 pub struct OperationStats {
     /// The operation.
-    pub operation: Operation,
+    pub operation: RegistryOperation,
     /// Number of completed calls.
     pub count: u64,
     /// Number of calls rejected because of the request or the registry's state, such as a
@@ -109,17 +109,21 @@ struct Counters {
 
 /// A meter for each operation.
 #[derive(Default)]
-pub(super) struct Metrics([Counters; Operation::ALL.len()]);
+pub(super) struct Metrics([Counters; RegistryOperation::ALL.len()]);
 
 impl Metrics {
     /// Returns `true` if the next call should be timed.
-    pub(super) fn should_time(&self, operation: Operation) -> bool {
+    pub(super) fn should_time(&self, operation: RegistryOperation) -> bool {
         let before = self.counters(operation).count.load(Ordering::Relaxed);
         before.is_multiple_of(OperationStats::SAMPLED)
     }
 
     /// Records a completed call and its error, if any.
-    pub(super) fn record_result(&self, operation: Operation, error: Option<&RegistryError>) {
+    pub(super) fn record_result(
+        &self,
+        operation: RegistryOperation,
+        error: Option<&RegistryError>,
+    ) {
         let counters = self.counters(operation);
         counters.count.fetch_add(1, Ordering::Relaxed);
         let Some(error) = error else { return };
@@ -147,7 +151,7 @@ impl Metrics {
         counter.fetch_add(1, Ordering::Relaxed);
     }
 
-    pub(super) fn record_duration(&self, operation: Operation, time: Duration) {
+    pub(super) fn record_duration(&self, operation: RegistryOperation, time: Duration) {
         let counters = self.counters(operation);
         let nanoseconds = u64::try_from(time.as_nanos()).unwrap_or(u64::MAX);
         counters.timed.fetch_add(1, Ordering::Relaxed);
@@ -159,9 +163,9 @@ impl Metrics {
             .fetch_max(nanoseconds, Ordering::Relaxed);
     }
 
-    /// Returns the current statistics, in the order of [`Operation::ALL`].
+    /// Returns the current statistics, in the order of [`RegistryOperation::ALL`].
     pub(super) fn read(&self) -> Vec<OperationStats> {
-        let operations = Operation::ALL.into_iter();
+        let operations = RegistryOperation::ALL.into_iter();
         operations
             .map(|operation| {
                 let counters = self.counters(operation);
@@ -181,7 +185,7 @@ impl Metrics {
             .collect()
     }
 
-    fn counters(&self, operation: Operation) -> &Counters {
+    fn counters(&self, operation: RegistryOperation) -> &Counters {
         &self.0[operation as usize]
     }
 }
@@ -193,7 +197,7 @@ mod tests {
     #[test]
     fn each_operation_has_its_own_counters() {
         let metrics = Metrics::default();
-        for (index, operation) in Operation::ALL.into_iter().enumerate() {
+        for (index, operation) in RegistryOperation::ALL.into_iter().enumerate() {
             assert_eq!(operation as usize, index);
             metrics.record_result(operation, None);
             let stats = metrics.read();
@@ -207,11 +211,11 @@ mod tests {
         let metrics = Metrics::default();
         let scope = "s".into();
         let rejection = RegistryError::UnknownScope { scope };
-        metrics.record_result(Operation::Register, Some(&rejection));
+        metrics.record_result(RegistryOperation::Register, Some(&rejection));
         let limit = Duration::from_secs(1);
         let failure = RegistryError::DeadlineExceeded { limit };
-        metrics.record_result(Operation::Register, Some(&failure));
-        let stats = metrics.read()[Operation::Register as usize];
+        metrics.record_result(RegistryOperation::Register, Some(&failure));
+        let stats = metrics.read()[RegistryOperation::Register as usize];
         assert_eq!((stats.count, stats.refused, stats.failed), (2, 1, 1));
     }
 
@@ -219,8 +223,8 @@ mod tests {
     fn immediate_calls_are_timed_at_the_sampling_interval() {
         let metrics = Metrics::default();
         let timed = (0..2 * OperationStats::SAMPLED).filter(|_| {
-            let timed = metrics.should_time(Operation::Update);
-            metrics.record_result(Operation::Update, None);
+            let timed = metrics.should_time(RegistryOperation::Update);
+            metrics.record_result(RegistryOperation::Update, None);
             timed
         });
         assert_eq!(timed.count(), 2);

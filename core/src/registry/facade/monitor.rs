@@ -4,7 +4,7 @@
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::time::Duration;
 
-use super::metrics::{Operation, OperationStats};
+use super::metrics::{OperationStats, RegistryOperation};
 use super::registry::Registry;
 use super::switch::SwitchOptions;
 use crate::event::{Event, FailureEvent, HealthStatus, RegistryEvent};
@@ -103,7 +103,7 @@ struct Window {
     /// Number of changes that failed in the backend.
     failed: u64,
     /// The operation with the highest mean latency among timed calls, and that latency.
-    slowest: Option<(Operation, Duration)>,
+    slowest: Option<(RegistryOperation, Duration)>,
     /// The duration of the check. It contends for the same locks as a query and stands in
     /// for read latency, because timing reads would cost more than a lookup.
     check_duration: Duration,
@@ -286,7 +286,7 @@ mod tests {
         Window {
             count,
             failed,
-            slowest: Some((Operation::Update, Duration::from_millis(mean_ms))),
+            slowest: Some((RegistryOperation::Update, Duration::from_millis(mean_ms))),
             check_duration: Duration::ZERO,
         }
     }
@@ -325,15 +325,15 @@ mod tests {
             time_max: Duration::ZERO,
         };
         let before = [
-            stats(Operation::Register, 0, 0),
-            stats(Operation::Update, 1, 900),
+            stats(RegistryOperation::Register, 0, 0),
+            stats(RegistryOperation::Update, 1, 900),
         ];
         let now = [
-            stats(Operation::Register, 1_000, 1),
-            stats(Operation::Update, 3, 400),
+            stats(RegistryOperation::Register, 1_000, 1),
+            stats(RegistryOperation::Update, 3, 400),
         ];
         let window = Window::between(&before, &now);
-        let slowest = Some((Operation::Update, Duration::from_millis(150)));
+        let slowest = Some((RegistryOperation::Update, Duration::from_millis(150)));
         assert_eq!((window.count, window.slowest), (1_002, slowest));
     }
 }

@@ -10,7 +10,7 @@ use super::key_lock::KeyGuard;
 use super::metrics::OperationStats;
 use super::shared::Shared;
 use super::start::{self, StartRegistryError};
-use super::subscription::Subscription;
+use super::subscription::RegistrySubscription;
 use super::supervisors::{self, SupervisionTree};
 use super::switch::{self, SwitchError, SwitchOptions, Switched};
 use super::via::Via;
@@ -24,8 +24,8 @@ use crate::registry::backend::{
 };
 use crate::registry::config::RegistryConfig;
 use crate::registry::data::{
-    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
-    Value,
+    Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError, Removal, Update,
+    Updated, Value,
 };
 use crate::runtime::{AnyRuntime, Runtime};
 use crate::supervision::{ChildSpec, SupervisorRef};
@@ -303,7 +303,7 @@ impl<R: Runtime> Registry<R> {
     /// # Errors
     ///
     /// Returns the errors of [`Backend::unregister`], `InvalidKey` or `DeadlineExceeded`.
-    pub async fn unregister(&self, removal: Removal) -> Result<Entry, RegistryError> {
+    pub async fn unregister(&self, removal: Removal) -> Result<RegistryEntry, RegistryError> {
         self.shared.unregister(removal, self.limit).finished().await
     }
 
@@ -319,7 +319,7 @@ impl<R: Runtime> Registry<R> {
         scope: &str,
         query: &Query,
         owner: ProcessId,
-    ) -> Result<Vec<Entry>, RegistryError> {
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
         let scope = Label::from(scope);
         let removed = self
             .shared
@@ -438,7 +438,7 @@ impl<R: Runtime> Registry<R> {
     /// # Errors
     ///
     /// Returns `UnknownScope`, or `Unsupported` for a group.
-    pub fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
+    pub fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
         self.shared
             .backend
             .find(|backend| backend.lookup(scope, name))
@@ -450,7 +450,7 @@ impl<R: Runtime> Registry<R> {
     /// # Errors
     ///
     /// Returns `UnknownScope` if the scope is not open.
-    pub fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
+    pub fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
         self.shared
             .backend
             .read(|backend| backend.members(scope, name))
@@ -462,7 +462,7 @@ impl<R: Runtime> Registry<R> {
     /// # Errors
     ///
     /// Returns `UnknownScope` or `InvalidQuery`.
-    pub fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
+    pub fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
         query.check()?;
         self.shared
             .backend
@@ -486,7 +486,7 @@ impl<R: Runtime> Registry<R> {
     /// # Errors
     ///
     /// Returns `UnknownScope` if the scope is not open.
-    pub fn list(&self, scope: &str) -> Result<Vec<Entry>, RegistryError> {
+    pub fn list(&self, scope: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
         self.shared
             .backend
             .read(|backend| backend.select(scope, &Query::all()))
@@ -528,13 +528,13 @@ impl<R: Runtime> Registry<R> {
     ///
     /// # Errors
     ///
-    /// Returns the errors of [`Subscription::add`].
+    /// Returns the errors of [`RegistrySubscription::add`].
     pub fn watch(
         &self,
         scope: impl Into<Label>,
         query: Query,
-    ) -> Result<Subscription, RegistryError> {
-        let mut subscription = Subscription::new(self.shared.clone());
+    ) -> Result<RegistrySubscription, RegistryError> {
+        let mut subscription = RegistrySubscription::new(self.shared.clone());
         subscription.add(scope, query)?;
         Ok(subscription)
     }
@@ -595,7 +595,7 @@ impl<R: Runtime> Registry<R> {
         scope: impl Into<Label>,
         name: impl Into<Label>,
         limit: Duration,
-    ) -> Result<Entry, RegistryError> {
+    ) -> Result<RegistryEntry, RegistryError> {
         wait::registered(&self.shared, Key::new(scope, name), limit).await
     }
 
@@ -681,7 +681,7 @@ impl<R: Runtime> Registry<R> {
         &self,
         scope: &str,
         name: &str,
-        f: impl FnMut(&Entry) -> T,
+        f: impl FnMut(&RegistryEntry) -> T,
     ) -> Result<Vec<CallResult<T>>, RegistryError> {
         let members = self.members(scope, name)?;
         Ok(dispatch::call(&self.shared, members, f))

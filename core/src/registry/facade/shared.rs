@@ -10,7 +10,7 @@ use super::metrics::Metrics;
 use crate::label::Label;
 use crate::process::{Address, ExitHook, Node, ProcessId};
 use crate::registry::backend::{Answer, Backend, SharedHost};
-use crate::registry::data::{Entry, Key, Query, RegistryError};
+use crate::registry::data::{Key, Query, RegistryEntry, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::AnyRuntime;
 use crate::sync::{Notify, RwLock};
@@ -162,7 +162,7 @@ impl Shared {
         scope: &str,
         query: &Query,
         f: &mut dyn FnMut(),
-    ) -> Result<Vec<Entry>, RegistryError> {
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
         let _gate = self.gate.read();
         self.backend.with(|backend| backend.frozen(scope, query, f))
     }

@@ -9,8 +9,8 @@ use crate::event::{Event, RegistryEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{BackendParts, BackendSpec, Host, SharedHost};
-use crate::registry::config::{ConfigError, RegistryConfig};
-use crate::registry::data::{Change, RegistryError};
+use crate::registry::config::{RegistryConfig, RegistryConfigError};
+use crate::registry::data::{RegistryChange, RegistryError};
 use crate::registry::watch::Hub;
 use crate::runtime::{BoxFuture, Identity, Incarnation, NodeId, Observer};
 use crate::supervision::{StartChildError, StartError, Supervisor};
@@ -21,7 +21,7 @@ use crate::supervision::{StartChildError, StartError, Supervisor};
 pub enum StartRegistryError {
     /// The configuration is invalid. Not retryable.
     #[error("invalid registry configuration")]
-    Config(#[from] ConfigError),
+    Config(#[from] RegistryConfigError),
     /// A configured scope could not be opened. Whether a retry can succeed depends on the
     /// cause.
     #[error("scope {scope:?} could not be opened")]
@@ -156,7 +156,7 @@ impl Host for NodeHost {
         self.node.is_alive(process)
     }
 
-    fn changed(&self, changes: &[Change]) {
+    fn changed(&self, changes: &[RegistryChange]) {
         let is_observed = self.node.runtime().is_observed() || crate::telemetry::is_debug_enabled();
         if is_observed {
             for change in changes {

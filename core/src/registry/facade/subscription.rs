@@ -20,13 +20,13 @@ use crate::registry::watch::{FILTERS_MAX, Filter, Notice, Polled, Queue, Slot, S
 ///
 /// The subscription stays active when its scope is closed (it receives the removal of every
 /// entry) or reopened, and across backend switches. Dropping it unsubscribes.
-pub struct Subscription {
+pub struct RegistrySubscription {
     registry: Arc<Shared>,
     queue: Arc<Queue>,
     tied_to: Option<ProcessId>,
 }
 
-impl Subscription {
+impl RegistrySubscription {
     /// Maximum number of filters per subscription.
     pub const FILTERS_MAX: usize = FILTERS_MAX;
 
@@ -155,7 +155,7 @@ impl Subscription {
     }
 }
 
-impl Drop for Subscription {
+impl Drop for RegistrySubscription {
     fn drop(&mut self) {
         let hub = &self.registry.hub;
         for filter in self.queue.filters() {
@@ -167,7 +167,7 @@ impl Drop for Subscription {
     }
 }
 
-impl fmt::Debug for Subscription {
+impl fmt::Debug for RegistrySubscription {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.debug_struct("Subscription")
             .field("registry", self.registry.name())

@@ -12,7 +12,9 @@ use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, Node, ProcessId, impl_into_exit_reason};
 use crate::registry::backend::{Backend, BackendParts, BackendSnapshot, BackendSpec, NameConflict};
-use crate::registry::data::{Cause, Change, Entry, Key, Query, RegistryError, Rule};
+use crate::registry::data::{
+    Cause, Key, Query, RegistryChange, RegistryEntry, RegistryError, Rule,
+};
 use crate::runtime::{BoxFuture, Clock, Timestamp, panic_text, timeout};
 
 /// Options for a backend switch.
@@ -163,9 +165,9 @@ struct Migration {
     /// Number of local registrations migrated.
     entries: usize,
     /// Local registrations whose names are held by remote processes.
-    taken: Vec<(Entry, NameConflict)>,
+    taken: Vec<(RegistryEntry, NameConflict)>,
     /// Remote registrations that were dropped.
-    lost: Vec<Entry>,
+    lost: Vec<RegistryEntry>,
 }
 
 type Exits = Vec<(ProcessId, ExitReason)>;
@@ -412,7 +414,7 @@ impl Switch {
         for (entry, NameConflict { key, holder, exit }) in migration.taken {
             let (winner, loser, rule) = (holder, entry.process, Rule::Store);
             let cause = Cause::Conflict { winner, rule };
-            let change = Change::Unregistered { entry, cause };
+            let change = RegistryChange::Unregistered { entry, cause };
             shared.host.changed(&[change]);
             shared.host.emit(RegistryEvent::ConflictLost {
                 registry: registry(),
@@ -429,7 +431,7 @@ impl Switch {
             to: switched.to.clone(),
             entries: switched.entries as u64,
         });
-        let removal = |entry| Change::Unregistered {
+        let removal = |entry| RegistryChange::Unregistered {
             entry,
             cause: Cause::NodeGone,
         };
@@ -460,7 +462,7 @@ fn export(
 }
 
 /// Returns all registrations visible in a backend.
-fn all_entries(backend: &dyn Backend) -> Vec<Entry> {
+fn all_entries(backend: &dyn Backend) -> Vec<RegistryEntry> {
     let scopes = backend.scopes().into_iter();
     let entries = scopes.filter_map(|(scope, _)| backend.select(&scope, &Query::all()).ok());
     entries.flatten().collect()

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use super::key_lock::KeyGuard;
 use super::shared::Shared;
-use super::subscription::Subscription;
-use crate::registry::data::{Change, Entry, Key, Query, RegistryError};
+use super::subscription::RegistrySubscription;
+use crate::registry::data::{Key, Query, RegistryChange, RegistryEntry, RegistryError};
 use crate::registry::watch::Notice;
 use crate::runtime::{BoxFuture, timeout};
 
@@ -15,10 +15,10 @@ pub(super) fn registered(
     shared: &Arc<Shared>,
     key: Key,
     limit: Duration,
-) -> BoxFuture<'_, Result<Entry, RegistryError>> {
+) -> BoxFuture<'_, Result<RegistryEntry, RegistryError>> {
     Box::pin(async move {
         key.check()?;
-        let mut subscription = Subscription::new(shared.clone());
+        let mut subscription = RegistrySubscription::new(shared.clone());
         subscription.add(key.scope, Query::all().name(key.name))?;
         let found = timeout(shared.clock(), limit, first_entry(&mut subscription)).await;
         // The subscription is not tied to a process, so only the timeout can end the wait.
@@ -30,15 +30,17 @@ pub(super) fn registered(
 }
 
 /// Returns the first registration that the subscription reports.
-async fn first_entry(subscription: &mut Subscription) -> Option<Entry> {
+async fn first_entry(subscription: &mut RegistrySubscription) -> Option<RegistryEntry> {
     while let Some(notice) = subscription.next().await {
         let entry = match notice {
             Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
                 snapshot.entries.into_iter().next()
             }
             Notice::Changes(changes) => changes.into_iter().find_map(|change| match change {
-                Change::Registered(entry) | Change::Updated { entry, .. } => Some(entry),
-                Change::Unregistered { .. } => None,
+                RegistryChange::Registered(entry) | RegistryChange::Updated { entry, .. } => {
+                    Some(entry)
+                }
+                RegistryChange::Unregistered { .. } => None,
             }),
         };
         if entry.is_some() {

@@ -3,14 +3,14 @@
 
 use std::time::Duration;
 
-use super::metrics::Operation;
+use super::metrics::RegistryOperation;
 use super::shared::{Shared, Submitted};
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::backend::{Answer, Backend};
 use crate::registry::data::{
-    Entry, Key, Keys, Metadata, MetadataUpdate, Query, Registered, Registration, RegistryError,
-    Removal, Update, Updated, Value, check_scope,
+    Key, Keys, Metadata, MetadataUpdate, Query, Registered, Registration, RegistryEntry,
+    RegistryError, Removal, Update, Updated, Value, check_scope,
 };
 use crate::runtime::{BoxFuture, Clock, timeout};
 
@@ -92,7 +92,7 @@ impl Shared {
         if let Err(error) = check_scope(&scope) {
             return Progress::rejected(error);
         }
-        self.change(Operation::OpenScope, limit, move |backend| {
+        self.change(RegistryOperation::OpenScope, limit, move |backend| {
             backend.open_scope(&scope, keys)
         })
     }
@@ -102,7 +102,7 @@ impl Shared {
         scope: Label,
         limit: Duration,
     ) -> Progress<'_, Result<usize, RegistryError>> {
-        self.change(Operation::CloseScope, limit, move |backend| {
+        self.change(RegistryOperation::CloseScope, limit, move |backend| {
             backend.close_scope(&scope)
         })
     }
@@ -115,7 +115,7 @@ impl Shared {
         if let Err(error) = check(&request) {
             return Progress::rejected(error);
         }
-        self.change(Operation::Register, limit, |backend| {
+        self.change(RegistryOperation::Register, limit, |backend| {
             backend.register(request)
         })
     }
@@ -138,7 +138,7 @@ impl Shared {
             return Progress::rejected(error);
         }
         let keys: Vec<Key> = requests.iter().map(|request| request.key.clone()).collect();
-        self.change(Operation::RegisterAll, limit, move |backend| {
+        self.change(RegistryOperation::RegisterAll, limit, move |backend| {
             backend.register_all(requests).map(move |result| {
                 result.map_err(|(row, error)| match keys.get(row) {
                     Some(key) => RegisterAllError::Row {
@@ -156,11 +156,11 @@ impl Shared {
         &self,
         removal: Removal,
         limit: Duration,
-    ) -> Progress<'_, Result<Entry, RegistryError>> {
+    ) -> Progress<'_, Result<RegistryEntry, RegistryError>> {
         if let Err(error) = removal.key.check() {
             return Progress::rejected(error);
         }
-        self.change(Operation::Unregister, limit, |backend| {
+        self.change(RegistryOperation::Unregister, limit, |backend| {
             backend.unregister(removal)
         })
     }
@@ -171,7 +171,7 @@ impl Shared {
         query: &'a Query,
         owner: ProcessId,
         limit: Duration,
-    ) -> Progress<'a, Result<Vec<Entry>, RegistryError>> {
+    ) -> Progress<'a, Result<Vec<RegistryEntry>, RegistryError>> {
         if let Err(error) = query.check() {
             return Progress::rejected(error);
         }
@@ -179,9 +179,11 @@ impl Shared {
             let why = "a query for removal must not have a limit".into();
             return Progress::rejected(RegistryError::InvalidQuery { why });
         }
-        self.change(Operation::UnregisterMatching, limit, move |backend| {
-            backend.unregister_matching(&scope, query, owner)
-        })
+        self.change(
+            RegistryOperation::UnregisterMatching,
+            limit,
+            move |backend| backend.unregister_matching(&scope, query, owner),
+        )
     }
 
     pub(super) fn update(
@@ -199,7 +201,9 @@ impl Shared {
         if let Err(error) = checked {
             return Progress::rejected(error);
         }
-        self.change(Operation::Update, limit, |backend| backend.update(update))
+        self.change(RegistryOperation::Update, limit, |backend| {
+            backend.update(update)
+        })
     }
 
     pub(super) fn put_meta(
@@ -212,7 +216,7 @@ impl Shared {
         if let Err(error) = checked {
             return Progress::rejected(error);
         }
-        self.change(Operation::PutMeta, limit, |backend| {
+        self.change(RegistryOperation::PutMeta, limit, |backend| {
             backend.put_meta(field, value)
         })
     }
@@ -222,19 +226,21 @@ impl Shared {
         field: &'a str,
         limit: Duration,
     ) -> Progress<'a, Result<Option<Value>, RegistryError>> {
-        self.change(Operation::DeleteMeta, limit, move |backend| {
+        self.change(RegistryOperation::DeleteMeta, limit, move |backend| {
             backend.delete_meta(field)
         })
     }
 
     pub(super) fn drain(&self, limit: Duration) -> Progress<'_, Result<usize, RegistryError>> {
-        self.change(Operation::HandOver, limit, |backend| backend.hand_over())
+        self.change(RegistryOperation::HandOver, limit, |backend| {
+            backend.hand_over()
+        })
     }
 
     /// Executes one change and records its metrics.
     fn change<'a, T, E, C>(
         &'a self,
-        operation: Operation,
+        operation: RegistryOperation,
         limit: Duration,
         change: C,
     ) -> Progress<'a, Result<T, E>>
@@ -264,7 +270,7 @@ impl Shared {
     /// Completes a change that must wait for the gate or for its result.
     async fn finish<T, E, C>(
         &self,
-        operation: Operation,
+        operation: RegistryOperation,
         limit: Duration,
         submitted: Result<Submitted<'_, Result<T, E>>, C>,
     ) -> Result<T, E>

@@ -3,7 +3,7 @@
 use std::sync::MutexGuard;
 use std::sync::atomic::Ordering;
 
-use super::options::LocalOptions;
+use super::options::MemoryOptions;
 use super::partitions::{Local, State, candidates};
 use crate::event::HealthStatus;
 use crate::label::Label;
@@ -12,8 +12,8 @@ use crate::registry::backend::{
     Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, ScopeStats, TransferEntry,
 };
 use crate::registry::data::{
-    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
-    Value,
+    Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError, Removal, Update,
+    Updated, Value,
 };
 use crate::registry::tables::{Candidates, Lookup, Rows, keys, sorted_keys, unknown_scope};
 
@@ -70,7 +70,7 @@ impl Backend for Local {
         Answer::Now(self.register_many(&requests))
     }
 
-    fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>> {
+    fn unregister(&self, removal: Removal) -> Answer<Result<RegistryEntry, RegistryError>> {
         Answer::Now(self.unregister_one(&removal))
     }
 
@@ -79,7 +79,7 @@ impl Backend for Local {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Answer<Result<Vec<Entry>, RegistryError>> {
+    ) -> Answer<Result<Vec<RegistryEntry>, RegistryError>> {
         Answer::Now(self.unregister_query(scope, query, owner))
     }
 
@@ -94,14 +94,14 @@ impl Backend for Local {
         }
     }
 
-    fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
+    fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
         match self.names.entry(self.probe(scope, name)) {
             Lookup::One(entry) => Ok(Some(entry)),
             Lookup::Group | Lookup::Nothing => self.scopes.missing(scope, "lookup"),
         }
     }
 
-    fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
+    fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
         let entries = self.names.entries(self.probe(scope, name));
         if entries.is_empty() && self.scopes.get(scope).is_none() {
             return Err(unknown_scope(scope));
@@ -109,7 +109,7 @@ impl Backend for Local {
         Ok(entries)
     }
 
-    fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
+    fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
         if let Some(name) = query.exact_name() {
             let mut found = self.members(scope, name)?;
             found.retain(|entry| query.matches(entry));
@@ -128,7 +128,7 @@ impl Backend for Local {
         scope: &str,
         query: &Query,
         f: &mut dyn FnMut(),
-    ) -> Result<Vec<Entry>, RegistryError> {
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
         Ok(self.candidates(scope, query, f)?.select(scope, query))
     }
 
@@ -143,10 +143,10 @@ impl Backend for Local {
     fn put_meta(&self, field: Label, value: Value) -> Answer<Result<Option<Value>, RegistryError>> {
         Answer::Now(self.fields.change(|fields| {
             self.check_available()?;
-            if !fields.contains_key(&field) && fields.len() >= LocalOptions::META_MAX {
+            if !fields.contains_key(&field) && fields.len() >= MemoryOptions::META_MAX {
                 return Err(RegistryError::limit_reached(
                     "the number of registry-wide values",
-                    LocalOptions::META_MAX,
+                    MemoryOptions::META_MAX,
                 ));
             }
             Ok(fields.insert(field, value))

@@ -15,5 +15,5 @@ mod partitions;
 #[cfg(test)]
 mod tests;
 
-pub use options::LocalOptions;
+pub use options::MemoryOptions;
 pub use partitions::Local;

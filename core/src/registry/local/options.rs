@@ -5,7 +5,7 @@ use crate::label::Label;
 /// Options for a local backend.
 #[derive(Debug, Clone, PartialEq, Eq)]
 #[non_exhaustive]
-pub struct LocalOptions {
+pub struct MemoryOptions {
     /// Whether only the holder may register itself, remove its registration and update its
     /// metadata. Defaults to `false`.
     pub owner_only: bool,
@@ -18,7 +18,7 @@ pub struct LocalOptions {
     pub scopes_max: usize,
 }
 
-impl LocalOptions {
+impl MemoryOptions {
     /// Maximum number of registry-wide values.
     pub const META_MAX: usize = 1024;
 
@@ -62,7 +62,7 @@ impl LocalOptions {
     }
 }
 
-impl Default for LocalOptions {
+impl Default for MemoryOptions {
     fn default() -> Self {
         Self::new()
     }

@@ -8,14 +8,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use arc_swap::ArcSwap;
 
 use super::holders::Holders;
-use super::options::LocalOptions;
+use super::options::MemoryOptions;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::backend::{PartitionStats, SharedHost};
 use crate::registry::data::{
-    Cause, Change, Entry, EntryParts, Key, Keys, Query, Registered, Registration, RegistryError,
-    Removal, Update, Updated, Value, apply_update,
+    Cause, EntryParts, Key, Keys, Query, Registered, Registration, RegistryChange, RegistryEntry,
+    RegistryError, Removal, Update, Updated, Value, apply_update,
 };
 use crate::registry::tables::{
     Batch, Candidates, KeyHash, NameClaim, Names, Probe, Rules, ScopeKinds, Table,
@@ -32,7 +32,7 @@ use crate::runtime::Entropy;
 pub struct Local {
     pub(super) kind: &'static str,
     pub(super) host: SharedHost,
-    pub(super) options: LocalOptions,
+    pub(super) options: MemoryOptions,
     rules: Rules,
     /// The readers' map, shared by all partitions.
     pub(super) names: Names,
@@ -51,7 +51,7 @@ impl Local {
     pub const PARTITIONS_MAX: usize = 64;
 
     /// Creates the `memory` backend: one table with one writer lock.
-    pub fn memory<E: Entropy>(host: SharedHost, entropy: &E, options: LocalOptions) -> Self {
+    pub fn memory<E: Entropy>(host: SharedHost, entropy: &E, options: MemoryOptions) -> Self {
         Self::new("memory", host, entropy, options, 1)
     }
 
@@ -61,7 +61,7 @@ impl Local {
     pub fn partitioned<E: Entropy>(
         host: SharedHost,
         entropy: &E,
-        options: LocalOptions,
+        options: MemoryOptions,
         partitions: usize,
     ) -> Self {
         let partitions = partitions.clamp(1, Self::PARTITIONS_MAX);
@@ -72,7 +72,7 @@ impl Local {
         kind: &'static str,
         host: SharedHost,
         entropy: &E,
-        options: LocalOptions,
+        options: MemoryOptions,
         partitions: usize,
     ) -> Self {
         let stream = format!("registry {} {kind}", host.registry());
@@ -160,13 +160,13 @@ impl Local {
 /// The result of applying a valid registration.
 enum Applied {
     /// The registration is new, or its metadata changed.
-    Changed(Change),
+    Changed(RegistryChange),
     /// There is no observable change.
-    Unchanged(Entry),
+    Unchanged(RegistryEntry),
 }
 
 impl Applied {
-    fn change(&self) -> &[Change] {
+    fn change(&self) -> &[RegistryChange] {
         match self {
             Self::Changed(change) => std::slice::from_ref(change),
             Self::Unchanged(_) => &[],
@@ -174,7 +174,7 @@ impl Applied {
     }
 
     fn registered(self) -> Registered {
-        let fresh = matches!(self, Self::Changed(Change::Registered(_)));
+        let fresh = matches!(self, Self::Changed(RegistryChange::Registered(_)));
         let entry = match self {
             Self::Changed(change) => change.into_entry(),
             Self::Unchanged(entry) => entry,
@@ -353,13 +353,18 @@ impl Local {
 
     /// Stores a validated registration whose capacity is reserved. `own` is the process's
     /// existing registration of the same unique name.
-    fn apply(&self, state: &mut State, request: &Registration, own: Option<&Entry>) -> Applied {
+    fn apply(
+        &self,
+        state: &mut State,
+        request: &Registration,
+        own: Option<&RegistryEntry>,
+    ) -> Applied {
         let priority = own.map_or(request.priority, |own| own.priority);
         let entry = |revision| {
             let scope = state.table.scope(&request.key.scope);
             // All keys of a scope share one allocation of its name.
             let scope = scope.map_or(&request.key.scope, |scope| &scope.label);
-            Entry::from(EntryParts {
+            RegistryEntry::from(EntryParts {
                 key: Key::new(scope, &request.key.name),
                 process: request.process,
                 metadata: request.metadata.clone(),
@@ -373,7 +378,7 @@ impl Local {
                 let entry = entry(self.next_revision());
                 state.table.add(&entry);
                 state.counts.registered += 1;
-                Applied::Changed(Change::Registered(entry))
+                Applied::Changed(RegistryChange::Registered(entry))
             }
             Some(own) => {
                 let changed = own.metadata != request.metadata;
@@ -388,7 +393,7 @@ impl Local {
                     return Applied::Unchanged(entry);
                 }
                 let before = own.metadata.clone();
-                Applied::Changed(Change::Updated { entry, before })
+                Applied::Changed(RegistryChange::Updated { entry, before })
             }
         }
     }
@@ -415,7 +420,7 @@ impl Local {
         error
     }
 
-    pub(super) fn unregister_one(&self, removal: &Removal) -> Result<Entry, RegistryError> {
+    pub(super) fn unregister_one(&self, removal: &Removal) -> Result<RegistryEntry, RegistryError> {
         let mut state = self.partition_of(&removal.key).lock();
         self.check_available()?;
         let table = &state.table;
@@ -426,7 +431,7 @@ impl Local {
         let entry = self.rules.check_removal(keys, removal, named, joined)?;
         self.remove(&mut state, &entry);
         let cause = Cause::Unregistered;
-        let change = Change::Unregistered { entry, cause };
+        let change = RegistryChange::Unregistered { entry, cause };
         self.host.changed(std::slice::from_ref(&change));
         drop(state);
         Ok(change.into_entry())
@@ -437,7 +442,7 @@ impl Local {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Result<Vec<Entry>, RegistryError> {
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
         let mut changes = Vec::new();
         let mut states = self.lock_all();
         self.check_available()?;
@@ -468,13 +473,13 @@ impl Local {
             let (entry, before) = (before, metadata);
             return Ok(Updated { entry, before });
         }
-        let entry = Entry::from(EntryParts {
+        let entry = RegistryEntry::from(EntryParts {
             metadata,
             revision: self.next_revision(),
             ..(*before).clone()
         });
         state.table.replace(&before, &entry);
-        let change = Change::Updated {
+        let change = RegistryChange::Updated {
             entry: entry.clone(),
             before: before.metadata.clone(),
         };
@@ -502,22 +507,31 @@ impl Local {
         }
     }
 
-    fn remove(&self, state: &mut State, entry: &Entry) {
+    fn remove(&self, state: &mut State, entry: &RegistryEntry) {
         state.table.remove_existing(entry);
         state.counts.removed += 1;
         self.entries.fetch_sub(1, Ordering::Relaxed);
     }
 
     /// Reports removed registrations as one batch, unless there are none.
-    fn notify_removed(&self, changes: &mut Vec<Change>, removed: Vec<Entry>, cause: &Cause) {
-        changes.extend(removed.into_iter().map(|entry| Change::Unregistered {
-            entry,
-            cause: cause.clone(),
-        }));
+    fn notify_removed(
+        &self,
+        changes: &mut Vec<RegistryChange>,
+        removed: Vec<RegistryEntry>,
+        cause: &Cause,
+    ) {
+        changes.extend(
+            removed
+                .into_iter()
+                .map(|entry| RegistryChange::Unregistered {
+                    entry,
+                    cause: cause.clone(),
+                }),
+        );
         self.notify(changes);
     }
 
-    fn notify(&self, changes: &[Change]) {
+    fn notify(&self, changes: &[RegistryChange]) {
         if !changes.is_empty() {
             self.host.changed(changes);
         }
@@ -536,7 +550,7 @@ impl fmt::Debug for Local {
 
 /// Returns the process's existing registration of a unique name, or an error if another
 /// process holds it.
-fn own(table: &Table, request: &Registration) -> Result<Option<Entry>, RegistryError> {
+fn own(table: &Table, request: &Registration) -> Result<Option<RegistryEntry>, RegistryError> {
     let key = &request.key;
     if keys(table, &key.scope)? == Keys::Duplicate {
         return Ok(None);
@@ -550,7 +564,7 @@ fn own(table: &Table, request: &Registration) -> Result<Option<Entry>, RegistryE
 }
 
 /// Returns the sort key of an entry among the results for one scope.
-fn result_order(entry: &Entry) -> (&Label, ProcessId, u64) {
+fn result_order(entry: &RegistryEntry) -> (&Label, ProcessId, u64) {
     (&entry.key.name, entry.process, entry.revision)
 }
 

@@ -10,8 +10,8 @@ use crate::registry::backend::{
     Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, PartitionStats, ScopeStats,
 };
 use crate::registry::data::{
-    Entry, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Update, Updated,
-    Value,
+    Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError, Removal, Update,
+    Updated, Value,
 };
 use crate::registry::tables::{sorted_keys, table_reads};
 use crate::runtime::NodeId;
@@ -62,7 +62,7 @@ impl Backend for Replicated {
         self.apply(|replica| replica.register_all(requests, &admits))
     }
 
-    fn unregister(&self, removal: Removal) -> Response<Entry> {
+    fn unregister(&self, removal: Removal) -> Response<RegistryEntry> {
         self.apply(|replica| replica.unregister(&removal))
     }
 
@@ -71,7 +71,7 @@ impl Backend for Replicated {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Response<Vec<Entry>> {
+    ) -> Response<Vec<RegistryEntry>> {
         self.apply(|replica| replica.unregister_matching(scope, query, owner))
     }
 

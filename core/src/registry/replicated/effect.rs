@@ -4,7 +4,7 @@ use super::wire::Body;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::data::{Change, Entry, Keys};
+use crate::registry::data::{Keys, RegistryChange, RegistryEntry};
 use crate::runtime::NodeId;
 
 /// A side effect produced by a replica. Effects must be applied in order.
@@ -15,14 +15,14 @@ pub(super) enum Effect {
     /// Hides a scope whose entries have already been removed.
     CloseScope(Label),
     /// Applies a change for readers and notifies subscriptions.
-    Change(Change),
+    Change(RegistryChange),
     /// Replaces the entry with the same key and revision. Subscriptions are not notified,
     /// because only the handle changed. The old handle is dropped with the effect.
     Refresh {
         /// The new entry.
-        entry: Entry,
+        entry: RegistryEntry,
         /// The previous entry.
-        before: Entry,
+        before: RegistryEntry,
     },
     /// The snapshot of a node is being applied: its registrations after this revision are
     /// hidden from readers and subscriptions.

@@ -23,8 +23,8 @@ use crate::label::Label;
 use crate::membership::Member;
 use crate::process::{ExitReason, ProcessId};
 use crate::registry::data::{
-    Cause, Entry, Handle, Key, Keys, Query, Registered, Registration, RegistryError, Removal, Rule,
-    Stamp, Update, Updated, Value, apply_update,
+    Cause, Handle, Key, Keys, Query, Registered, Registration, RegistryEntry, RegistryError,
+    Removal, Rule, Stamp, Update, Updated, Value, apply_update,
 };
 use crate::registry::tables::{Admits, Batch, NameClaim, Rules, already_registered, unknown_scope};
 use crate::runtime::NodeId;
@@ -552,7 +552,7 @@ impl Replica {
 
     /// Returns the entry of a local row. The row must be in the view, as every row of a
     /// local request is.
-    fn own_entry(&self, key: &Key, number: u64) -> Entry {
+    fn own_entry(&self, key: &Key, number: u64) -> RegistryEntry {
         let own = self.view.contenders(key).iter();
         let own = own.filter(|it| it.is(self.me.node, number));
         own.filter_map(Contender::entry)
@@ -560,7 +560,7 @@ impl Replica {
             .expect("a local row is visible in the view")
     }
 
-    pub(super) fn unregister(&mut self, removal: &Removal) -> RegistryResult<Entry> {
+    pub(super) fn unregister(&mut self, removal: &Removal) -> RegistryResult<RegistryEntry> {
         self.check_available()?;
         let key = &removal.key;
         let keys = self.keys(&key.scope)?;
@@ -585,7 +585,7 @@ impl Replica {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> RegistryResult<Vec<Entry>> {
+    ) -> RegistryResult<Vec<RegistryEntry>> {
         self.check_available()?;
         self.keys(scope)?;
         let rows = self.held.get(&owner).into_iter().flatten();

@@ -21,7 +21,7 @@ use crate::label::Label;
 use crate::membership::{Membership, MembershipConfig};
 use crate::process::{ExitReason, Node, ProcessId};
 use crate::registry::backend::{BackendSpec, SharedHost};
-use crate::registry::data::{Change, Entry};
+use crate::registry::data::{RegistryChange, RegistryEntry};
 use crate::registry::tables::{Hidden, Readers, RevealGuard, Table};
 use crate::runtime::{AnyRuntime, Clock, Network, NodeId, Runtime, Timestamp};
 use crate::supervision::{ChildSpec, Strategy, SupervisorSpec};
@@ -43,7 +43,7 @@ impl Outbox {
 /// not notified yet.
 pub(super) struct Arriving {
     node: NodeId,
-    entries: BTreeMap<u64, Entry>,
+    entries: BTreeMap<u64, RegistryEntry>,
 }
 
 /// Values to drop and actions to run after the lock is released.
@@ -51,9 +51,9 @@ pub(super) struct Arriving {
 struct Deferred<'a> {
     /// Blocks readers until dropped.
     revealing: Option<RevealGuard<'a>>,
-    batch: Vec<Change>,
-    changes: Vec<Change>,
-    entries: Vec<Entry>,
+    batch: Vec<RegistryChange>,
+    changes: Vec<RegistryChange>,
+    entries: Vec<RegistryEntry>,
     exits: Vec<(ProcessId, ExitReason)>,
 }
 
@@ -264,20 +264,20 @@ impl fmt::Debug for Replicated {
 
 impl Deferred<'_> {
     /// Queues a change for subscriptions, unless it is still hidden.
-    fn queue(&mut self, change: Change, arriving: &mut Option<Arriving>) {
+    fn queue(&mut self, change: RegistryChange, arriving: &mut Option<Arriving>) {
         if let Some(Arriving { node, entries }) = arriving {
             match &change {
-                Change::Registered(entry) if entry.process.node == *node => {
+                RegistryChange::Registered(entry) if entry.process.node == *node => {
                     entries.insert(entry.revision, entry.clone());
                     return;
                 }
-                Change::Unregistered { entry, .. } => {
+                RegistryChange::Unregistered { entry, .. } => {
                     if let Some(hidden) = entries.remove(&entry.revision) {
                         self.entries.push(hidden);
                         return;
                     }
                 }
-                Change::Registered(_) | Change::Updated { .. } => {}
+                RegistryChange::Registered(_) | RegistryChange::Updated { .. } => {}
             }
         }
         self.batch.push(change);
@@ -360,7 +360,9 @@ impl Shared {
             Effect::Arrived => {
                 let arrived = state.arriving.take().map(|arriving| arriving.entries);
                 let arrived = arrived.into_iter().flat_map(BTreeMap::into_values);
-                deferred.batch.extend(arrived.map(Change::Registered));
+                deferred
+                    .batch
+                    .extend(arrived.map(RegistryChange::Registered));
                 deferred.revealing = Some(self.readers.reveal(&mut state.table));
             }
             Effect::Refresh { entry, before } => deferred.entries.extend([entry, before]),
@@ -391,12 +393,13 @@ impl Shared {
         match effect {
             Effect::OpenScope(scope, keys) => self.readers.open(table, scope, *keys),
             Effect::CloseScope(scope) => self.readers.close(table, scope),
-            Effect::Change(Change::Registered(entry)) => table.add(entry),
-            Effect::Change(Change::Updated { entry, .. }) | Effect::Refresh { entry, .. } => {
+            Effect::Change(RegistryChange::Registered(entry)) => table.add(entry),
+            Effect::Change(RegistryChange::Updated { entry, .. })
+            | Effect::Refresh { entry, .. } => {
                 let before = table.entry(table.probe(&entry.key));
                 table.replace(&before.expect("an updated entry is in the table"), entry);
             }
-            Effect::Change(Change::Unregistered { entry, .. }) => {
+            Effect::Change(RegistryChange::Unregistered { entry, .. }) => {
                 table.remove(&entry.key, entry.process, entry.revision);
             }
             Effect::Arriving(node, since) => {

@@ -10,7 +10,9 @@ use super::row::Row;
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Change, Entry, EntryParts, Key, Keys, Metadata, Rule};
+use crate::registry::data::{
+    Cause, EntryParts, Key, Keys, Metadata, RegistryChange, RegistryEntry, Rule,
+};
 use crate::registry::tables::Held;
 use crate::runtime::NodeId;
 
@@ -27,9 +29,9 @@ pub(super) struct Contender {
 
 impl Contender {
     /// Returns the entry if it is visible to readers.
-    pub(super) fn entry(&self) -> Option<Entry> {
+    pub(super) fn entry(&self) -> Option<RegistryEntry> {
         let claim = &self.row.claim;
-        Some(Entry::from(EntryParts {
+        Some(RegistryEntry::from(EntryParts {
             key: claim.key.clone(),
             process: claim.process,
             metadata: self.row.metadata.clone(),
@@ -142,7 +144,10 @@ impl View {
         let count = entries.len();
         for entry in entries {
             let cause = Cause::ScopeClosed;
-            out.push(Effect::Change(Change::Unregistered { entry, cause }));
+            out.push(Effect::Change(RegistryChange::Unregistered {
+                entry,
+                cause,
+            }));
         }
         out.push(Effect::CloseScope(scope.clone()));
         count
@@ -192,7 +197,7 @@ impl View {
         let entry = contender.entry();
         self.revision += u64::from(notify);
         out.extend(entry.map(|entry| match notify {
-            true => Effect::Change(Change::Updated {
+            true => Effect::Change(RegistryChange::Updated {
                 entry,
                 before: before.metadata.clone(),
             }),
@@ -220,7 +225,10 @@ impl View {
         if let Some(entry) = removed.entry() {
             self.visible -= 1;
             self.removed += 1;
-            out.push(Effect::Change(Change::Unregistered { entry, cause }));
+            out.push(Effect::Change(RegistryChange::Unregistered {
+                entry,
+                cause,
+            }));
             if keys == Keys::Unique {
                 self.show(key, 0, out);
             }
@@ -273,7 +281,7 @@ impl View {
         self.removed += 1;
         out.extend(hidden.map(|entry| {
             let cause = Cause::Conflict { winner, rule };
-            Effect::Change(Change::Unregistered { entry, cause })
+            Effect::Change(RegistryChange::Unregistered { entry, cause })
         }));
         self.show(key, 0, out);
     }
@@ -289,7 +297,7 @@ impl View {
         self.registered += 1;
         contender.revision = Some(self.revision);
         let entry = contender.entry();
-        out.extend(entry.map(|entry| Effect::Change(Change::Registered(entry))));
+        out.extend(entry.map(|entry| Effect::Change(RegistryChange::Registered(entry))));
     }
 
     fn find(&mut self, key: &Key, owner: NodeId, number: u64) -> Option<&mut Contender> {

@@ -7,7 +7,7 @@ use super::size::Size;
 use super::table::{Scope, Table};
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Entry, Key, Keys};
+use crate::registry::data::{Key, Keys, RegistryEntry};
 
 impl Table {
     /// Checks cheaply that the counters agree. The error describes the mismatch.
@@ -72,8 +72,8 @@ impl Table {
         let mut rows = scope.rows.iter().peekable();
         while let Some(first) = rows.peek() {
             let name = first.key.name.clone();
-            let same = |entry: &&Entry| entry.key.name == name;
-            let held: Vec<&Entry> = std::iter::from_fn(|| rows.next_if(same)).collect();
+            let same = |entry: &&RegistryEntry| entry.key.name == name;
+            let held: Vec<&RegistryEntry> = std::iter::from_fn(|| rows.next_if(same)).collect();
             let probe = self.names.map().probe(label, &name);
             let seen = self.names.entries(probe);
             let holder = match scope.keys {
@@ -111,6 +111,6 @@ impl Table {
 /// The unique identity of a registration.
 type Id<'a> = (&'a Key, ProcessId, u64);
 
-fn id(entry: &Entry) -> Id<'_> {
+fn id(entry: &RegistryEntry) -> Id<'_> {
     (&entry.key, entry.process, entry.revision)
 }

@@ -2,7 +2,7 @@
 
 use super::rows::{Rows, SortedEntry};
 use super::visibility::Hidden;
-use crate::registry::data::{Entry, Key, Query};
+use crate::registry::data::{Key, Query, RegistryEntry};
 
 /// A snapshot of the registrations that may match a query. It is cloned cheaply under the
 /// table locks and scanned without them.
@@ -20,7 +20,7 @@ impl Candidates {
 
     /// Returns the matches in a scope, sorted by name, process and revision, and truncated
     /// to the query's limit.
-    pub(crate) fn select(&self, scope: &str, query: &Query) -> Vec<Entry> {
+    pub(crate) fn select(&self, scope: &str, query: &Query) -> Vec<RegistryEntry> {
         let limit = query.most().unwrap_or(usize::MAX);
         let parts = self.parts.iter();
         let found = parts.flat_map(|rows| self.matching(rows, scope, query).take(limit).cloned());
@@ -48,7 +48,7 @@ impl Candidates {
         rows: &'a Rows,
         scope: &str,
         query: &Query,
-    ) -> impl Iterator<Item = &'a Entry> {
+    ) -> impl Iterator<Item = &'a RegistryEntry> {
         let (exact, hidden) = (query.exact_name(), self.hidden);
         let start = exact.or_else(|| query.name_prefix());
         let rows = rows.from(start.map_or("", |start| start));
@@ -74,7 +74,7 @@ impl FromIterator<Rows> for Candidates {
 }
 
 /// Returns the keys of the registrations, sorted and deduplicated.
-pub(crate) fn sorted_keys<'a>(held: impl Iterator<Item = &'a Entry>) -> Vec<Key> {
+pub(crate) fn sorted_keys<'a>(held: impl Iterator<Item = &'a RegistryEntry>) -> Vec<Key> {
     let mut keys: Vec<Key> = held.map(|entry| entry.key.clone()).collect();
     keys.sort_unstable();
     keys.dedup();

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use super::rows::Rows;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Entry, Value};
+use crate::registry::data::{RegistryEntry, Value};
 
 /// The registrations of a scope, by the values of selected fields. A list is indexed both
 /// as a whole and by each element. Values without registrations are removed.
@@ -30,7 +30,7 @@ impl Index {
         Some(self.fields.get(field)?.get(value))
     }
 
-    pub(crate) fn add(&mut self, entry: &Entry) {
+    pub(crate) fn add(&mut self, entry: &RegistryEntry) {
         for (field, values) in &mut self.fields {
             for term in terms(entry.metadata.get(field)) {
                 let rows = values.entry(term.clone()).or_default();
@@ -39,7 +39,7 @@ impl Index {
         }
     }
 
-    pub(crate) fn remove(&mut self, entry: &Entry) {
+    pub(crate) fn remove(&mut self, entry: &RegistryEntry) {
         for (field, values) in &mut self.fields {
             for term in terms(entry.metadata.get(field)) {
                 let Some(rows) = values.get_mut(term) else {
@@ -96,12 +96,12 @@ pub(crate) struct HolderIndex {
 }
 
 impl HolderIndex {
-    pub(crate) fn add(&mut self, entry: &Entry) {
+    pub(crate) fn add(&mut self, entry: &RegistryEntry) {
         let rows = self.processes.entry(entry.process).or_default();
         self.len += usize::from(rows.add(entry));
     }
 
-    pub(crate) fn remove(&mut self, entry: &Entry) {
+    pub(crate) fn remove(&mut self, entry: &RegistryEntry) {
         let Some(rows) = self.processes.get_mut(&entry.process) else {
             return;
         };
@@ -129,7 +129,7 @@ impl HolderIndex {
     }
 
     /// Iterates over all registrations, by process.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &RegistryEntry> {
         self.processes.values().flat_map(Rows::iter)
     }
 

@@ -4,7 +4,7 @@ use std::cmp::Ordering;
 
 use super::btree::Tree;
 use crate::process::ProcessId;
-use crate::registry::data::{Entry, WeakEntry};
+use crate::registry::data::{RegistryEntry, WeakEntry};
 
 /// A member's identity: the process, and the revision that distinguishes its joins.
 type MemberId = (ProcessId, u64);
@@ -48,7 +48,7 @@ impl Members {
     }
 
     /// Returns a version with `entry` added.
-    pub(crate) fn with(mut self, entry: &Entry) -> Self {
+    pub(crate) fn with(mut self, entry: &RegistryEntry) -> Self {
         self.0.insert(Member {
             id: (entry.process, entry.revision),
             entry: entry.downgrade(),
@@ -57,7 +57,7 @@ impl Members {
     }
 
     /// Returns a version with `entry` removed.
-    pub(crate) fn without(mut self, entry: &Entry) -> Self {
+    pub(crate) fn without(mut self, entry: &RegistryEntry) -> Self {
         let id = (entry.process, entry.revision);
         self.0.remove(|member| member.id.cmp(&id));
         self

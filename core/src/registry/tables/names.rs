@@ -6,7 +6,7 @@ use super::key_map::{KeyHash, KeyMap, Probe};
 use super::members::Members;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Entry, Key, WeakEntry};
+use crate::registry::data::{Key, RegistryEntry, WeakEntry};
 
 /// The value stored for a key. It references entries weakly, and the table owns them:
 /// papaya defers freeing removed values, but a mailbox closes with its last address, which
@@ -44,7 +44,7 @@ impl Names {
     }
 
     /// Inserts the registration of a unique name. Returns `true` if it replaced one.
-    pub(crate) fn put_one(&self, hash: u64, entry: &Entry) -> bool {
+    pub(crate) fn put_one(&self, hash: u64, entry: &RegistryEntry) -> bool {
         let slot = Slot::One(entry.downgrade());
         self.0.put(hash, &entry.key, Some(entry.process), slot)
     }
@@ -83,7 +83,7 @@ impl Names {
 
     /// Returns the registration of a unique name.
     #[inline(always)]
-    pub(crate) fn entry(&self, probe: Probe<'_>) -> Lookup<Entry> {
+    pub(crate) fn entry(&self, probe: Probe<'_>) -> Lookup<RegistryEntry> {
         loop {
             let found = self.0.read(probe, |slot| match slot {
                 Slot::One(entry) => entry.upgrade().map(Lookup::One),
@@ -100,7 +100,7 @@ impl Names {
     }
 
     /// Returns all registrations of a key, sorted by process and revision.
-    pub(crate) fn entries(&self, probe: Probe<'_>) -> Vec<Entry> {
+    pub(crate) fn entries(&self, probe: Probe<'_>) -> Vec<RegistryEntry> {
         loop {
             let found = self.0.read(probe, |slot| match slot {
                 Slot::One(entry) => entry.upgrade().map(|entry| vec![entry]),

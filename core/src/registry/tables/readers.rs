@@ -9,7 +9,7 @@ use super::table::Table;
 use super::visibility::{Hidden, RevealGuard, Visibility};
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Entry, Key, Keys, RegistryError};
+use crate::registry::data::{Key, Keys, RegistryEntry, RegistryError};
 use crate::runtime::Entropy;
 
 /// The key kind of each open scope, readable without a lock. Writers must hold all table
@@ -113,7 +113,11 @@ impl Readers {
         }
     }
 
-    pub(crate) fn entry(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
+    pub(crate) fn entry(
+        &self,
+        scope: &str,
+        name: &str,
+    ) -> Result<Option<RegistryEntry>, RegistryError> {
         let probe = self.names.map().probe(scope, name);
         let (found, hidden) = self.visibility.filtered(|| self.names.entry(probe));
         match found {
@@ -123,7 +127,11 @@ impl Readers {
         }
     }
 
-    pub(crate) fn entries(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
+    pub(crate) fn entries(
+        &self,
+        scope: &str,
+        name: &str,
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
         let probe = self.names.map().probe(scope, name);
         let (mut entries, hidden) = self.visibility.filtered(|| self.names.entries(probe));
         if let Some(hidden) = hidden {
@@ -182,15 +190,15 @@ macro_rules! table_reads {
             self.shared.readers.holder(scope, name)
         }
 
-        fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
+        fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
             self.shared.readers.entry(scope, name)
         }
 
-        fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
+        fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
             self.shared.readers.entries(scope, name)
         }
 
-        fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
+        fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
             self.frozen(scope, query, &mut || ())
         }
 
@@ -204,7 +212,7 @@ macro_rules! table_reads {
             scope: &str,
             query: &Query,
             f: &mut dyn FnMut(),
-        ) -> Result<Vec<Entry>, RegistryError> {
+        ) -> Result<Vec<RegistryEntry>, RegistryError> {
             // The lock is held only while the candidates are copied.
             let candidates = self.shared.lock().table.frozen(scope, query, f)?;
             Ok(candidates.select(scope, query))
@@ -215,7 +223,8 @@ macro_rules! table_reads {
                 let table = &self.shared.lock().table;
                 (table.held_by(process), table.hidden)
             };
-            let is_visible = |entry: &&Entry| hidden.is_none_or(|hidden| !hidden.has(entry));
+            let is_visible =
+                |entry: &&RegistryEntry| hidden.is_none_or(|hidden| !hidden.has(entry));
             sorted_keys(held.iter().filter(is_visible))
         }
     };

@@ -4,13 +4,13 @@ use std::cmp::Ordering;
 use std::mem;
 
 use super::btree::Tree;
-use crate::registry::data::Entry;
+use crate::registry::data::RegistryEntry;
 
 /// A registration with an inline prefix of its name as the sort key.
 #[derive(Clone)]
 pub(crate) struct SortedEntry {
     prefix: Prefix,
-    entry: Entry,
+    entry: RegistryEntry,
 }
 
 /// The first bytes of a string as zero-padded big-endian integers. Prefixes that differ
@@ -27,12 +27,12 @@ fn prefix_of(text: &str) -> Prefix {
 }
 
 impl SortedEntry {
-    pub(super) fn new(entry: Entry) -> Self {
+    pub(super) fn new(entry: RegistryEntry) -> Self {
         let prefix = prefix_of(&entry.key.name);
         Self { prefix, entry }
     }
 
-    pub(super) fn into_entry(self) -> Entry {
+    pub(super) fn into_entry(self) -> RegistryEntry {
         self.entry
     }
 }
@@ -74,14 +74,14 @@ pub(crate) enum Rows {
     #[default]
     Nothing,
     /// A single registration. Most processes have one name, which needs no tree.
-    One(Entry),
+    One(RegistryEntry),
     /// A non-empty tree.
     Many(Tree<SortedEntry>),
 }
 
 impl Rows {
     /// Adds a registration. Returns `true` if it was not already present.
-    pub(crate) fn add(&mut self, entry: &Entry) -> bool {
+    pub(crate) fn add(&mut self, entry: &RegistryEntry) -> bool {
         match self {
             Self::Nothing => *self = Self::One(entry.clone()),
             Self::One(known) if is_same(known, entry) => return false,
@@ -99,7 +99,7 @@ impl Rows {
     }
 
     /// Removes a registration. Returns `true` if it was present.
-    pub(crate) fn remove(&mut self, entry: &Entry) -> bool {
+    pub(crate) fn remove(&mut self, entry: &RegistryEntry) -> bool {
         match self {
             Self::Nothing => return false,
             Self::One(known) if !is_same(known, entry) => return false,
@@ -132,12 +132,12 @@ impl Rows {
     }
 
     /// Iterates over all registrations.
-    pub(crate) fn iter(&self) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = &RegistryEntry> {
         self.from("")
     }
 
     /// Iterates over the registrations whose names are greater than or equal to `text`.
-    pub(crate) fn from(&self, text: &str) -> impl Iterator<Item = &Entry> {
+    pub(crate) fn from(&self, text: &str) -> impl Iterator<Item = &RegistryEntry> {
         let (one, many) = match self {
             Self::Nothing => (None, None),
             Self::One(entry) => (Some(entry), None),
@@ -156,8 +156,8 @@ impl Rows {
     }
 }
 
-fn is_same(one: &Entry, other: &Entry) -> bool {
-    let of = |entry: &Entry| (entry.process, entry.revision);
+fn is_same(one: &RegistryEntry, other: &RegistryEntry) -> bool {
+    let of = |entry: &RegistryEntry| (entry.process, entry.revision);
     of(one) == of(other) && one.key == other.key
 }
 
@@ -169,7 +169,7 @@ mod tests {
     use crate::registry::data::Metadata;
     use crate::registry::tests::mock_host::entry;
 
-    fn names<'a>(rows: impl Iterator<Item = &'a Entry>) -> Vec<&'a str> {
+    fn names<'a>(rows: impl Iterator<Item = &'a RegistryEntry>) -> Vec<&'a str> {
         rows.map(|entry| entry.key.name.as_str()).collect()
     }
 

@@ -7,7 +7,7 @@ use super::table::Table;
 use crate::process::ProcessId;
 use crate::registry::backend::Host;
 use crate::registry::data::{
-    Caller, Entry, Key, Keys, Metadata, Registration, RegistryError, Removal, Update,
+    Caller, Key, Keys, Metadata, Registration, RegistryEntry, RegistryError, Removal, Update,
 };
 use crate::runtime::{Incarnation, NodeId};
 
@@ -22,7 +22,7 @@ pub(crate) trait Held {
     fn metadata(&self) -> &Metadata;
 }
 
-impl Held for Entry {
+impl Held for RegistryEntry {
     fn holder(&self) -> ProcessId {
         self.process
     }

@@ -19,7 +19,7 @@ use super::size::Size;
 use super::visibility::Hidden;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::{Entry, Key, Keys, Query, RegistryError, WeakEntry};
+use crate::registry::data::{Key, Keys, Query, RegistryEntry, RegistryError, WeakEntry};
 
 /// The registrations of one partition.
 pub(crate) struct Table {
@@ -66,7 +66,7 @@ impl Table {
     }
 
     /// Closes a scope and returns its registrations in order.
-    pub(crate) fn close_scope(&mut self, label: &str) -> Vec<Entry> {
+    pub(crate) fn close_scope(&mut self, label: &str) -> Vec<RegistryEntry> {
         let removed = self.entries_of(label);
         for entry in &removed {
             self.remove_existing(entry);
@@ -111,7 +111,7 @@ impl Table {
     }
 
     /// Returns the registration of a unique name.
-    pub(crate) fn entry(&self, probe: Probe<'_>) -> Option<Entry> {
+    pub(crate) fn entry(&self, probe: Probe<'_>) -> Option<RegistryEntry> {
         match self.names.entry(probe) {
             Lookup::One(entry) => Some(entry),
             Lookup::Group | Lookup::Nothing => None,
@@ -119,7 +119,7 @@ impl Table {
     }
 
     /// Returns the oldest membership of a process in a group.
-    pub(crate) fn membership(&self, probe: Probe<'_>, process: ProcessId) -> Option<Entry> {
+    pub(crate) fn membership(&self, probe: Probe<'_>, process: ProcessId) -> Option<RegistryEntry> {
         let members = self.names.members(probe);
         members.first_of(process, 0).and_then(WeakEntry::upgrade)
     }
@@ -129,7 +129,7 @@ impl Table {
     /// # Panics
     ///
     /// Panics if the scope does not exist or the unique name is not free.
-    pub(crate) fn add(&mut self, entry: &Entry) {
+    pub(crate) fn add(&mut self, entry: &RegistryEntry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
         let scope = scope.expect("the caller has checked that the scope exists");
@@ -161,7 +161,7 @@ impl Table {
     /// # Panics
     ///
     /// Panics if `before` is not in the table or has another holder.
-    pub(crate) fn replace(&mut self, before: &Entry, entry: &Entry) {
+    pub(crate) fn replace(&mut self, before: &RegistryEntry, entry: &RegistryEntry) {
         let key = &before.key;
         assert_eq!(
             before.process, entry.process,
@@ -183,7 +183,12 @@ impl Table {
     }
 
     /// Removes and returns a registration, or returns `None` if it does not exist.
-    pub(crate) fn remove(&mut self, key: &Key, process: ProcessId, revision: u64) -> Option<Entry> {
+    pub(crate) fn remove(
+        &mut self,
+        key: &Key,
+        process: ProcessId,
+        revision: u64,
+    ) -> Option<RegistryEntry> {
         let seen = self.names.map().read(self.probe(key), |slot| match slot {
             Slot::One(entry) => entry.upgrade(),
             Slot::Group(members) => members.first_of(process, revision)?.upgrade(),
@@ -201,15 +206,15 @@ impl Table {
     /// # Panics
     ///
     /// Panics if the registration is not in the table.
-    pub(crate) fn remove_existing(&mut self, entry: &Entry) {
+    pub(crate) fn remove_existing(&mut self, entry: &RegistryEntry) {
         self.unlink(entry);
         self.by_holder.remove(entry);
     }
 
     /// Removes all registrations of a process and returns them, sorted by key.
-    pub(crate) fn remove_process(&mut self, process: ProcessId) -> Vec<Entry> {
+    pub(crate) fn remove_process(&mut self, process: ProcessId) -> Vec<RegistryEntry> {
         let held = self.by_holder.take(process);
-        let mut removed: Vec<Entry> = held.iter().cloned().collect();
+        let mut removed: Vec<RegistryEntry> = held.iter().cloned().collect();
         removed.sort_by(|one, other| (&one.key, one.revision).cmp(&(&other.key, other.revision)));
         for entry in &removed {
             self.unlink(entry);
@@ -218,7 +223,7 @@ impl Table {
     }
 
     /// Removes a registration from all structures except the holder index.
-    fn unlink(&mut self, entry: &Entry) {
+    fn unlink(&mut self, entry: &RegistryEntry) {
         let key = &entry.key;
         let scope = self.scopes.get_mut(&key.scope);
         let scope = scope.expect("the scope of a registration exists");
@@ -242,7 +247,7 @@ impl Table {
     }
 
     /// Returns the registrations of a scope, sorted by name, process and revision.
-    pub(crate) fn entries_of(&self, scope: &str) -> Vec<Entry> {
+    pub(crate) fn entries_of(&self, scope: &str) -> Vec<RegistryEntry> {
         let rows = self.scopes.get(scope).map(|scope| scope.rows.iter());
         rows.into_iter().flatten().cloned().collect()
     }

@@ -3,7 +3,7 @@
 use std::sync::RwLockWriteGuard;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-use crate::registry::data::Entry;
+use crate::registry::data::RegistryEntry;
 use crate::runtime::NodeId;
 use crate::sync::RwLock;
 
@@ -17,7 +17,7 @@ pub(crate) struct Hidden {
 
 impl Hidden {
     /// Returns `true` if the entry is hidden.
-    pub(crate) fn has(self, entry: &Entry) -> bool {
+    pub(crate) fn has(self, entry: &RegistryEntry) -> bool {
         entry.process.node == self.node && entry.revision > self.since
     }
 }

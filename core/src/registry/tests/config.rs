@@ -8,8 +8,8 @@ use crate::registry::consistent::ConsistentConfig;
 use crate::registry::data::{Keys, Metadata, Query, Registration, RegistryError, Removal};
 use crate::registry::replicated::{OnConflict, ReplicatedConfig};
 use crate::registry::{
-    BackendConfig, FailOver, MonitorConfig, Registry, RegistryConfig,
-    RegistryConfigError as ConfigError, StartRegistryError,
+    BackendConfig, FailOver, MonitorConfig, Registry, RegistryConfig, RegistryConfigError,
+    StartRegistryError,
 };
 use crate::runtime::{NodeId, Port};
 
@@ -117,7 +117,7 @@ fn invalid_replicated_config_names_the_field() {
     };
     assert_eq!(
         validate(lan(), none),
-        Err(ConfigError::Zero {
+        Err(RegistryConfigError::Zero {
             field: "backend.replication.pulls_max".into()
         })
     );
@@ -125,13 +125,13 @@ fn invalid_replicated_config_names_the_field() {
         toml::from_str("[backend]\nkind = 'replicated'\nmembership = {}").unwrap();
     assert_eq!(
         nameless.validate(),
-        Err(ConfigError::Membership {
+        Err(RegistryConfigError::Membership {
             field: "backend.membership".into(),
             source: membership::MembershipConfigError::NamelessCluster
         })
     );
     let same = validate(lan(), ReplicatedConfig::on(lan().port));
-    assert!(matches!(same, Err(ConfigError::SamePort { port, .. }) if port == lan().port));
+    assert!(matches!(same, Err(RegistryConfigError::SamePort { port, .. }) if port == lan().port));
 }
 
 #[test]
@@ -183,7 +183,7 @@ session = { ttl_ms = 3000, on_loss = "tell" }
             ConsistentConfig::default().ttl(Duration::ZERO),
         ));
         let field = "backend.session.ttl_ms".into();
-        assert_eq!(wrong.validate(), Err(ConfigError::Zero { field }));
+        assert_eq!(wrong.validate(), Err(RegistryConfigError::Zero { field }));
         let registry = fixture.start(config).await;
         assert_eq!(registry.backend_kind(), "consistent");
         let (process, other) = (fixture.idle_process(), fixture.idle_process());
@@ -231,7 +231,7 @@ fn unknown_config_field_is_rejected_by_name() {
 #[test]
 fn invalid_config_names_the_field() {
     let config = RegistryConfig::new;
-    let zero = |field: &str| ConfigError::Zero {
+    let zero = |field: &str| RegistryConfigError::Zero {
         field: field.into(),
     };
     let monitor = MonitorConfig::new;
@@ -251,14 +251,14 @@ fn invalid_config_names_the_field() {
             config().monitor(monitor().threshold(0)),
             zero("monitor.threshold"),
         ),
-        (config().index(""), ConfigError::EmptyIndex),
+        (config().index(""), RegistryConfigError::EmptyIndex),
         (
             config().index("a").index("a"),
-            ConfigError::DuplicateIndex { field: "a".into() },
+            RegistryConfigError::DuplicateIndex { field: "a".into() },
         ),
         (
             config().backend(BackendConfig::partitioned(1_000)),
-            ConfigError::TooLarge {
+            RegistryConfigError::TooLarge {
                 field: "backend.partitions".into(),
                 value: 1_000,
                 most: crate::registry::Local::PARTITIONS_MAX,
@@ -269,7 +269,7 @@ fn invalid_config_names_the_field() {
         assert_eq!(config.validate(), Err(expected));
     }
     let unnamed = config().scope("", Keys::Unique).validate();
-    assert!(matches!(unnamed, Err(ConfigError::Scope { .. })));
+    assert!(matches!(unnamed, Err(RegistryConfigError::Scope { .. })));
 }
 
 #[test]

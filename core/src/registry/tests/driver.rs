@@ -7,7 +7,7 @@ use std::time::Duration;
 use super::faulty_backend::FaultyBackend;
 use super::fixture::{Fixture, Kind, LIMIT, drain, on_faulty_backend};
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Change, Key, Query, Registration};
+use crate::registry::data::{Cause, Key, Query, Registration, RegistryChange};
 use crate::registry::{BackendSpec, Notice, Registry, RegistryConfig, SwitchError, SwitchOptions};
 use crate::runtime::{Incarnation, NodeId};
 use crate::supervision::ChildSpec;
@@ -152,7 +152,7 @@ fn switch_drops_remote_entries_only_if_allowed() {
         let Some(Notice::Changes(changes)) = notices.last() else {
             panic!("{notices:?}");
         };
-        let [Change::Unregistered { entry, cause }] = &changes[..] else {
+        let [RegistryChange::Unregistered { entry, cause }] = &changes[..] else {
             panic!("{changes:?}");
         };
         assert_eq!((entry.process, cause), (foreign, &Cause::NodeGone));

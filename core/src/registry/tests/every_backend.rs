@@ -8,7 +8,7 @@ use super::mock_host::Seeded;
 use crate::label::Label;
 use crate::process::Node;
 use crate::registry::consistent::{Consistent, ConsistentConfig};
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::replicated::{Replicated, ReplicatedConfig};
 use crate::registry::{Backend, Local, SharedHost};
 use crate::store::LocalStore;
@@ -27,11 +27,11 @@ pub(super) struct Settings {
 impl Settings {
     const FIELDS: [&str; 2] = ["tier", "roles"];
 
-    fn local(&self) -> LocalOptions {
-        let mut options = LocalOptions::new().entries_max(self.entries_max);
+    fn local(&self) -> MemoryOptions {
+        let mut options = MemoryOptions::new().entries_max(self.entries_max);
         options.owner_only = self.owner_only;
         let fields = Self::FIELDS.into_iter().filter(|_| self.indexed);
-        fields.fold(options, LocalOptions::indexed)
+        fields.fold(options, MemoryOptions::indexed)
     }
 
     fn indexes(&self) -> Vec<Label> {

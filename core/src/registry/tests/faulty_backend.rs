@@ -10,10 +10,10 @@ use crate::event::HealthStatus;
 use crate::label::Label;
 use crate::process::ProcessId;
 use crate::registry::data::{
-    Change, Entry, EntryParts, Key, Keys, Metadata, Query, Registered, Registration, RegistryError,
-    Removal, Update, Updated, Value,
+    EntryParts, Key, Keys, Metadata, Query, Registered, Registration, RegistryChange,
+    RegistryEntry, RegistryError, Removal, Update, Updated, Value,
 };
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::{
     Answer, Backend, BackendHealth, BackendSnapshot, BackendStats, Local, SharedHost,
 };
@@ -70,13 +70,13 @@ pub(super) struct FaultyBackend {
     kind: &'static str,
     faults: Arc<Faults>,
     /// Entries of other nodes. Only `whereis` and `select` show them.
-    remote: Mutex<Vec<Entry>>,
+    remote: Mutex<Vec<RegistryEntry>>,
 }
 
 impl FaultyBackend {
     pub(super) fn new(host: SharedHost, faults: Arc<Faults>) -> Self {
         Self {
-            inner: Local::memory(host.clone(), &Seeded(1), LocalOptions::new()),
+            inner: Local::memory(host.clone(), &Seeded(1), MemoryOptions::new()),
             host,
             kind: "faulty",
             faults,
@@ -92,7 +92,7 @@ impl FaultyBackend {
     /// Inserts an entry for a remote process, as a distributed backend would.
     pub(super) fn insert_remote(&self, key: Key, process: ProcessId) {
         let Registration { priority, .. } = Registration::new(&key.scope, &key.name, process);
-        let entry = Entry::from(EntryParts {
+        let entry = RegistryEntry::from(EntryParts {
             key,
             process,
             metadata: Metadata::new(),
@@ -101,7 +101,7 @@ impl FaultyBackend {
             handle: None,
         });
         self.remote.lock().unwrap().push(entry.clone());
-        self.host.changed(&[Change::Registered(entry)]);
+        self.host.changed(&[RegistryChange::Registered(entry)]);
     }
 
     fn write<T: Send + 'static>(
@@ -150,7 +150,7 @@ impl Backend for FaultyBackend {
         self.faults.respond(self.inner.register_all(requests))
     }
 
-    fn unregister(&self, removal: Removal) -> Answer<Result<Entry, RegistryError>> {
+    fn unregister(&self, removal: Removal) -> Answer<Result<RegistryEntry, RegistryError>> {
         self.write(|inner| inner.unregister(removal))
     }
 
@@ -159,7 +159,7 @@ impl Backend for FaultyBackend {
         scope: &Label,
         query: &Query,
         owner: ProcessId,
-    ) -> Answer<Result<Vec<Entry>, RegistryError>> {
+    ) -> Answer<Result<Vec<RegistryEntry>, RegistryError>> {
         self.write(|inner| inner.unregister_matching(scope, query, owner))
     }
 
@@ -178,18 +178,18 @@ impl Backend for FaultyBackend {
             .or(remote.map(|entry| entry.process)))
     }
 
-    fn lookup(&self, scope: &str, name: &str) -> Result<Option<Entry>, RegistryError> {
+    fn lookup(&self, scope: &str, name: &str) -> Result<Option<RegistryEntry>, RegistryError> {
         self.inner.lookup(scope, name)
     }
 
-    fn members(&self, scope: &str, name: &str) -> Result<Vec<Entry>, RegistryError> {
+    fn members(&self, scope: &str, name: &str) -> Result<Vec<RegistryEntry>, RegistryError> {
         self.inner.members(scope, name)
     }
 
-    fn select(&self, scope: &str, query: &Query) -> Result<Vec<Entry>, RegistryError> {
+    fn select(&self, scope: &str, query: &Query) -> Result<Vec<RegistryEntry>, RegistryError> {
         let mut found = self.inner.select(scope, query)?;
         let remote = self.remote.lock().unwrap();
-        let matches = |entry: &&Entry| &*entry.key.scope == scope && query.matches(entry);
+        let matches = |entry: &&RegistryEntry| &*entry.key.scope == scope && query.matches(entry);
         found.extend(remote.iter().filter(matches).cloned());
         Ok(found)
     }
@@ -203,7 +203,7 @@ impl Backend for FaultyBackend {
         scope: &str,
         query: &Query,
         f: &mut dyn FnMut(),
-    ) -> Result<Vec<Entry>, RegistryError> {
+    ) -> Result<Vec<RegistryEntry>, RegistryError> {
         let found = self.inner.frozen(scope, query, f)?;
         let next = self.faults.after_snapshot.lock().unwrap().take();
         if let Some((key, process)) = next {

@@ -6,9 +6,9 @@ use std::time::Duration;
 use super::faulty_backend::{Faults, FaultyBackend};
 use crate::event::{Event, RegistryEvent};
 use crate::process::{Context, Node, ProcessId, ProcessSpec};
-use crate::registry::data::{Change, Entry, Keys, Registration};
-use crate::registry::facade::Subscription;
-use crate::registry::local::LocalOptions;
+use crate::registry::data::{Keys, Registration, RegistryChange, RegistryEntry};
+use crate::registry::facade::RegistrySubscription;
+use crate::registry::local::MemoryOptions;
 use crate::registry::{BackendSpec, Local, Notice, Registry, RegistryConfig};
 use crate::runtime::Clock;
 use crate::supervision::{Strategy, Supervisor, SupervisorSpec};
@@ -55,7 +55,7 @@ pub(super) enum Kind {
 
 impl Kind {
     pub(super) fn spec(self, faults: Arc<Faults>) -> BackendSpec<TestRuntime> {
-        let options = LocalOptions::new;
+        let options = MemoryOptions::new;
         match self {
             Self::Faulty => BackendSpec::new(|_, host| FaultyBackend::new(host, faults)),
             Self::Memory => BackendSpec::new(move |node: &Node<TestRuntime>, host| {
@@ -215,12 +215,12 @@ impl<T> JoinHandle<T> {
 }
 
 /// Drains the pending notices of a subscription.
-pub(super) fn drain(subscription: &mut Subscription) -> Vec<Notice> {
+pub(super) fn drain(subscription: &mut RegistrySubscription) -> Vec<Notice> {
     std::iter::from_fn(|| subscription.try_next()).collect()
 }
 
 /// Applies a subscription's notices to a table. Panics on a missed or duplicate change.
-pub(super) fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
+pub(super) fn follow(table: &mut Vec<RegistryEntry>, notices: Vec<Notice>) {
     for notice in notices {
         match notice {
             Notice::Snapshot(snapshot) | Notice::Resync { snapshot, .. } => {
@@ -232,9 +232,9 @@ pub(super) fn follow(table: &mut Vec<Entry>, notices: Vec<Notice>) {
                         .iter()
                         .position(|entry| entry.key == change.entry().key);
                     match (change, known) {
-                        (Change::Registered(entry), None) => table.push(entry),
-                        (Change::Updated { entry, .. }, Some(at)) => table[at] = entry,
-                        (Change::Unregistered { entry, .. }, Some(at)) => {
+                        (RegistryChange::Registered(entry), None) => table.push(entry),
+                        (RegistryChange::Updated { entry, .. }, Some(at)) => table[at] = entry,
+                        (RegistryChange::Unregistered { entry, .. }, Some(at)) => {
                             assert_eq!(table.remove(at), entry);
                         }
                         (change, known) => panic!("{change:?} does not apply to {known:?}"),

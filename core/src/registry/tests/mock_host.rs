@@ -6,8 +6,10 @@ use std::sync::{Arc, MutexGuard};
 use crate::event::RegistryEvent;
 use crate::label::Label;
 use crate::process::{ExitReason, ProcessId};
-use crate::registry::data::{Change, Entry, EntryParts, Key, Keys, Metadata, Registration};
-use crate::registry::local::LocalOptions;
+use crate::registry::data::{
+    EntryParts, Key, Keys, Metadata, Registration, RegistryChange, RegistryEntry,
+};
+use crate::registry::local::MemoryOptions;
 use crate::registry::{Answer, Backend, Host, Local, SharedHost};
 use crate::runtime::{Entropy, EntropyStream, Incarnation, NodeId};
 use crate::sync::Mutex;
@@ -25,7 +27,7 @@ impl Entropy for Seeded {
 pub(crate) struct HostState {
     pub(crate) dying: BTreeSet<ProcessId>,
     pub(crate) dead: BTreeSet<ProcessId>,
-    pub(crate) batches: Vec<Vec<Change>>,
+    pub(crate) batches: Vec<Vec<RegistryChange>>,
     pub(crate) events: Vec<RegistryEvent>,
     /// Called once, after it was decided whether a process is admitted.
     pub(crate) after_admission: Option<Box<dyn FnOnce() + Send>>,
@@ -43,7 +45,7 @@ impl MockHost {
     }
 
     /// Returns all changes since the last call, flattened.
-    pub(crate) fn changes(&self) -> Vec<Change> {
+    pub(crate) fn changes(&self) -> Vec<RegistryChange> {
         std::mem::take(&mut self.state().batches).concat()
     }
 }
@@ -74,7 +76,7 @@ impl Host for MockHost {
         !self.state().dead.contains(&process)
     }
 
-    fn changed(&self, changes: &[Change]) {
+    fn changed(&self, changes: &[RegistryChange]) {
         assert!(!changes.is_empty(), "a batch without a change");
         self.state().batches.push(changes.to_vec());
     }
@@ -98,8 +100,8 @@ pub(crate) const fn process(local: u64) -> ProcessId {
 }
 
 /// Returns an entry of process 1 in scope `s`.
-pub(crate) fn entry(name: &str, metadata: Metadata) -> Entry {
-    Entry::from(EntryParts {
+pub(crate) fn entry(name: &str, metadata: Metadata) -> RegistryEntry {
+    RegistryEntry::from(EntryParts {
         key: Key::new("s", name),
         process: process(1),
         metadata,
@@ -119,7 +121,7 @@ pub(crate) fn host() -> (Arc<MockHost>, SharedHost) {
 }
 
 /// Both backends on fresh hosts, with a unique scope `s` and a group scope `g`.
-pub(crate) fn local_backends(options: &LocalOptions) -> Vec<(Arc<MockHost>, Local)> {
+pub(crate) fn local_backends(options: &MemoryOptions) -> Vec<(Arc<MockHost>, Local)> {
     let (one, other) = (host(), host());
     let memory = Local::memory(one.1, &Seeded(1), options.clone());
     let partitioned = Local::partitioned(other.1, &Seeded(2), options.clone(), 8);

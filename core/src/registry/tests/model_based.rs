@@ -13,7 +13,8 @@ use crate::label::Label;
 use crate::process::Node;
 use crate::registry::Backend;
 use crate::registry::data::{
-    Change, Entry, Key, Keys, Metadata, MetadataUpdate, Query, RegistryError, Removal, Update,
+    Key, Keys, Metadata, MetadataUpdate, Query, RegistryChange, RegistryEntry, RegistryError,
+    Removal, Update,
 };
 use crate::testing::{TestRuntime, run};
 
@@ -35,7 +36,7 @@ fn query(filter: &Filter) -> Query {
     fields.fold(query, |query, (field, value)| query.is(field, value))
 }
 
-fn row(entry: &Entry) -> Row {
+fn row(entry: &RegistryEntry) -> Row {
     Row {
         key: entry.key.clone(),
         process: entry.process,
@@ -43,7 +44,7 @@ fn row(entry: &Entry) -> Row {
     }
 }
 
-fn rows(entries: &[Entry]) -> Vec<Row> {
+fn rows(entries: &[RegistryEntry]) -> Vec<Row> {
     entries.iter().map(row).collect()
 }
 
@@ -68,7 +69,7 @@ struct Harness {
     backend: Arc<dyn Backend>,
     model: Model,
     /// The view of a subscriber that applies every change and never reads.
-    replica: Vec<Entry>,
+    replica: Vec<RegistryEntry>,
     revision: u64,
 }
 
@@ -234,14 +235,16 @@ impl Harness {
     /// Checks that the changes reported since the last call produce the current state.
     fn check_changes(&mut self) {
         for change in self.mock.changes() {
-            let same = |old: &Entry, new: &Entry| old.key == new.key && old.process == new.process;
+            let same = |old: &RegistryEntry, new: &RegistryEntry| {
+                old.key == new.key && old.process == new.process
+            };
             match change {
-                Change::Registered(entry) => {
+                RegistryChange::Registered(entry) => {
                     assert!(entry.revision > self.revision, "{entry:?}");
                     self.revision = entry.revision;
                     self.replica.push(entry);
                 }
-                Change::Updated { entry, before } => {
+                RegistryChange::Updated { entry, before } => {
                     assert!(entry.revision > self.revision, "{entry:?}");
                     self.revision = entry.revision;
                     let old = self.replica.iter_mut().find(|old| same(old, &entry));
@@ -249,7 +252,7 @@ impl Harness {
                     assert_eq!(old.metadata, before);
                     *old = entry;
                 }
-                Change::Unregistered { entry, .. } => {
+                RegistryChange::Unregistered { entry, .. } => {
                     let index = self.replica.iter().position(|old| *old == entry);
                     self.replica
                         .remove(index.expect("a removed entry was registered"));

@@ -13,7 +13,7 @@ use crate::event::RegistryEvent;
 use crate::process::{FullPolicy, mailbox};
 use crate::registry::data::{Keys, Metadata, Query, Registration, RegistryError, Removal, Value};
 use crate::registry::facade::ActiveBackend;
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::replicated::{Replicated, ReplicatedConfig};
 use crate::registry::{Backend, BackendSpec, Registry, SwitchError, SwitchOptions};
 use crate::runtime::{Clock, timeout};
@@ -309,7 +309,7 @@ fn concurrent_switches_are_serialized() {
 
 #[test]
 fn read_during_a_replacement_is_retried_on_the_new_backend() {
-    let backends = local_backends(&LocalOptions::new()).into_iter();
+    let backends = local_backends(&MemoryOptions::new()).into_iter();
     let backends = backends.map(|(_, backend)| Arc::new(backend) as Arc<dyn Backend>);
     let backends: Vec<_> = backends.collect();
     for backend in &backends {

@@ -12,8 +12,8 @@ use super::faulty_backend::{Faults, FaultyBackend};
 use super::fixture::{Fixture, Kind, LIMIT, drain, follow, for_seeds};
 use crate::Label;
 use crate::process::{ExitHook as _, ProcessId};
-use crate::registry::data::{Entry, Query, Registration, Removal};
-use crate::registry::facade::Subscription;
+use crate::registry::data::{Query, Registration, RegistryEntry, Removal};
+use crate::registry::facade::RegistrySubscription;
 use crate::registry::{BackendSpec, Registry, SwitchOptions};
 use crate::testing::TestRuntime;
 
@@ -59,8 +59,8 @@ fn write(registry: &Registry<TestRuntime>, writer: usize, process: ProcessId) ->
 /// A table maintained from a subscription. Any inconsistency is a missed or duplicate
 /// notice.
 struct Follower {
-    subscription: Subscription,
-    table: Vec<Entry>,
+    subscription: RegistrySubscription,
+    table: Vec<RegistryEntry>,
 }
 
 impl Follower {

@@ -6,15 +6,16 @@ use super::fixture::{Fixture, LIMIT, drain, follow, for_all_backends, on_faulty_
 use crate::event::RegistryEvent;
 use crate::registry::Notice;
 use crate::registry::data::{
-    Change, Entry, Key, Keys, Metadata, Query, Registration, RegistryError, Removal, Update,
+    Key, Keys, Metadata, Query, Registration, RegistryChange, RegistryEntry, RegistryError,
+    Removal, Update,
 };
-use crate::registry::facade::Subscription;
+use crate::registry::facade::RegistrySubscription;
 use crate::runtime::{Clock, timeout};
 
 /// Summarizes notices: `=name` in a snapshot, `!name` in a new snapshot after an overflow,
 /// `+name`, `~name` and `-name` for changes; a bar follows each notice.
 fn summarize(notices: Vec<Notice>) -> String {
-    let names = |sign: char, entries: Vec<Entry>| -> String {
+    let names = |sign: char, entries: Vec<RegistryEntry>| -> String {
         let names = entries
             .iter()
             .map(|entry| format!("{sign}{}", entry.key.name));
@@ -27,9 +28,9 @@ fn summarize(notices: Vec<Notice>) -> String {
             assert!(!changes.is_empty(), "an empty batch");
             let changes = changes.iter().map(|change| {
                 let sign = match change {
-                    Change::Registered(_) => '+',
-                    Change::Updated { .. } => '~',
-                    Change::Unregistered { .. } => '-',
+                    RegistryChange::Registered(_) => '+',
+                    RegistryChange::Updated { .. } => '~',
+                    RegistryChange::Unregistered { .. } => '-',
                 };
                 format!("{sign}{}", change.entry().key.name)
             });
@@ -39,7 +40,7 @@ fn summarize(notices: Vec<Notice>) -> String {
     spelled.map(|text| text + "|").collect()
 }
 
-fn drain_summary(subscription: &mut Subscription) -> String {
+fn drain_summary(subscription: &mut RegistrySubscription) -> String {
     summarize(drain(subscription))
 }
 

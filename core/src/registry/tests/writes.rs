@@ -5,7 +5,7 @@ use std::time::Duration;
 use super::fixture::{LIMIT, for_all_backends, on_faulty_backend};
 use crate::process::ProcessSpec;
 use crate::registry::data::{Keys, Registration, RegistryError, Removal};
-use crate::registry::facade::Operation;
+use crate::registry::facade::RegistryOperation;
 use crate::runtime::Clock;
 
 #[test]
@@ -26,9 +26,12 @@ fn timed_out_registration_may_still_take_effect() {
         assert_eq!(registry.whereis("names", "a"), Ok(Some(process)));
         let stats = registry.operation_stats();
         let of = |operation| stats.iter().find(|stats| stats.operation == operation);
-        assert_eq!(of(Operation::Register).map(|stats| stats.failed), Some(1));
         assert_eq!(
-            of(Operation::Register).map(|stats| stats.time_max),
+            of(RegistryOperation::Register).map(|stats| stats.failed),
+            Some(1)
+        );
+        assert_eq!(
+            of(RegistryOperation::Register).map(|stats| stats.time_max),
             Some(limit)
         );
     });

@@ -1,7 +1,7 @@
 //! Matching of changes against subscription filters.
 
 use crate::label::Label;
-use crate::registry::data::{Change, Query, RegistryError, check_scope};
+use crate::registry::data::{Query, RegistryChange, RegistryError, check_scope};
 
 /// A scope and a query that select changes. Equal filters are treated as the same filter.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -24,15 +24,17 @@ impl Filter {
     }
 
     /// Returns `true` if the entry matches the query, or matched it before this change.
-    pub(crate) fn matches_change(&self, change: &Change) -> bool {
+    pub(crate) fn matches_change(&self, change: &RegistryChange) -> bool {
         let entry = change.entry();
         if self.scope != entry.key.scope {
             return false;
         }
         let matches = self.query.matches(entry);
         match change {
-            Change::Registered(_) | Change::Unregistered { .. } => matches,
-            Change::Updated { before, .. } => matches || self.query.matches_with(entry, before),
+            RegistryChange::Registered(_) | RegistryChange::Unregistered { .. } => matches,
+            RegistryChange::Updated { before, .. } => {
+                matches || self.query.matches_with(entry, before)
+            }
         }
     }
 }
@@ -50,17 +52,17 @@ mod tests {
             Metadata::new().with("tier", 1),
             Metadata::new().with("tier", 2),
         );
-        let updated = |before: &Metadata, now: &Metadata| Change::Updated {
+        let updated = |before: &Metadata, now: &Metadata| RegistryChange::Updated {
             entry: entry("a/1", now.clone()),
             before: before.clone(),
         };
         assert!(filter.matches_change(&updated(&one, &two)));
         assert!(filter.matches_change(&updated(&two, &one)));
         assert!(!filter.matches_change(&updated(&two, &two)));
-        assert!(filter.matches_change(&Change::Registered(entry("a/1", one.clone()))));
-        assert!(!filter.matches_change(&Change::Registered(entry("a/1", two.clone()))));
+        assert!(filter.matches_change(&RegistryChange::Registered(entry("a/1", one.clone()))));
+        assert!(!filter.matches_change(&RegistryChange::Registered(entry("a/1", two.clone()))));
         let cause = Cause::Exited;
-        let removed = |metadata| Change::Unregistered {
+        let removed = |metadata| RegistryChange::Unregistered {
             entry: entry("a/1", metadata),
             cause: cause.clone(),
         };
@@ -71,7 +73,7 @@ mod tests {
     #[test]
     fn change_in_another_scope_does_not_match() {
         let filter = Filter::new("t".into(), Query::all()).unwrap();
-        assert!(!filter.matches_change(&Change::Registered(entry("a/1", Metadata::new()))));
+        assert!(!filter.matches_change(&RegistryChange::Registered(entry("a/1", Metadata::new()))));
     }
 
     #[test]

@@ -8,7 +8,7 @@ use super::filter::Filter;
 use super::queue::Queue;
 use super::routes::Routes;
 use crate::process::ProcessId;
-use crate::registry::data::Change;
+use crate::registry::data::RegistryChange;
 use crate::sync::RwLock;
 
 /// The subscribers of one registry, independent of its backend.
@@ -29,7 +29,7 @@ impl Hub {
     }
 
     /// Delivers changes to the matching subscribers. Called with the backend's lock held.
-    pub(crate) fn changed(&self, changes: &[Change]) {
+    pub(crate) fn changed(&self, changes: &[RegistryChange]) {
         if self.filters.load(Ordering::Acquire) == 0 {
             return;
         }

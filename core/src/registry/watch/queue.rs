@@ -5,7 +5,7 @@ use std::task::Waker;
 
 use super::filter::Filter;
 use crate::label::Label;
-use crate::registry::data::{Change, Entry, Query};
+use crate::registry::data::{Query, RegistryChange, RegistryEntry};
 use crate::sync::Mutex;
 
 /// The registrations that match one filter of a subscription.
@@ -16,7 +16,7 @@ pub struct Snapshot {
     /// The query of the filter.
     pub query: Query,
     /// The registrations, sorted by name, process and revision.
-    pub entries: Vec<Entry>,
+    pub entries: Vec<RegistryEntry>,
 }
 
 /// A message to a subscriber.
@@ -30,7 +30,7 @@ pub enum Notice {
     ///
     /// An update is delivered if the entry matches a filter before or after it. Treat an
     /// update whose entry stops matching as a removal.
-    Changes(Vec<Change>),
+    Changes(Vec<RegistryChange>),
     /// The subscriber lagged and its queue was dropped. The snapshot supersedes all earlier
     /// notices for its filter. One is delivered for each filter of the subscription.
     Resync {
@@ -57,7 +57,7 @@ enum Item {
         missed: Option<u64>,
         snapshot: Snapshot,
     },
-    Changes(Vec<(FilterMask, Change)>),
+    Changes(Vec<(FilterMask, RegistryChange)>),
 }
 
 struct FilterState {
@@ -146,7 +146,7 @@ impl Queue {
     /// Fills in the snapshot queued by [`begin_snapshot`](Self::begin_snapshot). It cannot
     /// have been consumed, because the subscriber is the caller. If an overflow has dropped
     /// it, the filter is resynchronized later.
-    pub(crate) fn fill_snapshot(&self, slot: Slot, entries: Vec<Entry>) {
+    pub(crate) fn fill_snapshot(&self, slot: Slot, entries: Vec<RegistryEntry>) {
         let mut state = self.state.lock();
         let placeholder = state.items.iter_mut().rev().find_map(|item| match item {
             Item::Snapshot {
@@ -192,7 +192,7 @@ impl Queue {
     }
 
     /// Queues the changes that match this subscriber's filters. Never waits.
-    pub(crate) fn push(&self, changes: &[Change]) -> Option<Waker> {
+    pub(crate) fn push(&self, changes: &[RegistryChange]) -> Option<Waker> {
         let mut state = self.state.lock();
         let mut missed = false;
         let mut batch = Vec::new();

@@ -8,7 +8,7 @@ use super::filter::Filter;
 use super::queue::Queue;
 use crate::label::Label;
 use crate::process::ProcessId;
-use crate::registry::data::Change;
+use crate::registry::data::RegistryChange;
 
 /// Queues by the name or prefix of their filters, with one entry per filter.
 type QueuesByName = BTreeMap<Label, Vec<Arc<Queue>>>;
@@ -57,7 +57,7 @@ impl Routes {
     }
 
     /// Returns the queues that the changes may match, deduplicated and oldest first.
-    pub(super) fn candidates(&self, changes: &[Change]) -> Vec<&Queue> {
+    pub(super) fn candidates(&self, changes: &[RegistryChange]) -> Vec<&Queue> {
         let mut queues = Vec::new();
         for change in changes {
             let key = &change.entry().key;

@@ -7,7 +7,7 @@ use crate::process::{ExitReason, FullPolicy, ProcessSpec, mailbox};
 use crate::registry::Notice;
 use crate::registry::consistent::encoding::KeyLayout;
 use crate::registry::consistent::{ConsistentConfig, OnLoss};
-use crate::registry::data::{Cause, Change, Key, Registration, RegistryError, Removal};
+use crate::registry::data::{Cause, Key, Registration, RegistryChange, RegistryError, Removal};
 use crate::runtime::timeout;
 use crate::store::KeyRange;
 
@@ -92,7 +92,7 @@ fn session_loss_removes_names_and_stops_their_holders() {
             panic!("the loss was not reported");
         };
         assert!(
-            matches!(&changes[..], [Change::Unregistered { entry, cause: Cause::NodeGone }] if entry.process == holder),
+            matches!(&changes[..], [RegistryChange::Unregistered { entry, cause: Cause::NodeGone }] if entry.process == holder),
             "{changes:?}"
         );
         // Registration resumes with the next session.

@@ -7,7 +7,7 @@ use crate::event::{Event, ProcessEvent, RegistryEvent};
 use crate::label::Label;
 use crate::process::{ExitReason, FullPolicy, ProcessId, ProcessSpec, mailbox};
 use crate::registry::data::{
-    Cause, Change, Key, Metadata, Query, Registration, Removal, Rule, Value,
+    Cause, Key, Metadata, Query, Registration, RegistryChange, Removal, Rule, Value,
 };
 use crate::registry::{Notice, SwitchError};
 use crate::runtime::Clock;
@@ -133,8 +133,8 @@ fn name_conflict_fails_the_switch_unless_the_loss_is_accepted() {
             matches!(
                 &changes[..],
                 [
-                    Change::Unregistered { entry, cause },
-                    Change::Registered(now)
+                    RegistryChange::Unregistered { entry, cause },
+                    RegistryChange::Registered(now)
                 ] if entry.process == loser
                     && *cause == Cause::Conflict { winner, rule }
                     && now.process == winner
@@ -207,12 +207,12 @@ fn exit_during_the_claim_leaves_no_entry_and_is_reported_once() {
         while let Some(notice) = watch.try_next() {
             if let Notice::Changes(changes) = notice {
                 balance += changes.iter().fold(0, |sum, change| match change {
-                    Change::Registered(_) => sum + 1,
-                    Change::Unregistered { cause, .. } => {
+                    RegistryChange::Registered(_) => sum + 1,
+                    RegistryChange::Unregistered { cause, .. } => {
                         assert_eq!(*cause, Cause::Exited);
                         sum - 1
                     }
-                    Change::Updated { .. } => panic!("{change:?}"),
+                    RegistryChange::Updated { .. } => panic!("{change:?}"),
                 });
             }
         }

@@ -10,7 +10,7 @@ use crate::process::{Context, Node, ProcessId, ProcessSpec};
 use crate::registry::data::{
     Keys, Metadata, Query, Registration, RegistryError, Removal, Update, Value,
 };
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::{Local, Registry};
 use crate::runtime::NodeId;
 use crate::runtime::tokio::TokioRuntime;
@@ -39,7 +39,7 @@ fn on_threads<F: Future<Output = ()>>(body: impl Fn(Fixture) -> F) {
             });
             let node = Node::new(runtime.build().unwrap());
             let entropy = node.runtime().clone();
-            let options = LocalOptions::new().indexed("n");
+            let options = MemoryOptions::new().indexed("n");
             let registry = Registry::with_backend(&node, "names", |host| match partitions {
                 1 => Local::memory(host, &entropy, options),
                 count => Local::partitioned(host, &entropy, options, count),

@@ -3,16 +3,17 @@
 use crate::event::{HealthStatus, RegistryEvent};
 use crate::registry::Backend;
 use crate::registry::data::{
-    Cause, Change, Handle, Key, Metadata, MetadataUpdate, Query, RegistryError, Removal, Update,
+    Cause, Handle, Key, Metadata, MetadataUpdate, Query, RegistryChange, RegistryError, Removal,
+    Update,
 };
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{
     assert_audit_passes, joining, local_backends, named, process, ready,
 };
 
 #[test]
 fn second_registration_is_rejected_with_the_holder() {
-    for (mock, backend) in local_backends(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&MemoryOptions::new()) {
         let first = ready(backend.register(named("a", 1))).unwrap();
         assert!(first.fresh);
         assert_eq!(backend.whereis("s", "a"), Ok(Some(process(1))));
@@ -29,7 +30,7 @@ fn second_registration_is_rejected_with_the_holder() {
         assert!(
             matches!(&events[..], [RegistryEvent::NameRefused { holder, .. }] if *holder == process(1))
         );
-        assert_eq!(mock.changes(), [Change::Registered(first.entry)]);
+        assert_eq!(mock.changes(), [RegistryChange::Registered(first.entry)]);
         let partitions = backend.stats().partitions;
         assert_eq!(partitions.iter().map(|one| one.refused).sum::<u64>(), 1);
         assert_audit_passes(&backend);
@@ -38,7 +39,7 @@ fn second_registration_is_rejected_with_the_holder() {
 
 #[test]
 fn exit_removes_all_entries_and_partition_records() {
-    for (mock, backend) in local_backends(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&MemoryOptions::new()) {
         for name in 0..100 {
             ready(backend.register(named(&format!("{name}"), name % 9))).unwrap();
         }
@@ -64,7 +65,7 @@ fn exit_removes_all_entries_and_partition_records() {
 
 #[test]
 fn registering_again_keeps_the_priority() {
-    for (_, backend) in local_backends(&LocalOptions::new()) {
+    for (_, backend) in local_backends(&MemoryOptions::new()) {
         ready(backend.register(named("a", 1).priority(3))).unwrap();
         let metadata = Metadata::new().with("tier", 2);
         let again = named("a", 1).metadata(metadata).priority(7);
@@ -77,7 +78,7 @@ fn registering_again_keeps_the_priority() {
 
 #[test]
 fn rejected_registrations_use_no_memory() {
-    for (_, backend) in local_backends(&LocalOptions::new().indexed("tier")) {
+    for (_, backend) in local_backends(&MemoryOptions::new().indexed("tier")) {
         ready(backend.register(named("a", 1))).unwrap();
         let before = backend.stats();
         for other in 2..1000 {
@@ -94,7 +95,7 @@ fn rejected_registrations_use_no_memory() {
 
 #[test]
 fn exit_is_reported_as_one_batch_per_partition() {
-    for (mock, backend) in local_backends(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&MemoryOptions::new()) {
         for number in 0..100 {
             ready(backend.register(named(&format!("n{number}"), 1))).unwrap();
         }
@@ -108,7 +109,7 @@ fn exit_is_reported_as_one_batch_per_partition() {
         for change in changes {
             assert!(matches!(
                 change,
-                Change::Unregistered {
+                RegistryChange::Unregistered {
                     cause: Cause::Exited,
                     ..
                 }
@@ -124,7 +125,7 @@ fn exit_is_reported_as_one_batch_per_partition() {
 
 #[test]
 fn registering_again_replaces_metadata_and_handle() {
-    for (mock, backend) in local_backends(&LocalOptions::new().indexed("tier")) {
+    for (mock, backend) in local_backends(&MemoryOptions::new().indexed("tier")) {
         let tier = |tier: i64| Metadata::new().with("tier", tier);
         let one = named("a", 1).metadata(tier(1)).handle(Handle::new(1_u8));
         let first = ready(backend.register(one)).unwrap().entry;
@@ -143,7 +144,7 @@ fn registering_again_replaces_metadata_and_handle() {
         );
         let count = |tier: i64| backend.count("s", &Query::all().is("tier", tier));
         assert_eq!((count(1), count(2)), (Ok(0), Ok(1)));
-        let updated = Change::Updated {
+        let updated = RegistryChange::Updated {
             entry: again.entry,
             before: tier(1),
         };
@@ -159,7 +160,7 @@ fn registering_again_replaces_metadata_and_handle() {
 
 #[test]
 fn owner_only_mode_rejects_changes_by_others() {
-    for (_, backend) in local_backends(&LocalOptions::new().owner_only()) {
+    for (_, backend) in local_backends(&MemoryOptions::new().owner_only()) {
         let foreign = ready(backend.register(named("a", 1).by(Some(process(2)))));
         assert!(matches!(foreign, Err(RegistryError::NotOwner { .. })));
         ready(backend.register(named("a", 1))).unwrap();
@@ -183,7 +184,7 @@ fn owner_only_mode_rejects_changes_by_others() {
 
 #[test]
 fn panicking_or_oversized_update_changes_nothing() {
-    for (mock, backend) in local_backends(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&MemoryOptions::new()) {
         ready(backend.register(named("a", 1))).unwrap();
         mock.changes();
         let panics = MetadataUpdate::With(Box::new(|_| panic!("no")));
@@ -207,7 +208,7 @@ fn panicking_or_oversized_update_changes_nothing() {
 
 #[test]
 fn batch_is_atomic() {
-    for (mock, backend) in local_backends(&LocalOptions::new().entries_max(5)) {
+    for (mock, backend) in local_backends(&MemoryOptions::new().entries_max(5)) {
         ready(backend.register(named("taken", 9))).unwrap();
         mock.changes();
         let rows = |last: &str| {
@@ -245,7 +246,7 @@ fn batch_is_atomic() {
 
 #[test]
 fn query_scans_a_snapshot_without_holding_locks() {
-    for (_, backend) in local_backends(&LocalOptions::new().indexed("tier")) {
+    for (_, backend) in local_backends(&MemoryOptions::new().indexed("tier")) {
         let tier = Metadata::new().with("tier", 1);
         for number in 0..100 {
             let name = format!("a/{number:02}");

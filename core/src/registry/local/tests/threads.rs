@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use crate::registry::Backend;
 use crate::registry::data::{Key, Metadata, RegistryError, Removal, Update, Value};
-use crate::registry::local::LocalOptions;
+use crate::registry::local::MemoryOptions;
 use crate::registry::tests::mock_host::{
     assert_audit_passes, local_backends, named, process, ready,
 };
@@ -27,7 +27,7 @@ impl Rounds {
 fn one_concurrent_registration_wins_and_the_rest_see_the_holder() {
     const THREADS: u64 = 3;
     const NAMES: u64 = 1000;
-    for (mock, backend) in local_backends(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&MemoryOptions::new()) {
         let rounds = Rounds(AtomicU64::new(0));
         let race = |racer: u64| {
             let mut won = Vec::new();
@@ -68,7 +68,7 @@ fn one_concurrent_registration_wins_and_the_rest_see_the_holder() {
 #[test]
 fn name_stays_visible_during_updates() {
     const UPDATES: i64 = 10_000;
-    for (_, backend) in local_backends(&LocalOptions::new().indexed("n")) {
+    for (_, backend) in local_backends(&MemoryOptions::new().indexed("n")) {
         ready(backend.register(named("a", 1))).unwrap();
         let running = AtomicBool::new(true);
         std::thread::scope(|scope| {
@@ -96,7 +96,7 @@ fn name_stays_visible_during_updates() {
 
 #[test]
 fn exit_locks_only_the_partitions_of_its_entries() {
-    for (_, backend) in local_backends(&LocalOptions::new()) {
+    for (_, backend) in local_backends(&MemoryOptions::new()) {
         ready(backend.register(named("a", 1))).unwrap();
         let own = backend.index_of(&Key::new("s", "a"));
         let partitions = backend.partitions.iter().enumerate();
@@ -118,7 +118,7 @@ fn exit_locks_only_the_partitions_of_its_entries() {
 
 #[test]
 fn exit_right_after_admission_removes_the_entry() {
-    for (mock, backend) in local_backends(&LocalOptions::new()) {
+    for (mock, backend) in local_backends(&MemoryOptions::new()) {
         let (go, begin) = sync_channel(1);
         let (exited, exit_signal) = sync_channel(1);
         mock.state().after_admission = Some(Box::new(move || {

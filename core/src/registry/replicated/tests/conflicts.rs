@@ -5,7 +5,7 @@ use std::sync::Arc;
 use super::network::{Message, Network, SCOPE};
 use crate::event::RegistryEvent;
 use crate::process::ProcessId;
-use crate::registry::data::{Cause, Change, Key, Keys, Registration, RegistryError, Rule};
+use crate::registry::data::{Cause, Key, Keys, Registration, RegistryChange, RegistryError, Rule};
 use crate::registry::replicated::{OnConflict, ReplicatedConfig, Resolver};
 
 fn lost(network: &mut Network, node: u32) -> Vec<(ProcessId, ProcessId, Rule)> {
@@ -44,7 +44,7 @@ fn earlier_claim_wins_after_a_partition_and_the_loser_exits() {
     let (winner, rule) = (early, Rule::Earlier);
     let cause = Cause::Conflict { winner, rule };
     let delivered = network.changes(1).into_iter().any(
-        |change| matches!(change, Change::Unregistered { entry, cause: why } if entry.process == late && why == cause),
+        |change| matches!(change, RegistryChange::Unregistered { entry, cause: why } if entry.process == late && why == cause),
     );
     assert!(delivered);
 }
@@ -105,10 +105,12 @@ fn winner_added_and_removed_in_one_batch_leaves_the_name_with_its_holder() {
         network.node(1).alive.contains(&own),
         "the holder keeps running"
     );
-    let of_k = |change: &Change| {
+    let of_k = |change: &RegistryChange| {
         let (entry, gone) = match change {
-            Change::Registered(entry) | Change::Updated { entry, .. } => (entry, false),
-            Change::Unregistered { entry, .. } => (entry, true),
+            RegistryChange::Registered(entry) | RegistryChange::Updated { entry, .. } => {
+                (entry, false)
+            }
+            RegistryChange::Unregistered { entry, .. } => (entry, true),
         };
         (entry.key.name == *"k").then_some((entry.process == own, gone))
     };

@@ -9,7 +9,8 @@ use crate::label::Label;
 use crate::membership::Member;
 use crate::process::ProcessId;
 use crate::registry::data::{
-    Cause, Change, Entry, Key, Keys, Registered, Registration, RegistryError, Removal,
+    Cause, Key, Keys, Registered, Registration, RegistryChange, RegistryEntry, RegistryError,
+    Removal,
 };
 use crate::registry::replicated::effect::Effect;
 use crate::registry::replicated::replica::Replica;
@@ -34,12 +35,12 @@ pub(super) struct TestNode {
     processes: u64,
     pub(super) alive: BTreeSet<ProcessId>,
     /// The entries of a joining node, which are not visible yet.
-    arriving: Option<(NodeId, BTreeMap<u64, Entry>)>,
+    arriving: Option<(NodeId, BTreeMap<u64, RegistryEntry>)>,
     /// The readers' view, derived only from changes.
-    pub(super) seen: BTreeMap<(Key, ProcessId, u64), Entry>,
+    pub(super) seen: BTreeMap<(Key, ProcessId, u64), RegistryEntry>,
     pub(super) scopes: BTreeMap<Label, Keys>,
     /// Changes and events reported since they were last taken.
-    pub(super) changes: Vec<Change>,
+    pub(super) changes: Vec<RegistryChange>,
     pub(super) events: Vec<RegistryEvent>,
     pub(super) warnings: Vec<Label>,
 }
@@ -268,7 +269,7 @@ impl Network {
             Effect::Arrived => {
                 let arrived = self.node(node).arriving.take();
                 let (_, arrived) = arrived.expect("a snapshot is being applied");
-                let arrived = arrived.into_values().map(Change::Registered);
+                let arrived = arrived.into_values().map(RegistryChange::Registered);
                 arrived.for_each(|change| self.node(node).apply(change));
             }
             Effect::Emit(event) => self.node(node).events.push(event),
@@ -454,7 +455,7 @@ impl Network {
         node: u32,
         scope: &str,
         name: &str,
-    ) -> Result<Entry, RegistryError> {
+    ) -> Result<RegistryEntry, RegistryError> {
         let removal = Removal::new(scope, name);
         self.on(node, |replica| replica.unregister(&removal))
     }
@@ -489,34 +490,34 @@ impl Network {
     }
 
     /// Returns the changes reported to a node's watchers since the last call.
-    pub(super) fn changes(&mut self, node: u32) -> Vec<Change> {
+    pub(super) fn changes(&mut self, node: u32) -> Vec<RegistryChange> {
         std::mem::take(&mut self.node(node).changes)
     }
 }
 
 impl TestNode {
     /// Returns whether a change must not be visible yet.
-    fn is_hidden(&mut self, change: &Change) -> bool {
+    fn is_hidden(&mut self, change: &RegistryChange) -> bool {
         let Some((node, entries)) = &mut self.arriving else {
             return false;
         };
         match change {
-            Change::Registered(entry) if entry.process.node == *node => {
+            RegistryChange::Registered(entry) if entry.process.node == *node => {
                 entries.insert(entry.revision, entry.clone());
                 true
             }
-            Change::Unregistered { entry, .. } => entries.remove(&entry.revision).is_some(),
-            Change::Registered(_) | Change::Updated { .. } => false,
+            RegistryChange::Unregistered { entry, .. } => entries.remove(&entry.revision).is_some(),
+            RegistryChange::Registered(_) | RegistryChange::Updated { .. } => false,
         }
     }
 
-    fn apply(&mut self, change: Change) {
+    fn apply(&mut self, change: RegistryChange) {
         if self.is_hidden(&change) {
             return;
         }
-        let index = |entry: &Entry| (entry.key.clone(), entry.process, entry.revision);
+        let index = |entry: &RegistryEntry| (entry.key.clone(), entry.process, entry.revision);
         match &change {
-            Change::Registered(entry) => {
+            RegistryChange::Registered(entry) => {
                 let keys = self.scopes.get(&entry.key.scope);
                 let keys = keys.expect("a name is registered in an open scope");
                 let known = self.seen.insert(index(entry), entry.clone());
@@ -525,7 +526,7 @@ impl TestNode {
                 let holders = same.count();
                 assert!(*keys == Keys::Duplicate || holders == 1, "{}", entry.key);
             }
-            Change::Updated { entry, before } => {
+            RegistryChange::Updated { entry, before } => {
                 let known = self
                     .seen
                     .iter()
@@ -537,7 +538,7 @@ impl TestNode {
                 self.seen.remove(&old);
                 self.seen.insert(index(entry), entry.clone());
             }
-            Change::Unregistered { entry, cause } => {
+            RegistryChange::Unregistered { entry, cause } => {
                 let known = self.seen.remove(&index(entry));
                 assert_eq!(known.as_ref(), Some(entry), "{cause}");
                 if let Cause::Conflict { winner, .. } = cause {

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::event::RegistryEvent;
-use crate::registry::data::{Cause, Change, Keys, Metadata, RegistryError, Update, Value};
+use crate::registry::data::{Cause, Keys, Metadata, RegistryChange, RegistryError, Update, Value};
 use crate::registry::replicated::MemberUpdate;
 use crate::registry::replicated::inspection::{export, import};
 use crate::registry::replicated::replica::Replica;
@@ -57,9 +57,9 @@ fn changes_of_one_owner_arrive_in_order() {
     network.push(1);
     let changes = network.changes(2);
     let [
-        Change::Registered(first),
-        Change::Updated { entry, .. },
-        Change::Unregistered { cause, .. },
+        RegistryChange::Registered(first),
+        RegistryChange::Updated { entry, .. },
+        RegistryChange::Unregistered { cause, .. },
     ] = &changes[..]
     else {
         panic!("{changes:?}");
@@ -290,8 +290,8 @@ fn closing_and_reopening_a_scope_arrive_in_order() {
     network.settle();
     let changes = network.changes(2);
     let [
-        Change::Unregistered { cause, .. },
-        Change::Registered(entry),
+        RegistryChange::Unregistered { cause, .. },
+        RegistryChange::Registered(entry),
     ] = &changes[..]
     else {
         panic!("{changes:?}");

@@ -2,8 +2,8 @@
 
 use super::network::{GROUPS, Network, SCOPE};
 use crate::registry::data::{
-    Cause, Change, Handle, Key, Keys, Metadata, Query, Registration, RegistryError, Removal,
-    Update, Value,
+    Cause, Handle, Key, Keys, Metadata, Query, Registration, RegistryChange, RegistryError,
+    Removal, Update, Value,
 };
 use crate::registry::replicated::ReplicatedConfig;
 use crate::registry::replicated::inspection::{export, import};
@@ -49,7 +49,10 @@ fn registering_again_replaces_metadata_and_handle() {
         .submit(1, other)
         .expect("the process holds the name");
     assert!(updated.entry.revision > same.entry.revision);
-    assert!(matches!(network.changes(1)[..], [Change::Updated { .. }]));
+    assert!(matches!(
+        network.changes(1)[..],
+        [RegistryChange::Updated { .. }]
+    ));
     network.settle();
     let remote = network
         .node(2)
@@ -170,7 +173,7 @@ fn locally_closed_scope_stays_closed_while_peers_use_it() {
     let close = |network: &mut Network| network.on(1, |replica| replica.close_scope(&SCOPE.into()));
     assert_eq!(close(&mut network), Ok(2));
     let causes = network.changes(1).into_iter().map(|change| {
-        let Change::Unregistered { cause, .. } = change else {
+        let RegistryChange::Unregistered { cause, .. } = change else {
             panic!("{change:?}");
         };
         cause
