@@ -16,7 +16,7 @@ fn main() {
     }
 }
 
-/// Points libc's clock functions at those in `src/runtime/libc_clocks.rs`. Cargo passes native
+/// Points libc's clock functions at those in `src/run/runtime/clock/libc_clocks.rs`. Cargo passes native
 /// libraries on to dependent packages but not linker arguments, so the linker script is named
 /// like a library.
 fn link_clock_functions() {

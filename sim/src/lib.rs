@@ -52,67 +52,132 @@
 //! | | [`report`] | failure reports as text |
 //! | | [`view`] | HTML pages, diagrams and Perfetto files |
 
-mod build;
-mod capsule;
+// The source is layered in the order in which a run uses it: `plan` is its input and `record`
+// its output; `check`, `diagnose` and `view` read that output; `run` executes one plan; `search`
+// and `testing` execute many. Each uses only the layers before it.
 pub mod check;
-pub mod coverage;
-pub mod etcd;
-pub mod explain;
-pub mod fault;
-#[doc(hidden)]
-pub mod guided;
-pub mod history;
-#[doc(hidden)]
-pub mod isolation;
-mod keyed;
-mod outcome;
+mod diagnose;
 mod plan;
-#[doc(hidden)]
-pub mod real;
-pub mod report;
+mod record;
 mod run;
-mod run_report;
-mod runtime;
-mod scenario;
-pub mod shrink;
-pub mod sockets;
-#[cfg(any(test, feature = "proptest"))]
-pub mod strategy;
-pub mod sweep;
+mod search;
 mod testing;
-pub mod trace;
 pub mod view;
-mod world;
 
-/// Path-based access to the files of a simulated node, for programs that do not use
-/// [`Storage`](steadfast::runtime::Storage).
-pub mod files {
-    pub use crate::runtime::{FileStatus, OpenFlags, SimFile, SimFiles};
-}
-
-pub use build::Build;
-pub use capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
-pub use explain::{Explanation, explain};
+pub use diagnose::explain::{Explanation, explain};
+pub use diagnose::report;
 /// Implementation detail of [`assert_trace_snapshot!`]; not public API.
 #[doc(hidden)]
 pub use insta as __insta;
-pub use keyed::Key;
-pub use outcome::{Outcome, Violation};
-pub use plan::{Limits, Operation, Plan, PlanError, SimulationModel, Topology};
-pub use run::run_plan;
-pub use run_report::{EpisodeReport, Run, RunReport};
-pub use runtime::SimRuntime;
+pub use plan::{Key, Limits, Operation, Plan, PlanError, SimulationModel, Topology, fault};
+pub use record::{Build, EpisodeReport, Outcome, Run, RunReport, Violation, trace};
 /// Implementation detail of `steadfast-host`; not public API.
 #[doc(hidden)]
-pub use runtime::host_support as __host;
+pub use run::host_support as __host;
 /// Implementation detail of `steadfast-tokio`; not public API.
 #[doc(hidden)]
-pub use runtime::tokio_support as __tokio;
-pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
+pub use run::runtime::tokio_support as __tokio;
+pub use run::runtime::{SimRuntime, sockets};
+pub use run::{BoxFuture, Scenario, ScenarioBuilder, TestError, World, etcd, run_plan};
+#[doc(hidden)]
+pub use run::{isolation, real};
+pub use search::capsule::{Capsule, CapsuleError, CapsuleFolder, CapsuleOrigin, CapsuleWriteError};
+#[doc(hidden)]
+pub use search::guided;
+#[cfg(any(test, feature = "proptest"))]
+pub use search::strategy;
+pub use search::{coverage, shrink, sweep};
 /// Re-exported for tests that do not otherwise depend on `steadfast`.
 pub use steadfast::runtime::NodeId;
 pub use testing::{
     CAPSULE_VARIABLE, Client, ClientCall, Clients, NotDone, ProgramEnd, SEED_VARIABLE, Test,
     assert_passes, replay, test,
 };
-pub use world::World;
+
+// Private aliases for imports.
+use {plan as keyed, record as build, record as outcome, record as run_report};
+use {run as scenario, run as world, run::runtime, search::capsule};
+
+// The items of the following modules come from more than one layer, or from a private module.
+
+pub mod explain {
+    //! Finds the events in a trace that led to a failure.
+    //!
+    //! Only a few of a trace's thousands of records explain a failure: those about the same
+    //! lock, name, process or key, and the crashes, faults and data loss that precede them.
+    //! [`explain()`] selects these in linear time.
+
+    #[doc(hidden)]
+    pub use crate::diagnose::explain::objects;
+    pub use crate::diagnose::explain::{Divergence, Explanation, explain, parting, story_between};
+    pub use crate::search::{CurvePoint, Nearest, chance_after, curve, nearest_passing, steepest};
+
+    /// Renamed to [`Divergence`].
+    #[deprecated(note = "renamed to `Divergence`")]
+    pub type Parting = Divergence;
+
+}
+
+/// Path-based access to the files of a simulated node, for programs that do not use
+/// [`Storage`](steadfast::runtime::Storage).
+pub mod files {
+    pub use crate::run::runtime::{FileStatus, OpenFlags, SimFile, SimFiles};
+}
+
+pub mod history {
+    //! Histories: the operations that clients invoked on a system, and their results.
+    //!
+    //! A history is a list of events in real-time order: an *invocation* when a client sends a
+    //! request, and a *completion* when it receives the response. An operation has one of three
+    //! outcomes:
+    //!
+    //! - **ok**: it took effect once, at some instant between the two events;
+    //! - **failed**: it definitely never took effect;
+    //! - **unknown** (Jepsen's `info`, and every operation still pending at the end of the
+    //!   history): it may take effect at any instant after its invocation, even long after the
+    //!   client timed out, or never.
+    //!
+    //! Histories are read from files in one of three [formats](Format), or from the notes that
+    //! a [`HistoryRecorder`] writes during a run.
+    //!
+    //! # JSON Lines format
+    //!
+    //! One object per line, in real-time order:
+    //!
+    //! ```text
+    //! {"history_version":1}
+    //! {"process":"a","type":"invoke","op":"write","key":"x","value":3,"time":1200}
+    //! {"process":"a","type":"ok","time":5300}
+    //! {"process":"b","type":"invoke","op":"cas","key":"x","value":[3,4]}
+    //! {"process":"b","type":"info","error":"timed out"}
+    //! ```
+    //!
+    //! | field | appears in | meaning |
+    //! |---|---|---|
+    //! | `history_version` | an optional first line, with no other field | 1 |
+    //! | `process` | every event | the client, an integer or a string; it has one pending operation at a time |
+    //! | `type` | every event | `invoke`, `ok`, `fail` (definitely did not take effect) or `info` (unknown) |
+    //! | `op`, or Jepsen's `f` | invocations; optional in completions | the operation; see the models |
+    //! | `key` | invocations; optional in completions | the object, an integer or a string; operations without a key share one object |
+    //! | `value` | both | the argument or result: null, a boolean, an integer, a string, or a list of these |
+    //! | `time` | both, optional | nanoseconds since any origin |
+    //! | `error` | completions, optional | a human-readable message |
+    //!
+    //! An omitted value is null, and unknown fields are ignored. Events are ordered by their
+    //! position in the file. Timestamps are informational, but the file is rejected if they
+    //! restart, as in concatenated logs of several clients. The objects may also be enclosed in
+    //! an array and may span lines.
+    //!
+    //! An event with `f` follows Jepsen's conventions: a value `[k v]` without a `key` refers
+    //! to key `k`, events of the process `nemesis` are skipped, and `ok` echoes the
+    //! invocation's value unless there is a result.
+
+    pub use crate::record::history::{Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits, HistoryOf, Invocation, Moment, Operation, Outcome, Value, Vocabulary, read};
+    pub(crate) use crate::record::history::{Entry, Kind, enter, event_of_note, history_of};
+    pub use crate::run::{HistoryRecorder, RecordedCall};
+
+    /// Renamed to [`Invocation`].
+    #[deprecated(note = "renamed to `Invocation`")]
+    pub type Said<'a> = Invocation<'a>;
+
+}

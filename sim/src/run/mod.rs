@@ -1,21 +1,42 @@
-//! Execution of one plan, from node startup to the report.
+//! Execution of one plan.
+//!
+//! Each module uses only those above it in this table.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `os` | framed pipes, the real clock, and panic messages of aborted processes |
+//! | `panic` | conversion of panics into outcomes |
+//! | `injector` | the state of each fault episode, without side effects |
+//! | `runtime` | simulated nodes with their tasks, clocks, network, sockets and disks |
+//! | `world`, `scenario`, `history_recorder` | the API that workloads are written against |
+//! | `isolation` | running a closure in its own process; detection of real I/O |
+//! | `host_support` | the entry points of `steadfast-host` |
+//! | `driver` | [`run_plan`], and the phases of a run |
+//! | `watchdog` | a run in its own process, with a wall-clock timeout |
+//! | `etcd` | a simulated etcd cluster |
+//! | `real` | runs on operating-system processes instead of the simulator |
 
-mod director;
-mod hang;
-mod hosted;
-mod panics;
-mod plan;
-mod recovery;
-mod reseed;
+mod driver;
+pub mod etcd;
+mod history_recorder;
+pub mod host_support;
+mod injector;
+pub mod isolation;
+mod os;
+mod panic;
+pub mod real;
+pub(crate) mod runtime;
+mod scenario;
 #[cfg(test)]
 mod script;
-#[cfg(test)]
-mod tests;
+mod watchdog;
+mod world;
 
-pub(crate) use hang::busy_tasks;
-pub(crate) use panics::{Caught, Quiet, catch, contained, text_of, unseen_panic};
-pub use plan::run_plan;
-pub(crate) use plan::run_plan_reseeded;
-pub(crate) use reseed::Reseed;
+pub use driver::run_plan;
+pub use history_recorder::{HistoryRecorder, RecordedCall};
+pub(crate) use panic::{Quiet, catch};
+pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 #[cfg(test)]
 pub(crate) use script::script;
+pub use watchdog::{Keep, PlannedRun, Source, WALL_CLOCK, Watchdog, run_isolated};
+pub use world::World;

@@ -5,12 +5,13 @@ use std::future::Future;
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
-use super::run_plan;
-use crate::plan::Plan;
-use crate::run_report::Run;
-use crate::runtime::SimRuntime;
-use crate::scenario::ScenarioBuilder;
-use crate::trace::{Capture, Record};
+use crate::run::driver::run_plan;
+use crate::plan::definition::Plan;
+use crate::record::run_report::Run;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::scenario::ScenarioBuilder;
+use crate::record::trace::recorder::Capture;
+use crate::plan::event::Record;
 
 /// Returns a scenario builder with no checkers.
 pub(crate) fn script() -> ScenarioBuilder {

@@ -1,0 +1,103 @@
+//! Computes the causal past of a record.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::runtime::NodeId;
+
+use crate::plan::event::MessageId;
+use crate::plan::event::NetEvent;
+use crate::plan::event::Record;
+use crate::plan::event::TraceEvent;
+
+/// Returns, for each node, the position of its last record that happens before the record
+/// at `end`, through a message or a chain of messages. This takes one backward pass. The
+/// [clocks](crate::trace::Clocks) give the same information for every record, but are
+/// slower.
+pub(super) fn heard(records: &[Record], end: usize) -> BTreeMap<NodeId, usize> {
+    let mut last = BTreeMap::new();
+    let Some(node) = records.get(end).and_then(|record| record.node) else {
+        return last;
+    };
+    last.insert(node, end);
+    let mut arrived: BTreeSet<MessageId> = BTreeSet::new();
+    for (place, record) in records[..=end].iter().enumerate().rev() {
+        let (Some(node), TraceEvent::Net(event)) = (record.node, &record.event) else {
+            continue;
+        };
+        match event {
+            NetEvent::Delivered { message, .. } if last.contains_key(&node) => {
+                arrived.insert(*message);
+            }
+            NetEvent::Sent { message, .. } if arrived.remove(message) => {
+                last.entry(node).or_insert(place);
+            }
+            NetEvent::Sent { .. }
+            | NetEvent::Delivered { .. }
+            | NetEvent::Dropped { .. }
+            | NetEvent::Refused { .. } => {}
+        }
+    }
+    last
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast::runtime::Port;
+
+    use super::*;
+    use crate::record::trace::clock::Clocks;
+    use crate::plan::event::RunEvent;
+
+    fn trace(events: &[(u32, u32, u32, bool)]) -> Vec<Record> {
+        let record = |(index, (on, from, to, sent)): (usize, &(u32, u32, u32, bool))| {
+            let message = MessageId {
+                from: NodeId(*from),
+                to: NodeId(*to),
+                ordinal: 1,
+            };
+            let event = match (from, sent) {
+                (0, _) => TraceEvent::Run(RunEvent::Note { text: "x".into() }),
+                (_, true) => TraceEvent::Net(NetEvent::Sent {
+                    message,
+                    port: Port(1),
+                    len: 0,
+                    hash: 0,
+                }),
+                (_, false) => TraceEvent::Net(NetEvent::Delivered { message, copy: 0 }),
+            };
+            Record {
+                index: index as u64,
+                time: 0,
+                node: Some(NodeId(*on)),
+                event,
+            }
+        };
+        events.iter().enumerate().map(record).collect()
+    }
+
+    #[test]
+    fn causal_past_follows_message_chains_only() {
+        let records = trace(&[
+            (1, 0, 0, false),
+            (1, 1, 2, true),
+            (1, 0, 0, false),
+            (2, 1, 2, false),
+            (2, 2, 3, true),
+            (2, 0, 0, false),
+            (3, 2, 3, false),
+            (4, 4, 3, true),
+            (3, 0, 0, false),
+        ]);
+        let heard = heard(&records, 8);
+        let places = |node| heard.get(&NodeId(node)).copied();
+        assert_eq!([1, 2, 3, 4].map(places), [Some(1), Some(4), Some(8), None]);
+        // The vector clocks agree.
+        let mut clocks = Clocks::new();
+        let all: Vec<_> = records.iter().map(|record| clocks.next(record)).collect();
+        for (place, record) in records.iter().enumerate() {
+            let node = record.node.unwrap();
+            let known = heard.get(&node).is_some_and(|last| place <= *last);
+            assert_eq!(known, all[8].includes(&all[place]), "{place}");
+        }
+    }
+}

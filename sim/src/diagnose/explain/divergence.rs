@@ -1,0 +1,129 @@
+//! Finds where two traces diverge, with context before and after.
+
+use crate::diagnose::explain::explanation::line;
+use crate::record::trace::render::options::Domain;
+use crate::record::trace::render::options::Domains;
+use crate::record::trace::render::options::Options;
+use crate::record::trace::render::renderer::Renderer;
+use crate::record::trace::render::renderer::domain;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::FaultEvent;
+use crate::plan::event::Record;
+use crate::plan::event::TraceEvent;
+
+/// Number of records shown before and after the divergence.
+const BEFORE_MAX: usize = 3;
+const AFTER_MAX: usize = 6;
+
+/// The first event that differs between two traces, with its context.
+#[derive(Debug, Clone, PartialEq, Eq)]
+#[non_exhaustive]
+pub struct Divergence {
+    /// The index of the first record that differs.
+    pub index: u64,
+    /// The last lines that the traces have in common.
+    pub both: Vec<String>,
+    /// The following lines of the first trace, starting with the differing record.
+    pub left: Vec<String>,
+    /// The following lines of the second trace.
+    pub right: Vec<String>,
+}
+
+/// Finds where two traces diverge. Returns `None` if they are identical.
+#[must_use]
+pub fn parting(left: &[Record], right: &[Record]) -> Option<Divergence> {
+    let pairs = left.iter().zip(right);
+    let same = pairs.take_while(|(left, right)| left == right).count();
+    let index = left.get(same).or(right.get(same))?.index;
+    let told = |record: &Record| {
+        let armed = matches!(record.event, TraceEvent::Fault(FaultEvent::Armed { .. }));
+        !armed
+            && !matches!(record.event, TraceEvent::Disk(DiskEvent::Done { .. }))
+            && !matches!(
+                domain(&record.event),
+                Domain::Task | Domain::Net | Domain::Store
+            )
+    };
+    let mut both: Vec<usize> = (0..same)
+        .rev()
+        .filter(|place| told(&left[*place]))
+        .take(BEFORE_MAX)
+        .collect();
+    both.reverse();
+    let after = |records: &[Record]| -> Vec<usize> {
+        let rest = (same + 1..records.len()).filter(|place| told(&records[*place]));
+        let first = (same < records.len()).then_some(same);
+        first.into_iter().chain(rest).take(AFTER_MAX).collect()
+    };
+    Some(Divergence {
+        index,
+        both: lines(left, &both),
+        left: lines(left, &after(left)),
+        right: lines(right, &after(right)),
+    })
+}
+
+/// Renders the records at the given positions, each prefixed with its index.
+pub(super) fn lines(records: &[Record], places: &[usize]) -> Vec<String> {
+    let options = Options::STORY.only(Domains::ALL);
+    let mut renderer = Renderer::new(options).quoted();
+    let mut wanted = places.iter().copied().peekable();
+    let mut lines = Vec::with_capacity(places.len());
+    for (place, record) in records.iter().enumerate() {
+        if wanted.peek().is_none() {
+            break;
+        }
+        if wanted.next_if_eq(&place).is_none() {
+            renderer.learn(record);
+        } else if let Some(line) = line(&mut renderer, record) {
+            lines.push(format!("{:>6} {line}", record.index));
+        }
+    }
+    lines
+}
+
+/// Renders the high-level events between two simulated times, given in nanoseconds. Returns
+/// at most `max` lines.
+#[must_use]
+pub fn story_between(records: &[Record], from: u64, to: u64, max: usize) -> Vec<String> {
+    let start = records.partition_point(|record| record.time < from);
+    let end = records.partition_point(|record| record.time <= to);
+    let told = |place: &usize| {
+        let record = &records[*place];
+        !matches!(
+            domain(&record.event),
+            Domain::Task | Domain::Net | Domain::Store | Domain::Failure | Domain::Disk
+        )
+    };
+    let places: Vec<usize> = (start..end).filter(told).take(max).collect();
+    lines(records, &places)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::plan::event::RunEvent;
+
+    fn trace(notes: &[&str]) -> Vec<Record> {
+        let record = |(index, text): (u64, &&str)| Record {
+            index,
+            time: index,
+            node: None,
+            event: TraceEvent::Run(RunEvent::Note {
+                text: (*text).into(),
+            }),
+        };
+        (0..).zip(notes).map(record).collect()
+    }
+
+    #[test]
+    fn traces_diverge_at_their_first_difference() {
+        let left = trace(&["a", "b", "c", "d", "e", "left", "f"]);
+        let right = trace(&["a", "b", "c", "d", "e"]);
+        assert_eq!(parting(&left, &left), None);
+        let parting = parting(&left, &right).unwrap();
+        assert_eq!(parting.index, 5);
+        assert_eq!(parting.both.len(), BEFORE_MAX);
+        assert!(parting.left[0].contains("left") && parting.right.is_empty());
+    }
+}

@@ -1,0 +1,187 @@
+//! Renders the records that led to a failure.
+
+use std::collections::BTreeMap;
+
+use steadfast::Label;
+
+use crate::diagnose::explain::relevance::Ranked;
+use crate::check::note::Claims;
+use crate::record::history::entry::Kind;
+use crate::run::history_recorder::event_of_note;
+use crate::run::history_recorder::history_of;
+use crate::record::trace::render::options::Domain;
+use crate::record::trace::render::options::Domains;
+use crate::record::trace::render::options::Options;
+use crate::record::trace::render::renderer::Renderer;
+use crate::record::trace::render::renderer::domain;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// Maximum number of records in an explanation.
+const RECORDS_MAX: usize = 64;
+
+/// Maximum number of domains that the summary of omitted records lists.
+const DOMAINS_MAX: usize = 4;
+
+/// The records that are relevant to a failure, and counts of all other records.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub struct Explanation {
+    /// The relevant records, in trace order.
+    shown: Vec<Shown>,
+    indices: Vec<u64>,
+    /// Number of records in the trace, by domain.
+    counts: BTreeMap<Domain, u64>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+struct Shown {
+    worth: u32,
+    domain: Domain,
+    line: String,
+}
+
+impl Explanation {
+    pub(super) fn new(
+        records: &[Record],
+        mut ranked: Vec<Ranked>,
+        remarks: &BTreeMap<usize, String>,
+        ids: bool,
+    ) -> Self {
+        ranked.truncate(RECORDS_MAX);
+        ranked.sort_unstable_by_key(|ranked| ranked.place);
+        let mut ranked = ranked.into_iter().peekable();
+        let options = Options {
+            ids,
+            ..Options::STORY.only(Domains::ALL)
+        };
+        let mut renderer = Renderer::new(options).quoted();
+        let (mut shown, mut indices, mut counts) = (Vec::new(), Vec::new(), BTreeMap::new());
+        for (place, record) in records.iter().enumerate() {
+            let domain = domain(&record.event);
+            *counts.entry(domain).or_default() += 1;
+            let Some(chosen) = ranked.next_if(|ranked| ranked.place == place) else {
+                renderer.learn(record);
+                continue;
+            };
+            let Some(mut line) = line(&mut renderer, record) else {
+                continue;
+            };
+            if let Some(remark) = remarks.get(&place) {
+                line.push_str(", ");
+                line.push_str(remark);
+            }
+            indices.push(record.index);
+            shown.push(Shown {
+                worth: chosen.worth,
+                domain,
+                line: format!("{:>6} {line}", record.index),
+            });
+        }
+        Self {
+            shown,
+            indices,
+            counts,
+        }
+    }
+
+    /// Returns the indices of the relevant records, in ascending order.
+    #[must_use]
+    pub fn records(&self) -> &[u64] {
+        &self.indices
+    }
+
+    /// Returns at most `max` lines: the most relevant records in trace order, each with its
+    /// index, followed by a count of the omitted records.
+    #[must_use]
+    pub fn lines(&self, max: usize) -> Vec<String> {
+        let room = max.saturating_sub(1);
+        let mut by_worth: Vec<usize> = (0..self.shown.len()).collect();
+        by_worth.sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].worth));
+        by_worth.truncate(room);
+        by_worth.sort_unstable();
+        let mut left = self.counts.clone();
+        let mut lines = Vec::with_capacity(by_worth.len() + 1);
+        for shown in by_worth.into_iter().map(|shown| &self.shown[shown]) {
+            if let Some(count) = left.get_mut(&shown.domain) {
+                *count -= 1;
+            }
+            lines.push(shown.line.clone());
+        }
+        if max > 0 {
+            lines.extend(folded(&left));
+        }
+        lines
+    }
+}
+
+/// Renders a record, or returns `None` if it only carries machine-readable data.
+pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
+    let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+        return renderer.line(record);
+    };
+    let Some(history) = history_of(text) else {
+        let is_data = text.contains('{') || text.starts_with(Claims::PREFIX);
+        return (!is_data).then(|| renderer.line(record))?;
+    };
+    let entry = event_of_note(text, history)?.ok()?;
+    let said = match entry.kind {
+        Kind::Invoke => {
+            let words = [entry.op, entry.key].into_iter().flatten();
+            let value = (!entry.value.is_null()).then(|| entry.value.to_string().into());
+            let words: Vec<Label> = words.chain(value).collect();
+            format!("invokes: {}", words.join(" "))
+        }
+        Kind::Ok if entry.value.is_null() => "receives: ok".to_owned(),
+        Kind::Ok => format!("receives: {}", entry.value),
+        Kind::Fail => "receives: failure".to_owned(),
+        Kind::Info => "receives: no response".to_owned(),
+    };
+    let plain = Record {
+        event: TraceEvent::Run(RunEvent::Note {
+            text: format!("{history}: {} {said}", entry.process).into(),
+        }),
+        ..record.clone()
+    };
+    renderer.line(&plain)
+}
+
+/// Summarizes the omitted records: their total and their most common domains.
+fn folded(left: &BTreeMap<Domain, u64>) -> Option<String> {
+    let all: u64 = left.values().sum();
+    if all == 0 {
+        return None;
+    }
+    let mut domains: Vec<(u64, Domain)> = left
+        .iter()
+        .map(|(domain, count)| (*count, *domain))
+        .collect();
+    domains.sort_unstable_by_key(|(count, domain)| (std::cmp::Reverse(*count), *domain));
+    let most: Vec<String> = domains
+        .iter()
+        .filter(|(count, _)| *count > 0)
+        .take(DOMAINS_MAX)
+        .map(|(count, domain)| format!("{count} {}", things(*domain)))
+        .collect();
+    Some(format!("… {all} other records: {}", most.join(", ")))
+}
+
+/// Returns the label that follows a domain's record count.
+const fn things(domain: Domain) -> &'static str {
+    match domain {
+        Domain::Process => "process",
+        Domain::Supervision => "supervision",
+        Domain::Boot => "boot",
+        Domain::Registry => "registry",
+        Domain::Coordination => "coordination",
+        Domain::Store => "store",
+        Domain::Failure => "failure",
+        Domain::Membership => "membership",
+        Domain::Run => "run",
+        Domain::Node => "node",
+        Domain::Task => "task",
+        Domain::Net => "network",
+        Domain::Disk => "disk",
+        Domain::Fault => "fault",
+    }
+}

@@ -1,0 +1,239 @@
+//! Extracts the identifiers that a failure message mentions.
+
+use std::collections::BTreeSet;
+
+use steadfast::failure::FailureId;
+use steadfast::process::ProcessId;
+use steadfast::runtime::{Incarnation, NodeId};
+
+use crate::diagnose::explain::subject::Kind;
+use crate::diagnose::explain::subject::Subject;
+use crate::record::outcome::Outcome;
+use crate::plan::event::TaskId;
+
+/// Maximum number of bytes of a message that are scanned.
+const TEXT_MAX: usize = 16 * 1024;
+
+/// Stop words, which are ignored when matching notes.
+const COMMON: [&str; 40] = [
+    "a", "after", "all", "and", "are", "as", "at", "been", "before", "beside", "but", "by", "does",
+    "failed", "for", "from", "has", "have", "in", "is", "it", "its", "more", "no", "not", "now",
+    "of", "on", "only", "or", "so", "that", "the", "then", "there", "to", "was", "what", "which",
+    "with",
+];
+
+/// The names, numbers and records that a failure mentions.
+#[derive(Debug, Default)]
+pub(super) struct Mentions {
+    words: BTreeSet<String>,
+    nodes: BTreeSet<NodeId>,
+    processes: BTreeSet<ProcessId>,
+    tasks: BTreeSet<TaskId>,
+    failures: BTreeSet<FailureId>,
+    sessions: BTreeSet<u64>,
+    /// Numbers that follow the word `token` or `term`.
+    tokens: BTreeSet<u64>,
+    revisions: BTreeSet<u64>,
+    entries: BTreeSet<u64>,
+    /// All other numbers.
+    numbers: BTreeSet<u64>,
+    /// Indices of the mentioned records, which belong to conflicting operations.
+    pub(super) records: BTreeSet<u64>,
+    /// Index of the record that follows the words `since record`.
+    pub(super) since: Option<u64>,
+}
+
+impl Mentions {
+    pub(super) fn of(outcome: &Outcome) -> Self {
+        let mut mentions = Self::default();
+        match outcome {
+            // For a stall, the pending operations are more informative than the live tasks.
+            Outcome::Passed | Outcome::Stalled { .. } => {}
+            Outcome::Violated(violation) => mentions.read(&violation.detail),
+            Outcome::Diverged { found, .. } => mentions.read(found),
+            Outcome::Panicked { text, .. } => mentions.read(text),
+        }
+        mentions
+    }
+
+    fn read(&mut self, text: &str) {
+        let mut end = text.len().min(TEXT_MAX);
+        while !text.is_char_boundary(end) {
+            end -= 1;
+        }
+        for line in text[..end].lines() {
+            match operation(line) {
+                // Skip the linearization of the other operations: it is not part of the
+                // failure.
+                Some(_) if line.contains("  => ") => {}
+                Some(records) => self.records.extend(records),
+                None => self.line(line),
+            }
+        }
+    }
+
+    fn line(&mut self, line: &str) {
+        if let Some((_, rest)) = line.split_once("since record ") {
+            let since = words(rest).next().and_then(|index| index.parse().ok());
+            self.since = self.since.or(since);
+        }
+        let mut before = "";
+        for word in words(line) {
+            self.word(before, word);
+            before = word;
+        }
+    }
+
+    fn word(&mut self, before: &str, word: &str) {
+        self.words.insert(word.to_owned());
+        let (shape, numbers) = shape(word);
+        match (shape.as_str(), numbers.as_slice()) {
+            ("n#", [node]) => {
+                self.nodes.extend(node_id(*node));
+            }
+            ("n#.#.#", [node, incarnation, local]) => {
+                if let (Some(node), Ok(incarnation)) = (node_id(*node), u32::try_from(*incarnation))
+                {
+                    self.processes.insert(ProcessId {
+                        node,
+                        incarnation: Incarnation(incarnation),
+                        local: *local,
+                    });
+                    self.nodes.insert(node);
+                }
+            }
+            ("n#.#/#" | "n#.#!#", [node, incarnation, ordinal]) => {
+                let (Some(node), Ok(incarnation)) = (node_id(*node), u32::try_from(*incarnation))
+                else {
+                    return;
+                };
+                let (incarnation, ordinal) = (Incarnation(incarnation), *ordinal);
+                self.nodes.insert(node);
+                if shape.contains('!') {
+                    self.failures.insert(FailureId {
+                        node,
+                        incarnation,
+                        ordinal,
+                    });
+                } else {
+                    self.tasks.insert(TaskId {
+                        node,
+                        incarnation,
+                        ordinal,
+                    });
+                }
+            }
+            ("#", [number]) if matches!(before, "lease" | "session") => {
+                self.sessions.insert(*number);
+            }
+            ("#", [number]) if matches!(before, "token" | "term") => {
+                self.tokens.insert(*number);
+            }
+            ("#", [number]) if matches!(before, "entry" | "index") => {
+                self.entries.insert(*number);
+            }
+            ("#", [number]) => {
+                self.numbers.insert(*number);
+            }
+            ("r#", [number]) => {
+                self.revisions.insert(*number);
+            }
+            _ => {}
+        }
+    }
+
+    /// Returns how strongly the failure refers to `subject`, in percent.
+    pub(super) fn share(&self, subject: &Subject<'_>) -> u32 {
+        let word = |word: &str| self.words.contains(word);
+        let (has, share) = match subject {
+            Subject::Node(node) => (self.nodes.contains(node), 50),
+            Subject::View(node, member) => (
+                self.nodes.contains(node) && self.nodes.contains(member),
+                100,
+            ),
+            Subject::Process(process) => (self.processes.contains(process), 50),
+            Subject::Task(task) => (self.tasks.contains(task), 100),
+            Subject::Failure(failure) => (self.failures.contains(failure), 100),
+            Subject::Session(session) => (self.sessions.contains(session), 100),
+            // If specific operations are mentioned, other operations are irrelevant.
+            Subject::Named(Kind::Text | Kind::History, _) if !self.records.is_empty() => (false, 0),
+            Subject::Named(Kind::Text, text) => {
+                (COMMON.binary_search(text).is_err() && word(text), 30)
+            }
+            Subject::Named(_, name) => (self.names(name), 100),
+            Subject::Child(_, name) => (word(name), 100),
+            Subject::Token(name, token) => {
+                let tokens = match self.tokens.is_empty() {
+                    true => &self.numbers,
+                    false => &self.tokens,
+                };
+                (tokens.contains(token) && self.names(name), 100)
+            }
+            Subject::Generation(name, revision) => {
+                (self.revisions.contains(revision) && self.names(name), 100)
+            }
+            Subject::Observer(observer) => (self.numbers.contains(observer), 100),
+            Subject::Entry(entry) => (self.entries.contains(entry), 100),
+            Subject::Key(key) if word(&key.scope) || word(&key.to_string()) => {
+                (word(&key.name) || word(&key.to_string()), 100)
+            }
+            Subject::Key(key) => (word(&key.name), 50),
+            Subject::Scope(scope) => (word(scope), 40),
+        };
+        if has { share } else { 0 }
+    }
+
+    /// Returns `true` if the failure mentions a process ID.
+    pub(super) fn has_processes(&self) -> bool {
+        !self.processes.is_empty()
+    }
+
+    /// Returns `true` if the failure mentions `name`, which may consist of several words.
+    fn names(&self, name: &str) -> bool {
+        self.words.contains(name)
+            || (name.contains(' ') && words(name).all(|word| self.words.contains(word)))
+    }
+}
+
+/// Splits text into words, without surrounding punctuation.
+pub(super) fn words(text: &str) -> impl Iterator<Item = &str> {
+    let words = text.split(|c: char| c.is_whitespace() || "()[]{}<>\",;=".contains(c));
+    words
+        .map(|word| word.trim_matches([':', '.', '\'', '!', '?']))
+        .filter(|word| !word.is_empty())
+}
+
+fn node_id(number: u64) -> Option<NodeId> {
+    u32::try_from(number).ok().map(NodeId)
+}
+
+/// Returns `word` with each number replaced by `#`, and the numbers.
+fn shape(word: &str) -> (String, Vec<u64>) {
+    let (mut shape, mut numbers) = (String::new(), Vec::new());
+    let mut rest = word;
+    while let Some(first) = rest.chars().next() {
+        let digits = rest.len() - rest.trim_start_matches(|c: char| c.is_ascii_digit()).len();
+        if let (true, Ok(number)) = (digits > 0, rest[..digits].parse()) {
+            shape.push('#');
+            numbers.push(number);
+            rest = &rest[digits..];
+        } else {
+            shape.push(first);
+            rest = &rest[first.len_utf8()..];
+        }
+    }
+    (shape, numbers)
+}
+
+/// Parses the invocation and completion indices from an operation line, such as
+/// `  12 to 34  process a: read -> 1`.
+fn operation(line: &str) -> Option<impl Iterator<Item = u64>> {
+    let mut words = line.split_whitespace();
+    let invoked: u64 = words.next()?.parse().ok()?;
+    let (to, completed, process) = (words.next()?, words.next()?, words.next()?);
+    (to == "to" && process == "process").then(|| {
+        [Some(invoked), completed.parse().ok()]
+            .into_iter()
+            .flatten()
+    })
+}

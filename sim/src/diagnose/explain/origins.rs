@@ -1,0 +1,86 @@
+//! Finds records that a failure does not mention but that caused what it mentions.
+
+use crate::diagnose::explain::mentions::Mentions;
+use crate::diagnose::explain::subject::Subject;
+use crate::record::history::entry::Entry;
+use crate::record::history::entry::Kind;
+use crate::record::history::value::Value;
+use crate::run::history_recorder::event_of_note;
+use crate::run::history_recorder::history_of;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TaskEvent;
+use crate::plan::event::TraceEvent;
+
+/// Returns the positions of such records up to `end`, each with a remark.
+pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Vec<(usize, String)> {
+    let records = &records[..records.len().min(end + 1)];
+    let mut found = ends_of_owners(records, mentions);
+    if !mentions.records.is_empty() {
+        found.extend(write_of_answer(records).into_iter().flatten());
+    }
+    found
+}
+
+/// Finds the exit records of the owners of the tasks that the failure mentions.
+fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String)> {
+    let (mut owned, mut ends) = (Vec::new(), Vec::new());
+    for (place, record) in records.iter().enumerate() {
+        let TraceEvent::Task(event) = &record.event else {
+            continue;
+        };
+        match event {
+            TaskEvent::Spawned {
+                task,
+                owner: Some(owner),
+                ..
+            } if mentions.share(&Subject::Task(*task)) > 0 => owned.push((task, owner)),
+            TaskEvent::Ended { task, .. } => {
+                let owned = owned.iter().find(|(_, owner)| *owner == task);
+                ends.extend(owned.map(|(task, _)| (place, format!("the owner of {task}"))));
+            }
+            TaskEvent::Spawned { .. } | TaskEvent::Foreign { .. } => {}
+        }
+    }
+    ends
+}
+
+/// If the last record completes an operation with a value, finds the latest operation on
+/// the same key that has this value as its last argument, and that operation's completion.
+fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
+    let history = history_of(note(records.last()?)?)?;
+    let entry = |place: usize| Some((place, event_of_note(note(&records[place])?, history)?.ok()?));
+    let earlier = || (0..records.len()).rev().filter_map(entry);
+    let (_, answer) = earlier()
+        .next()
+        .filter(|(_, it)| it.kind == Kind::Ok && !it.value.is_null())?;
+    let invocations = || earlier().filter(|(_, it)| it.is_invocation());
+    let (asked, read) = invocations().find(|(_, it)| it.process == answer.process)?;
+    let writes_it = |it: &Entry| {
+        it.key == read.key
+            && (it.value == answer.value
+                || matches!(&it.value, Value::List(all) if all.last() == Some(&answer.value)))
+    };
+    let (invoked, write) = invocations().find(|(place, it)| *place != asked && writes_it(it))?;
+    let completed = (invoked + 1..records.len())
+        .filter_map(entry)
+        .find(|(_, it)| it.process == write.process);
+    let mut found = vec![(
+        invoked,
+        "the last call with the incorrectly returned value".to_owned(),
+    )];
+    found.extend(completed.map(|(place, _)| {
+        (
+            place,
+            format!("the response to record {}", records[invoked].index),
+        )
+    }));
+    Some(found)
+}
+
+fn note(record: &Record) -> Option<&str> {
+    let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+        return None;
+    };
+    Some(text)
+}

@@ -1,0 +1,431 @@
+//! Finds the operations that were still pending when a run stalled.
+
+use std::collections::BTreeMap;
+
+use steadfast::event::{
+    BarrierEvent, ConsensusEvent, CoordinationEvent, ElectionEvent, Event, LockEvent, SessionEvent,
+    SupervisionEvent,
+};
+use steadfast::process::ProcessId;
+use steadfast::runtime::NodeId;
+
+use crate::diagnose::explain::subject::Kind;
+use crate::diagnose::explain::subject::Subject;
+use crate::diagnose::explain::subject::coordination as coordination_subjects;
+use crate::run::history_recorder::event_of_note;
+use crate::run::history_recorder::history_of;
+use crate::plan::event::NetEvent;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// Minimum silence before the end of the run for a node's last message to be relevant, in
+/// nanoseconds.
+const SILENCE: u64 = 1_000_000_000;
+
+/// An operation or state that has a start and an end.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum Open<'a> {
+    Lock(&'a str, u64),
+    /// An entry in a lock's queue.
+    Place(&'a str, u64),
+    /// A lock that a session holds.
+    Held(&'a str, u64),
+    Election(&'a str, u64),
+    /// An election that a session leads.
+    Leading(&'a str, u64),
+    Barrier(&'a str, u64),
+    Consensus(&'a str, &'a str),
+    Restart(ProcessId, &'a str),
+    ChildStop(ProcessId, &'a str),
+    SupervisorStop(ProcessId),
+    Operation(String),
+    Down,
+    Pause,
+}
+
+/// The unfinished operations and states, each with its node and the position of its record.
+type Pending<'a> = BTreeMap<(Option<NodeId>, Open<'a>), usize>;
+
+impl<'a> Open<'a> {
+    /// Returns whether this operation is waiting for the state `other` to end.
+    fn waits_for(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::Lock(name, session), Self::Held(held, by) | Self::Place(held, by))
+            | (Self::Election(name, session), Self::Leading(held, by)) => {
+                name == held && session != by
+            }
+            _ => false,
+        }
+    }
+
+    /// Returns whether this state ends with the given session.
+    const fn ends_with(&self, session: u64) -> bool {
+        matches!(self, Self::Place(_, of) | Self::Held(_, of) | Self::Leading(_, of) if *of == session)
+    }
+
+    /// Returns the remark for the record that started it, or `None` if it is irrelevant.
+    fn remark(&self, pending: &Pending<'a>) -> Option<String> {
+        let is_awaited = || pending.keys().any(|(_, other)| other.waits_for(self));
+        let remark = match self {
+            Self::Lock(..) | Self::Election(..) => return Some(self.obstacle(pending)),
+            Self::Barrier(name, _) => {
+                let others = pending.keys();
+                let arrived =
+                    others.filter(|(_, it)| matches!(it, Self::Barrier(at, _) if at == name));
+                let arrived = arrived.count();
+                return Some(format!(
+                    "still waiting for the barrier to open, {arrived} waiting"
+                ));
+            }
+            Self::Held(..) => is_awaited().then_some("and never released")?,
+            Self::Leading(..) => is_awaited().then_some("and never resigned")?,
+            Self::Down => "and never restarted",
+            Self::Pause => "and never resumed",
+            Self::Place(..) => "and its queue entry was never removed",
+            Self::Consensus(..) => "still waiting for a decision",
+            Self::Restart(..) => "and the restart never happened",
+            Self::ChildStop(..) => "still waiting for the child to exit",
+            Self::SupervisorStop(_) => "still waiting for its children to exit",
+            Self::Operation(_) => "still waiting for a response",
+        };
+        Some(remark.to_owned())
+    }
+
+    /// Describes the session that a request for a lock or a leadership is waiting for.
+    fn obstacle(&self, pending: &Pending<'a>) -> String {
+        let obstacles = pending.keys().filter(|(_, other)| self.waits_for(other));
+        let obstacle = obstacles.min_by_key(|(_, other)| matches!(other, Self::Place(..)));
+        let (node, role, session) = match obstacle {
+            Some((node, Self::Held(_, session))) => (node, "the holder", session),
+            Some((node, Self::Leading(_, session))) => (node, "the leader", session),
+            Some((node, Self::Place(_, session))) => (node, "a stale queue entry", session),
+            _ => return "still waiting, with no holder on a running node".to_owned(),
+        };
+        let node = node.map(|node| format!(" on {node}")).unwrap_or_default();
+        format!("still waiting for {role}: session {session}{node}")
+    }
+}
+
+/// Returns the positions of the records that started something unfinished, each with a
+/// remark.
+pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, String> {
+    let mut open = Pending::new();
+    let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut lost: BTreeMap<NodeId, usize> = BTreeMap::new();
+    let mut last_events: BTreeMap<&str, usize> = BTreeMap::new();
+    for (place, record) in records.iter().enumerate() {
+        let node = record.node;
+        match &record.event {
+            TraceEvent::Net(NetEvent::Delivered { message, .. }) => {
+                received.insert(message.to, place);
+            }
+            TraceEvent::Net(NetEvent::Dropped { message, .. } | NetEvent::Refused { message }) => {
+                lost.insert(message.from, place);
+            }
+            TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }) => {
+                open.retain(|(at, _), _| *at != node);
+                if let Some(node) = node {
+                    received.remove(&node);
+                    lost.remove(&node);
+                }
+                open.insert((node, Open::Down), place);
+            }
+            TraceEvent::Core(Event::Coordination(CoordinationEvent::Session(
+                SessionEvent::Ended { session, .. },
+            ))) => {
+                open.retain(|(_, what), _| !what.ends_with(session.0));
+            }
+            event @ (TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_)) => {
+                if let Some(name) = shared(event) {
+                    last_events.insert(name, place);
+                }
+                let steps = [place_in_line(event), holding(event), step(event)];
+                for (what, begins) in steps.into_iter().flatten() {
+                    if begins {
+                        open.entry((node, what)).or_insert(place);
+                    } else {
+                        open.remove(&(node, what));
+                    }
+                }
+            }
+        }
+    }
+    let mut waiting = BTreeMap::new();
+    let end = records.last().map_or(0, |record| record.time);
+    let silent = |place: &usize| end.saturating_sub(records[*place].time) > SILENCE;
+    for place in received.into_values().filter(silent) {
+        waiting.insert(place, "the last message to that node".to_owned());
+    }
+    for place in lost.into_values().filter(silent) {
+        waiting.insert(place, "the last message lost from that node".to_owned());
+    }
+    for place in last_events.into_values().filter(silent) {
+        waiting.insert(place, "the last event for that object".to_owned());
+    }
+    for ((_, what), place) in &open {
+        waiting.extend(what.remark(&open).map(|remark| (*place, remark)));
+    }
+    waiting
+}
+
+/// Returns the lock queue entry that an event affects, and whether its removal is pending
+/// (`true`) or done (`false`). A client that releases a lock removes its entry.
+fn place_in_line(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+    let TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))) = event else {
+        return None;
+    };
+    match event {
+        LockEvent::Released { lock, session, .. } | LockEvent::Withdrawn { lock, session, .. } => {
+            Some((Open::Place(lock, session.0), true))
+        }
+        LockEvent::Removed { lock, session, .. } => Some((Open::Place(lock, session.0), false)),
+        LockEvent::Requested { .. }
+        | LockEvent::Queued { .. }
+        | LockEvent::Granted { .. }
+        | LockEvent::Refused { .. }
+        | LockEvent::Downgraded { .. }
+        | LockEvent::RevocationRequested { .. }
+        | LockEvent::Lost { .. } => None,
+    }
+}
+
+/// Returns the lock or leadership that an event grants (`true`) or takes away (`false`).
+fn holding(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+    use CoordinationEvent::{Election, Lock};
+    use ElectionEvent as E;
+    use LockEvent as L;
+    let TraceEvent::Core(Event::Coordination(event)) = event else {
+        return None;
+    };
+    if let Lock(
+        change @ (L::Granted { lock, session, .. }
+        | L::Released { lock, session, .. }
+        | L::Lost { lock, session, .. }),
+    ) = event
+    {
+        return Some((
+            Open::Held(lock, session.0),
+            matches!(change, L::Granted { .. }),
+        ));
+    }
+    let Election(
+        change @ (E::Elected {
+            election, session, ..
+        }
+        | E::Resumed {
+            election, session, ..
+        }
+        | E::Resigned {
+            election, session, ..
+        }
+        | E::Lost {
+            election, session, ..
+        }),
+    ) = event
+    else {
+        return None;
+    };
+    let leads = matches!(change, E::Elected { .. } | E::Resumed { .. });
+    Some((Open::Leading(election, session.0), leads))
+}
+
+/// Returns the name of the lock, election, barrier or consensus instance that an event
+/// concerns.
+fn shared(event: &TraceEvent) -> Option<&str> {
+    let mut name = None;
+    if let TraceEvent::Core(Event::Coordination(event)) = event {
+        coordination_subjects(event, &mut |subject| {
+            if let Subject::Named(
+                Kind::Lock | Kind::Election | Kind::Barrier | Kind::Consensus,
+                shared,
+            ) = subject
+            {
+                name = Some(shared);
+            }
+        });
+    }
+    name
+}
+
+/// Returns the operation or state that an event starts (`true`) or ends (`false`).
+fn step(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+    match event {
+        TraceEvent::Node(event) => match event {
+            NodeEvent::Started { .. } => Some((Open::Down, false)),
+            NodeEvent::Paused => Some((Open::Pause, true)),
+            NodeEvent::Resumed => Some((Open::Pause, false)),
+            NodeEvent::Crashed { .. } | NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => {
+                None
+            }
+        },
+        TraceEvent::Run(RunEvent::Note { text }) => {
+            let entry = event_of_note(text, history_of(text)?)?.ok()?;
+            let begins = entry.is_invocation();
+            Some((Open::Operation(entry.process.to_string()), begins))
+        }
+        TraceEvent::Core(Event::Supervision(event)) => supervision(event),
+        TraceEvent::Core(Event::Coordination(event)) => coordination(event),
+        TraceEvent::Core(_)
+        | TraceEvent::Run(_)
+        | TraceEvent::Task(_)
+        | TraceEvent::Net(_)
+        | TraceEvent::Disk(_)
+        | TraceEvent::Fault(_) => None,
+    }
+}
+
+fn supervision(event: &SupervisionEvent) -> Option<(Open<'_>, bool)> {
+    use SupervisionEvent as E;
+    match event {
+        E::RestartScheduled {
+            supervisor, child, ..
+        } => Some((Open::Restart(*supervisor, child), true)),
+        E::ChildStarted {
+            supervisor, child, ..
+        }
+        | E::RestartCancelled { supervisor, child }
+        | E::ChildRemoved { supervisor, child }
+        | E::ChildStartFailed {
+            supervisor, child, ..
+        } => Some((Open::Restart(*supervisor, child), false)),
+        E::ChildStopping {
+            supervisor, child, ..
+        } => Some((Open::ChildStop(*supervisor, child), true)),
+        E::ChildExited {
+            supervisor, child, ..
+        } => Some((Open::ChildStop(*supervisor, child), false)),
+        E::SupervisorStopping { supervisor, .. } => Some((Open::SupervisorStop(*supervisor), true)),
+        E::SupervisorStopped { supervisor } => Some((Open::SupervisorStop(*supervisor), false)),
+        E::SupervisorStarted { .. }
+        | E::SupervisorReconfigured { .. }
+        | E::ChildAdded { .. }
+        | E::ChildIgnored { .. }
+        | E::ChildKilled { .. }
+        | E::ChildLimitExceeded { .. }
+        | E::IntensityExceeded { .. }
+        | E::AutoShutdown { .. } => None,
+    }
+}
+
+fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
+    use BarrierEvent as B;
+    use ConsensusEvent as C;
+    use ElectionEvent as E;
+    use LockEvent as L;
+    match event {
+        CoordinationEvent::Lock(event) => match event {
+            L::Requested { lock, session, .. } | L::Queued { lock, session, .. } => {
+                Some((Open::Lock(lock, session.0), true))
+            }
+            L::Granted { lock, session, .. }
+            | L::Refused { lock, session, .. }
+            | L::Withdrawn { lock, session, .. }
+            | L::Removed { lock, session, .. } => Some((Open::Lock(lock, session.0), false)),
+            L::Downgraded { .. }
+            | L::RevocationRequested { .. }
+            | L::Released { .. }
+            | L::Lost { .. } => None,
+        },
+        CoordinationEvent::Election(event) => match event {
+            E::Campaigned {
+                election, session, ..
+            } => Some((Open::Election(election, session.0), true)),
+            E::Elected {
+                election, session, ..
+            }
+            | E::Refused {
+                election, session, ..
+            }
+            | E::Withdrawn {
+                election, session, ..
+            }
+            | E::Removed {
+                election, session, ..
+            } => Some((Open::Election(election, session.0), false)),
+            E::Resumed { .. }
+            | E::Proclaimed { .. }
+            | E::Resigned { .. }
+            | E::Lost { .. }
+            | E::Observed { .. } => None,
+        },
+        CoordinationEvent::Barrier(event) => match event {
+            B::Arrived {
+                barrier, session, ..
+            } => Some((Open::Barrier(barrier, session.0), true)),
+            B::Passed {
+                barrier, session, ..
+            }
+            | B::Withdrawn {
+                barrier, session, ..
+            }
+            | B::Refused {
+                barrier, session, ..
+            } => Some((Open::Barrier(barrier, session.0), false)),
+            B::Held { .. } | B::Lifted { .. } | B::Left { .. } | B::Reset { .. } => None,
+        },
+        CoordinationEvent::Consensus(event) => match event {
+            C::Proposed { instance, value } => Some((Open::Consensus(instance, value), true)),
+            C::Committed {
+                instance, value, ..
+            }
+            | C::Aborted {
+                instance, value, ..
+            }
+            | C::TimedOut {
+                instance, value, ..
+            } => Some((Open::Consensus(instance, value), false)),
+        },
+        CoordinationEvent::Session(_) | CoordinationEvent::Counter(_) => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use steadfast::coordination::{FencingToken, LockKind};
+    use steadfast::store::{LeaseId, Revision};
+
+    use super::*;
+
+    #[test]
+    fn pending_lock_request_names_the_holder_of_that_lock() {
+        let kind = LockKind::Mutex;
+        let granted = |lock: &str, session| LockEvent::Granted {
+            lock: lock.into(),
+            kind,
+            session: LeaseId(session),
+            token: FencingToken(Revision(session)),
+            waited: Duration::ZERO,
+            queue: 1,
+        };
+        let requested = LockEvent::Requested {
+            lock: "archive".into(),
+            kind,
+            session: LeaseId(3),
+        };
+        let events = [granted("other", 1), granted("archive", 2), requested];
+        let records = (1..).zip(events).map(|(node, event)| Record {
+            index: u64::from(node),
+            time: 0,
+            node: Some(NodeId(node)),
+            event: TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))),
+        });
+        let expected = [
+            (1, "and never released".to_owned()),
+            (
+                2,
+                "still waiting for the holder: session 2 on n2".to_owned(),
+            ),
+        ];
+        assert_eq!(waiting(&records.collect::<Vec<_>>()), expected.into());
+    }
+}

@@ -1,0 +1,422 @@
+//! Ranks records by their relevance to a failure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::event::{
+    BootEvent, CoordinationEvent, ElectionEvent, Event, FailureEvent, LockEvent, ProcessEvent,
+    RegistryEvent, SessionEvent, StoreEvent, SupervisionEvent,
+};
+use steadfast::failure::Severity;
+use steadfast::runtime::NodeId;
+
+use crate::diagnose::explain::mentions::Mentions;
+use crate::diagnose::explain::subject::Subject;
+use crate::diagnose::explain::subject::subjects;
+use crate::plan::fault::kind::Fault;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::FaultEvent;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Phase;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// Weight of the other subjects of the most relevant records. Subjects that the failure
+/// mentions have a weight of up to 100.
+const RELATED: u32 = 35;
+
+/// Number of top-ranked records from which related subjects are taken.
+const SEEDS_MAX: usize = 6;
+
+/// Maximum factor by which a rare subject outweighs a frequent one.
+const RARITY_MAX: u32 = 8;
+
+/// Score of a record that the failure mentions by index.
+const NAMED: u32 = 10_000;
+
+/// A record is noise if the best record's score exceeds its own by more than this factor.
+const NOISE: u32 = 5;
+
+/// Minimum score of a record, if the trace has strong matches for the failure's subjects.
+const WORTH_MIN: u32 = 80;
+
+/// Number of final events that get a recency bonus.
+const RECENT_MAX: u32 = 16;
+
+/// A record and its relevance score.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct Ranked {
+    /// The position of the record in the slice.
+    pub(super) place: usize,
+    pub(super) worth: u32,
+    /// Whether the record concerns a subject that the failure mentions, rather than just
+    /// being nearby.
+    pub(super) is_fact: bool,
+}
+
+/// The numbered subjects of all records.
+struct Subjects {
+    /// Number of records per subject.
+    counts: Vec<u32>,
+    /// How strongly the failure refers to each subject, in percent.
+    shares: Vec<u32>,
+    /// Pairs of record position and subject number, in trace order.
+    links: Vec<(usize, usize)>,
+}
+
+impl Subjects {
+    fn of(records: &[Record], mentions: &Mentions) -> Self {
+        let mut numbers: BTreeMap<Subject<'_>, usize> = BTreeMap::new();
+        let mut found = Self {
+            counts: Vec::new(),
+            shares: Vec::new(),
+            links: Vec::new(),
+        };
+        for (place, record) in records.iter().enumerate() {
+            subjects(record, |subject| {
+                let number = *numbers.entry(subject).or_insert_with(|| {
+                    found.counts.push(0);
+                    found.shares.push(mentions.share(&subject));
+                    found.counts.len() - 1
+                });
+                found.counts[number] += 1;
+                found.links.push((place, number));
+            });
+        }
+        found
+    }
+
+    /// Returns a subject's weight relative to one that appears in every record.
+    fn rarity(&self, subject: usize) -> u32 {
+        let all = u32::try_from(self.links.len()).unwrap_or(u32::MAX);
+        let share = all / self.counts[subject].max(1);
+        (1 + share.max(1).ilog2()).min(RARITY_MAX)
+    }
+}
+
+/// Returns the records that may have led to the failure, most relevant first. `end` is the
+/// position of the record that revealed it, and `named` are the positions of records that
+/// are always relevant.
+pub(super) fn rank(
+    records: &[Record],
+    end: usize,
+    mentions: &Mentions,
+    named: impl IntoIterator<Item = usize>,
+) -> Vec<Ranked> {
+    let records = &records[..records.len().min(end + 1)];
+    let subjects = Subjects::of(records, mentions);
+    let mut weights: Vec<u32> = (0..subjects.counts.len())
+        .map(|subject| subjects.shares[subject] * subjects.rarity(subject))
+        .collect();
+    let stop = stop_phase(records, end);
+    let mut direct = weigh(records, &subjects, &weights, stop);
+    for (order, place) in named.into_iter().enumerate() {
+        // Rank earlier entries higher, in case there are too many to show.
+        let order = u32::try_from(order).unwrap_or(u32::MAX);
+        direct[place] += NAMED - order.min(NAMED / 2);
+    }
+    // The record at which a failure is detected may be unrelated to it.
+    if direct.get(end).is_some_and(|worth| *worth > 0) {
+        direct[end] += NAMED;
+    }
+    let facts: BTreeSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
+    // If the failure identifies its records, there is no need to infer related subjects.
+    if mentions.records.is_empty() {
+        for (place, subject) in &subjects.links {
+            if facts.contains(place) && weights[*subject] == 0 {
+                weights[*subject] = RELATED * subjects.rarity(*subject);
+            }
+        }
+    }
+    let mut worth = weigh(records, &subjects, &weights, stop);
+    for (all, direct) in worth.iter_mut().zip(&direct) {
+        *all = (*all).max(*direct);
+    }
+    add_recent(records, stop, &mut worth);
+    let nodes = facts.iter().filter_map(|place| records[*place].node);
+    let since = facts.iter().copied().min().unwrap_or(0);
+    let has_operations = !mentions.records.is_empty();
+    add_world(records, since, &nodes.collect(), has_operations, &mut worth);
+    let best = best(&worth, usize::MAX);
+    let most = best.iter().map(|place| worth[*place]);
+    let most = most.clone().find(|worth| *worth < NAMED / 2).unwrap_or(0);
+    let enough = match facts
+        .iter()
+        .any(|place| direct[*place] >= WORTH_MIN * NOISE)
+    {
+        true => WORTH_MIN.max(most / NOISE),
+        false => most / NOISE,
+    };
+    best.into_iter()
+        .filter(|place| worth[*place] >= enough)
+        .map(|place| Ranked {
+            place,
+            worth: worth[place],
+            is_fact: facts.contains(&place),
+        })
+        .collect()
+}
+
+/// Returns the start of the stop phase if the failure was detected at the end of the run,
+/// because later records are irrelevant. Otherwise returns the length of the trace.
+fn stop_phase(records: &[Record], end: usize) -> usize {
+    let over = matches!(
+        records.get(end).map(|record| &record.event),
+        Some(TraceEvent::Run(RunEvent::Finished))
+    );
+    let stops = |record: &Record| {
+        let stop = RunEvent::PhaseStarted { phase: Phase::Stop };
+        record.event == TraceEvent::Run(stop)
+    };
+    match records.iter().rposition(stops) {
+        Some(stop) if over => stop,
+        Some(_) | None => records.len(),
+    }
+}
+
+/// Scores each record by its subjects. Later records about a subject score higher than
+/// earlier ones.
+fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) -> Vec<u32> {
+    let mut later = vec![0_u32; weights.len()];
+    let mut worth = vec![0_u32; records.len()];
+    for (place, subject) in subjects.links.iter().rev() {
+        if *place >= stop || weights[*subject] == 0 {
+            continue;
+        }
+        let percent = substance(&records[*place].event);
+        worth[*place] += weights[*subject] * percent / 100 * 4 / (4 + later[*subject]);
+        later[*subject] += 1;
+    }
+    worth
+}
+
+/// Returns how informative an event is, in percent. Many events only precede or repeat a
+/// more informative one.
+const fn substance(event: &TraceEvent) -> u32 {
+    match event {
+        TraceEvent::Core(event) => match event {
+            Event::Process(ProcessEvent::Spawned { .. }) => 20,
+            Event::Process(ProcessEvent::Exited { .. }) => 40,
+            Event::Supervision(event) => supervision(event),
+            Event::Coordination(CoordinationEvent::Lock(
+                LockEvent::Requested { .. } | LockEvent::Queued { .. } | LockEvent::Removed { .. },
+            ))
+            | Event::Coordination(CoordinationEvent::Election(
+                ElectionEvent::Campaigned { .. }
+                | ElectionEvent::Removed { .. }
+                | ElectionEvent::Observed { .. },
+            )) => 50,
+            Event::Coordination(CoordinationEvent::Session(SessionEvent::Opened { .. }))
+            | Event::Failure(FailureEvent::Settled { .. }) => 40,
+            Event::Process(_)
+            | Event::Boot(_)
+            | Event::Membership(_)
+            | Event::Registry(_)
+            | Event::Coordination(_)
+            | Event::Store(_)
+            | Event::Failure(_) => 100,
+        },
+        TraceEvent::Task(_) => 50,
+        TraceEvent::Run(_)
+        | TraceEvent::Node(_)
+        | TraceEvent::Net(_)
+        | TraceEvent::Disk(_)
+        | TraceEvent::Fault(_) => 100,
+    }
+}
+
+const fn supervision(event: &SupervisionEvent) -> u32 {
+    use SupervisionEvent as E;
+    match event {
+        E::ChildAdded { .. } | E::SupervisorStarted { .. } => 15,
+        E::ChildRemoved { .. } | E::ChildIgnored { .. } | E::ChildStarted { .. } => 40,
+        E::IntensityExceeded { .. } | E::ChildLimitExceeded { .. } | E::AutoShutdown { .. } => 300,
+        E::SupervisorReconfigured { .. }
+        | E::ChildStartFailed { .. }
+        | E::ChildExited { .. }
+        | E::RestartScheduled { .. }
+        | E::RestartCancelled { .. }
+        | E::ChildStopping { .. }
+        | E::ChildKilled { .. }
+        | E::SupervisorStopping { .. }
+        | E::SupervisorStopped { .. } => 100,
+    }
+}
+
+/// Adds a small bonus to the last events before the failure, as a fallback for failures
+/// that mention no subject.
+fn add_recent(records: &[Record], stop: usize, worth: &mut [u32]) {
+    let tells = |record: &Record| match &record.event {
+        TraceEvent::Core(Event::Store(_) | Event::Failure(FailureEvent::Settled { .. })) => false,
+        TraceEvent::Core(_) => true,
+        TraceEvent::Run(RunEvent::Note { text }) => !text.contains('{'),
+        TraceEvent::Run(_)
+        | TraceEvent::Node(_)
+        | TraceEvent::Task(_)
+        | TraceEvent::Net(_)
+        | TraceEvent::Disk(_)
+        | TraceEvent::Fault(_) => false,
+    };
+    let last = records[..stop].iter().enumerate().rev();
+    let last = last.filter(|(_, record)| tells(record));
+    for ((place, record), left) in last.zip((1..=RECENT_MAX).rev()) {
+        let note = matches!(record.event, TraceEvent::Run(_));
+        worth[place] += left * if note { 16 } else { 4 } * substance(&record.event) / 100;
+    }
+}
+
+/// Adds scores for crashes, restarts, faults and data loss. They are highest on the nodes
+/// and during the period that the failure concerns.
+fn add_world(
+    records: &[Record],
+    since: usize,
+    concerned: &BTreeSet<NodeId>,
+    has_operations: bool,
+    worth: &mut [u32],
+) {
+    let effective: BTreeSet<u32> = records
+        .iter()
+        .filter_map(|record| match &record.event {
+            TraceEvent::Fault(FaultEvent::Effective { episode }) => Some(*episode),
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => None,
+        })
+        .collect();
+    let mut later: BTreeMap<(Option<NodeId>, World), u32> = BTreeMap::new();
+    let mut healed: BTreeMap<u32, usize> = BTreeMap::new();
+    for (place, record) in records.iter().enumerate().rev() {
+        let Some(what) = world(&record.event, &effective) else {
+            continue;
+        };
+        // Errors matter for a history violation, because the operation may have been
+        // retried.
+        if what == World::Trouble && !has_operations {
+            continue;
+        }
+        // A fault stays active until it is healed.
+        let until = match &record.event {
+            TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
+                healed.insert(*episode, place);
+                place
+            }
+            TraceEvent::Fault(FaultEvent::Fired { episode, .. }) => {
+                healed.get(episode).copied().unwrap_or(records.len())
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => place,
+        };
+        let later = later.entry((record.node, what)).or_default();
+        let near = concerned.is_empty() || record.node.is_none_or(|node| concerned.contains(&node));
+        let far = if near { 1 } else { 3 } * if until >= since { 1 } else { 3 };
+        worth[place] += what.worth() * 3 / (3 + *later) / far;
+        *later += 1;
+    }
+}
+
+/// A category of disruption that affects nodes.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum World {
+    Crash,
+    Restart,
+    Pause,
+    Resumption,
+    Loss,
+    DiskError,
+    Fault,
+    Healing,
+    Lead,
+    /// An error that was delivered to a caller.
+    Trouble,
+    /// An event that a component emits only when something is wrong.
+    Alarm,
+}
+
+impl World {
+    const fn worth(self) -> u32 {
+        match self {
+            Self::Loss => 700,
+            Self::Crash => 500,
+            Self::Pause | Self::Fault => 400,
+            Self::Restart | Self::Resumption | Self::DiskError | Self::Alarm => 300,
+            Self::Trouble => 120,
+            Self::Healing | Self::Lead => 100,
+        }
+    }
+}
+
+fn world(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<World> {
+    match event {
+        TraceEvent::Node(event) => match event {
+            NodeEvent::Crashed { .. } => Some(World::Crash),
+            NodeEvent::Started { incarnation } if incarnation.0 > 1 => Some(World::Restart),
+            NodeEvent::Paused => Some(World::Pause),
+            NodeEvent::Resumed => Some(World::Resumption),
+            NodeEvent::Started { .. } | NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => {
+                None
+            }
+        },
+        TraceEvent::Disk(event) => match event {
+            DiskEvent::Lost { len, .. } if *len > 0 => Some(World::Loss),
+            DiskEvent::Failed { reason, .. } if !reason.ends_with("does not exist") => {
+                Some(World::DiskError)
+            }
+            DiskEvent::Lost { .. } | DiskEvent::Failed { .. } | DiskEvent::Done { .. } => None,
+        },
+        TraceEvent::Fault(event) => match event {
+            FaultEvent::Fired { episode, fault, .. } if effective.contains(episode) => {
+                // The node's own record already reports these faults.
+                let told = matches!(fault, Fault::Crash { .. } | Fault::Pause);
+                (!told).then_some(World::Fault)
+            }
+            FaultEvent::Healed { episode, .. } if effective.contains(episode) => {
+                Some(World::Healing)
+            }
+            FaultEvent::Armed { .. }
+            | FaultEvent::Fired { .. }
+            | FaultEvent::Effective { .. }
+            | FaultEvent::Healed { .. } => None,
+        },
+        TraceEvent::Core(Event::Store(StoreEvent::Led { .. })) => Some(World::Lead),
+        TraceEvent::Core(
+            Event::Registry(
+                RegistryEvent::BackendSwitched { .. }
+                | RegistryEvent::SwitchRefused { .. }
+                | RegistryEvent::ResolverFailed { .. }
+                | RegistryEvent::BackendHealthChanged { .. },
+            )
+            | Event::Supervision(
+                SupervisionEvent::IntensityExceeded { .. }
+                | SupervisionEvent::ChildLimitExceeded { .. },
+            )
+            | Event::Boot(BootEvent::Failed { .. })
+            | Event::Failure(
+                FailureEvent::Dropped { .. }
+                | FailureEvent::Incident {
+                    severity: Severity::Error,
+                    ..
+                },
+            ),
+        ) => Some(World::Alarm),
+        TraceEvent::Core(Event::Failure(FailureEvent::Delivered { .. })) => Some(World::Trouble),
+        TraceEvent::Core(_) | TraceEvent::Run(_) | TraceEvent::Task(_) | TraceEvent::Net(_) => None,
+    }
+}
+
+/// Returns the positions of records with a positive score, highest first. Ties go to the
+/// later record.
+fn best(worth: &[u32], max: usize) -> Vec<usize> {
+    let mut places: Vec<usize> = (0..worth.len()).filter(|place| worth[*place] > 0).collect();
+    places.sort_unstable_by_key(|place| std::cmp::Reverse((worth[*place], *place)));
+    places.truncate(max);
+    places
+}

@@ -1,0 +1,160 @@
+//! Explains a failure that is confined to one step of a sequential workload.
+//!
+//! The failure message marks the step with `since record N`. Record `N` is the workload's
+//! note for the step, and the library events after it are the step's effects.
+
+use steadfast::event::{Event, FailureEvent, StoreEvent};
+
+use crate::diagnose::explain::relevance::Ranked;
+use crate::diagnose::explain::subject::Kind;
+use crate::diagnose::explain::subject::Subject;
+use crate::diagnose::explain::subject::subjects;
+use crate::check::note::Claims;
+use crate::plan::event::FaultEvent;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// Prefix of notes that state an expectation. They describe the test, not the system.
+const EXPECTATION: &str = "expected: ";
+
+/// Maximum number of significant events.
+const SIGNIFICANT_MAX: usize = 12;
+
+/// Maximum number of errors, of routine events, and of events before the step.
+const CONTEXT_MAX: usize = 3;
+
+/// Maximum number of objects that [`objects`] returns.
+const OBJECTS_MAX: usize = 3;
+
+/// Ranks the note at position `start`, the events from there to the end of `records`, and
+/// then the best earlier events in `ranked`.
+pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<Ranked> {
+    let latest = |role: Role, max: usize| {
+        let places = (start + 1..records.len()).rev();
+        places
+            .filter(move |place| Role::of(&records[*place].event) == Some(role))
+            .take(max)
+    };
+    let is_note = |place: &usize| {
+        matches!(
+            records[*place].event,
+            TraceEvent::Run(RunEvent::Note { .. })
+        )
+    };
+    let earlier = ranked.iter().map(|ranked| ranked.place);
+    let mut earlier: Vec<_> = earlier
+        .filter(|place| *place < start && !is_note(place))
+        .collect();
+    // Faults, crashes and data loss come before library events.
+    earlier.sort_by_key(|place| matches!(records[*place].event, TraceEvent::Core(_)));
+    let places = (Some(start).into_iter().filter(is_note))
+        .chain(latest(Role::Significant, SIGNIFICANT_MAX))
+        .chain(latest(Role::Error, CONTEXT_MAX))
+        .chain(earlier.into_iter().take(CONTEXT_MAX))
+        .chain(latest(Role::Routine, CONTEXT_MAX));
+    let ranked = |(place, worth)| Ranked {
+        place,
+        worth,
+        is_fact: false,
+    };
+    places.zip((0..u32::MAX).rev()).map(ranked).collect()
+}
+
+/// How much an event reveals about a step.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Role {
+    Significant,
+    /// An error delivered to a caller. Retries can produce hundreds.
+    Error,
+    /// Accompanies nearly every step.
+    Routine,
+}
+
+impl Role {
+    fn of(event: &TraceEvent) -> Option<Self> {
+        match event {
+            TraceEvent::Core(Event::Store(
+                StoreEvent::Stored { .. } | StoreEvent::Applied { .. },
+            )) => Some(Self::Routine),
+            TraceEvent::Core(Event::Failure(FailureEvent::Delivered { .. })) => Some(Self::Error),
+            TraceEvent::Run(RunEvent::Note { text }) => {
+                let is_check = text.starts_with(EXPECTATION) || text.starts_with(Claims::PREFIX);
+                (!is_check).then_some(Self::Significant)
+            }
+            TraceEvent::Core(Event::Failure(FailureEvent::Settled { .. }))
+            | TraceEvent::Fault(FaultEvent::Armed { .. } | FaultEvent::Effective { .. })
+            | TraceEvent::Run(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => None,
+            TraceEvent::Core(_) | TraceEvent::Node(_) | TraceEvent::Fault(_) => {
+                Some(Self::Significant)
+            }
+        }
+    }
+}
+
+/// Returns the main objects of the library events in `records`, such as `lock "archive"`.
+/// Specific objects come before those that only support them, and recent before older ones.
+#[doc(hidden)]
+#[must_use]
+pub fn objects(records: &[Record]) -> Vec<String> {
+    let mut found: Vec<(u8, String)> = Vec::new();
+    for record in records.iter().rev() {
+        let TraceEvent::Core(event) = &record.event else {
+            continue;
+        };
+        if let Event::Store(event) = event {
+            found.push((2, format!("store {:?}", store(event))));
+        }
+        subjects(record, |subject| found.extend(object(subject)));
+    }
+    found.sort_by_key(|(order, _)| *order);
+    let mut objects = Vec::new();
+    for (_, object) in found {
+        if objects.len() < OBJECTS_MAX && !objects.contains(&object) {
+            objects.push(object);
+        }
+    }
+    objects
+}
+
+/// Describes a subject that the caller of the library can name, with its sort order.
+fn object(subject: Subject<'_>) -> Option<(u8, String)> {
+    let named = |order, kind: &str, name: &str| Some((order, format!("{kind} {name:?}")));
+    match subject {
+        Subject::Named(Kind::Lock, name) => named(0, "lock", name),
+        Subject::Named(Kind::Election, name) => named(0, "election", name),
+        Subject::Named(Kind::Barrier, name) => named(0, "barrier", name),
+        Subject::Named(Kind::Counter, name) => named(0, "counter", name),
+        Subject::Named(Kind::Consensus, name) => named(0, "consensus", name),
+        Subject::Named(Kind::Service, name) => named(0, "service", name),
+        Subject::Key(key) => named(0, "name", &key.to_string()),
+        Subject::Session(session) => Some((1, format!("session {session}"))),
+        Subject::Node(node) => Some((2, format!("member {node}"))),
+        Subject::Child(_, name) => named(3, "child", name),
+        Subject::Named(Kind::Path, path) => named(4, "process", path),
+        Subject::Named(Kind::File | Kind::History | Kind::Text, _)
+        | Subject::Process(_)
+        | Subject::Task(_)
+        | Subject::Failure(_)
+        | Subject::Token(..)
+        | Subject::Generation(..)
+        | Subject::Observer(_)
+        | Subject::View(..)
+        | Subject::Entry(_)
+        | Subject::Scope(_) => None,
+    }
+}
+
+fn store(event: &StoreEvent) -> &str {
+    let (StoreEvent::Opened { store, .. }
+    | StoreEvent::Voted { store, .. }
+    | StoreEvent::Led { store, .. }
+    | StoreEvent::Stored { store, .. }
+    | StoreEvent::Truncated { store, .. }
+    | StoreEvent::Installed { store, .. }
+    | StoreEvent::Applied { store, .. }) = event;
+    store
+}

@@ -1,0 +1,157 @@
+//! The records that an explanation includes and omits.
+
+use std::time::Duration;
+
+use steadfast::coordination::{FencingToken, LockKind, SessionEnd};
+use steadfast::event::{CoordinationEvent, Event, LockEvent, SessionEvent};
+use steadfast::runtime::{FileName, Incarnation, NodeId, Port};
+use steadfast::store::{LeaseId, Revision};
+
+use crate::diagnose::explain::explain;
+use crate::record::outcome::Outcome;
+use crate::record::outcome::Violation;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::MessageId;
+use crate::plan::event::NetEvent;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Record;
+use crate::plan::event::TraceEvent;
+
+fn message(ordinal: u64) -> TraceEvent {
+    TraceEvent::Net(NetEvent::Sent {
+        message: MessageId {
+            from: NodeId(1),
+            to: NodeId(2),
+            ordinal,
+        },
+        port: Port(1),
+        len: 1,
+        hash: 0,
+    })
+}
+
+fn granted(lock: &str, session: u64, token: u64) -> TraceEvent {
+    let event = LockEvent::Granted {
+        lock: lock.into(),
+        kind: LockKind::Mutex,
+        session: LeaseId(session),
+        token: FencingToken(Revision(token)),
+        waited: Duration::ZERO,
+        queue: 1,
+    };
+    TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event)))
+}
+
+/// A trace with these events of nodes, each after a thousand messages.
+fn trace(events: Vec<(u32, TraceEvent)>) -> Vec<Record> {
+    let all = events.into_iter().flat_map(|event| {
+        let messages = (0..1_000).map(|ordinal| (1, message(ordinal)));
+        messages.chain([event])
+    });
+    let record = |(index, (node, event)): (u64, (u32, TraceEvent))| Record {
+        index,
+        time: index * 1_000,
+        node: Some(NodeId(node)),
+        event,
+    };
+    (0..).zip(all).map(record).collect()
+}
+
+fn violated(records: &[Record], detail: &str) -> Outcome {
+    let last = records.last().unwrap();
+    Outcome::Violated(Violation {
+        checker: "checker".to_owned(),
+        invariant: "invariant".to_owned(),
+        detail: detail.to_owned(),
+        index: last.index,
+        time: last.time,
+    })
+}
+
+#[test]
+fn both_holders_of_a_lock_are_found_and_other_locks_are_not() {
+    let records = trace(vec![
+        (1, granted("other", 3, 7)),
+        (1, granted("failed", 1, 8)),
+        (2, granted("failed", 2, 9)),
+    ]);
+    let detail = "failed was granted to lease 2 on n2 by token 9, beside lease 1 by token 8";
+    let explanation = explain(&records, &violated(&records, detail));
+    assert_eq!(explanation.records(), [2_001, 3_002]);
+    let lines = explanation.lines(10);
+    // Names are quoted, and events that the failing node had not seen are marked.
+    assert!(lines[0].contains("lock \"failed\" granted to"), "{lines:?}");
+    assert!(lines[0].ends_with("not yet visible to n2"), "{lines:?}");
+    assert_eq!(
+        lines[2],
+        "… 3001 other records: 3000 network, 1 coordination"
+    );
+}
+
+#[test]
+fn lost_data_and_crashes_are_found_whatever_the_failure_names() {
+    let lost = DiskEvent::Lost {
+        file: FileName::new("log").unwrap(),
+        len: 8_114,
+        torn: false,
+    };
+    let crashed = NodeEvent::Crashed {
+        incarnation: Incarnation(1),
+        wiped: false,
+    };
+    let events = vec![
+        (2, TraceEvent::Disk(lost)),
+        (2, TraceEvent::Node(crashed)),
+        (1, message(0)),
+    ];
+    let records = trace(events);
+    let explanation = explain(&records, &violated(&records, "something is missing"));
+    assert!(explanation.lines(3)[0].contains("disk lost 8114 bytes"));
+}
+
+#[test]
+fn explanation_respects_the_line_limit_and_accepts_partial_traces() {
+    let events = (0..80)
+        .map(|token| (1, granted("left", 1, token)))
+        .collect();
+    let records = trace(events);
+    let outcome = violated(&records, "left was granted to lease 1 again");
+    for lines in [0, 1, 2, 30, 1_000] {
+        assert!(explain(&records, &outcome).lines(lines).len() <= lines);
+    }
+    assert!(explain(&records[70_000..], &outcome).lines(9).len() > 3);
+    assert!(explain(&[], &outcome).lines(9).is_empty());
+    assert!(explain(&[], &Outcome::Passed).records().is_empty());
+}
+
+#[test]
+fn a_stall_names_the_places_that_living_sessions_have_left_behind() {
+    let withdrawn = |session| {
+        CoordinationEvent::Lock(LockEvent::Withdrawn {
+            lock: "left".into(),
+            kind: LockKind::Mutex,
+            session: LeaseId(session),
+            token: None,
+        })
+    };
+    let ended = CoordinationEvent::Session(SessionEvent::Ended {
+        session: LeaseId(1),
+        end: SessionEnd::Closed,
+    });
+    let events = [withdrawn(1), withdrawn(2), ended];
+    let records = trace(
+        events
+            .map(|it| (1, TraceEvent::Core(Event::Coordination(it))))
+            .into(),
+    );
+    let stalled = Outcome::Stalled {
+        bound: "liveness".to_owned(),
+        live: Vec::new(),
+    };
+    let mut lines = explain(&records, &stalled).lines(9);
+    lines.retain(|line| line.ends_with("never removed"));
+    assert!(
+        matches!(&lines[..], [line] if line.contains("session 2")),
+        "{lines:?}"
+    );
+}

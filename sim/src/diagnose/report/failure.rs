@@ -1,0 +1,377 @@
+//! Formats a failed run as a report that fits on one screen.
+
+use std::fmt;
+use std::path::Path;
+
+use crate::diagnose::report::plan::describe_episode;
+use crate::diagnose::report::plan::describe_plan;
+use crate::diagnose::report::promise::promise;
+use crate::plan::fault::kind::Fault;
+use crate::record::outcome::Outcome;
+use crate::plan::definition::Plan;
+use crate::record::run_report::EpisodeReport;
+use crate::record::run_report::RunReport;
+use crate::run::runtime::task::live_tasks::WAITING_FOR;
+use crate::run::watchdog::PlannedRun;
+use crate::run::watchdog::WALL_CLOCK;
+use crate::record::trace::recorder::Recorder;
+
+/// Maximum number of lines in a failure report.
+pub const LINES_MAX: usize = 40;
+
+/// Maximum number of characters per line, except for lines with paths and commands.
+pub const LINE_CHARS_MAX: usize = 160;
+
+/// Maximum number of lines for the failure details and for the fault episodes.
+const DETAIL_LINES_MAX: usize = 11;
+const EPISODE_LINES_MAX: usize = 6;
+
+/// Number of lines reserved for commands, including those that a caller may add.
+const COMMANDS_LINES: usize = 8;
+
+/// Maximum number of lines that one detail line is wrapped into.
+const WRAPPED_MAX: usize = 4;
+
+/// A human-readable report of a failed run.
+#[derive(Debug, Clone, Copy)]
+pub struct FailureReport<'a> {
+    /// The run, including the lines that explain its failure.
+    pub planned: &'a PlannedRun,
+    /// The capsule that replays the run, if one was written.
+    pub capsule: Option<&'a Path>,
+    /// The command that prints the full trace, if any.
+    pub trace: Option<&'a str>,
+    /// The exact command that reproduces the run.
+    pub command: &'a str,
+}
+
+impl fmt::Display for FailureReport<'_> {
+    /// Writes at most [`LINES_MAX`] lines, without a trailing newline. The last line is the
+    /// command.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.text_with(&[]))
+    }
+}
+
+impl FailureReport<'_> {
+    /// Returns the report with extra lines, such as further commands, inserted before the
+    /// last two. They count towards [`LINES_MAX`] and are never truncated, because they may
+    /// contain paths.
+    #[must_use]
+    pub fn text_with(&self, more: &[String]) -> String {
+        let (plan, report) = (&self.planned.plan, &self.planned.run.report);
+        let mut lines = failure(plan, report);
+        let circumstances = circumstances(plan, report);
+        let mut commands = Vec::new();
+        if let Some(capsule) = self.capsule {
+            commands.push(format!("  capsule: {}", capsule.display()));
+        }
+        if let Some(trace) = self.trace {
+            commands.push(format!("  full trace: {trace}"));
+        }
+        commands.extend(more.iter().map(|line| format!("  {line}")));
+        commands.push("reproduce with:".to_owned());
+        commands.push(self.command.to_owned());
+        // Add one line for the heading.
+        let taken = lines.len() + circumstances.len() + commands.len() + 1;
+        let room = LINES_MAX.saturating_sub(taken);
+        let story = &report.tail[report.tail.len().saturating_sub(room)..];
+        if !story.is_empty() {
+            lines.push("  relevant events, by record number:".to_owned());
+            lines.extend(story.iter().map(|line| format!("  {line}")));
+        }
+        lines.extend(circumstances);
+        let mut lines: Vec<_> = lines.iter().map(|line| clipped(line)).collect();
+        lines.extend(commands.iter().map(|line| without_control(line)));
+        lines.join("\n")
+    }
+}
+
+/// Returns the number of lines that the rest of the report leaves for the relevant events.
+pub(crate) fn story_lines_max(plan: &Plan, report: &RunReport) -> usize {
+    let rest = failure(plan, report).len() + circumstances(plan, report).len();
+    LINES_MAX.saturating_sub(rest + COMMANDS_LINES + 1)
+}
+
+/// Describes the failure and when it occurred.
+fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
+    let heading = format!(
+        "{} seed {}: {}",
+        plan.scenario,
+        plan.seed,
+        report.outcome.word()
+    );
+    let detail = detail(plan, report);
+    let detail: Vec<_> = detail.iter().flat_map(|line| wrapped(line)).collect();
+    let mut lines = vec![heading];
+    lines.extend(capped(&detail, DETAIL_LINES_MAX, "  "));
+    lines.push(format!("  {}", place(report)));
+    lines
+}
+
+/// Describes the plan and its fault episodes.
+fn circumstances(plan: &Plan, report: &RunReport) -> Vec<String> {
+    let mut lines = vec![format!("  plan: {}", describe_plan(plan))];
+    if plan.episodes.is_empty() {
+        return lines;
+    }
+    let became = |index: usize| report.episodes.get(index);
+    let is_effective = |index: &usize| became(*index).is_some_and(|episode| episode.effective);
+    let (effective, others): (Vec<_>, Vec<_>) = (0..plan.episodes.len()).partition(is_effective);
+    lines.push(format!(
+        "  faults: {} planned, {} effective",
+        plan.episodes.len(),
+        effective.len()
+    ));
+    let told = |index: usize| {
+        let became = became(index).map_or("unknown", fate);
+        format!(
+            "{index} {} ({became})",
+            describe_episode(&plan.episodes[index])
+        )
+    };
+    // List effective episodes first: the others cannot have caused the failure.
+    let ordered = effective.into_iter().chain(others);
+    let episodes: Vec<_> = ordered.map(told).collect();
+    lines.extend(capped_end(&episodes, EPISODE_LINES_MAX, "    "));
+    lines
+}
+
+/// Returns the most informative status of an episode.
+const fn fate(episode: &EpisodeReport) -> &'static str {
+    match episode {
+        EpisodeReport {
+            effective: true,
+            healed: true,
+            ..
+        } => "effective, healed",
+        EpisodeReport {
+            effective: true, ..
+        } => "effective",
+        EpisodeReport { fired: true, .. } => "fired without effect",
+        EpisodeReport { armed: true, .. } => "armed, not fired",
+        EpisodeReport { .. } => "not armed",
+    }
+}
+
+/// Returns the detail lines of an outcome.
+fn detail(plan: &Plan, report: &RunReport) -> Vec<String> {
+    match &report.outcome {
+        Outcome::Passed => Vec::new(),
+        Outcome::Violated(violation) => {
+            let mut lines = vec![format!("{}: {}", violation.checker, violation.invariant)];
+            lines.extend(promise(&violation.invariant).map(|text| format!("invariant: {text}")));
+            lines.extend(violation.detail.lines().map(str::to_owned));
+            lines
+        }
+        Outcome::Stalled { bound, live } if bound == WALL_CLOCK => {
+            let killed = "the run was killed at its wall-clock timeout (`.watchdog(…)` in a test)";
+            let mut lines = vec![format!("bound: {bound}"), killed.to_owned()];
+            lines.extend(live.iter().cloned());
+            lines
+        }
+        Outcome::Stalled { bound, live } => {
+            let mut lines = vec![format!("bound: {bound}")];
+            lines.extend(remedy(bound, plan, report));
+            if !live.is_empty() {
+                let more = if live.len() < Outcome::TASKS_MAX {
+                    ""
+                } else {
+                    " or more"
+                };
+                lines.push(format!("live tasks: {}{more}", live.len()));
+            }
+            lines.extend(tasks(live));
+            lines
+        }
+        Outcome::Diverged {
+            index,
+            expected,
+            found,
+        } => vec![
+            format!(
+                "two runs diverged at record {index}, or at most {} records later",
+                Recorder::PREFIX_RECORDS
+            ),
+            format!("expected: {expected}"),
+            format!("found:    {found}"),
+        ],
+        Outcome::Panicked { text, place } => {
+            let mut lines: Vec<_> = text.lines().map(str::to_owned).collect();
+            lines.extend(place.iter().map(|place| format!("at {place}")));
+            lines
+        }
+    }
+}
+
+/// Explains an exceeded plan limit and how to configure it.
+fn remedy(bound: &str, plan: &Plan, report: &RunReport) -> Vec<String> {
+    let limits = &plan.limits;
+    match bound {
+        "safety" => {
+            let mut lines = vec![
+                format!(
+                    "the workload did not finish within {:?} of simulated time: plan.limits.safety",
+                    limits.safety
+                ),
+                "in a test, set it with `.duration(…)`, or use `.endless()` if the workload need \
+                 not finish"
+                    .to_owned(),
+            ];
+            lines.extend(obstacle(plan, report));
+            lines
+        }
+        "liveness" => vec![format!(
+            "the healed nodes had not converged after {:?} of simulated time: plan.limits.liveness",
+            limits.liveness
+        )],
+        "stop" => vec![format!(
+            "the nodes did not shut down within {:?} each: plan.limits.stop",
+            limits.stop
+        )],
+        "records_max" => vec![format!(
+            "the trace has more than {} records: plan.limits.records_max",
+            limits.records_max
+        )],
+        _ => Vec::new(),
+    }
+}
+
+/// Describes the faults that may have kept the workload from finishing.
+fn obstacle(plan: &Plan, report: &RunReport) -> Option<String> {
+    let episodes = plan.episodes.iter().zip(&report.episodes).enumerate();
+    let (mut permanent, mut active, mut has_crash) = (Vec::new(), Vec::new(), false);
+    for (index, (episode, status)) in episodes.filter(|(_, (_, status))| status.effective) {
+        has_crash |= matches!(episode.fault, Fault::Crash { .. });
+        let name = format!("{index} ({})", status.fault);
+        if episode.is_permanent() {
+            permanent.push(name);
+        } else if !status.healed {
+            active.push(name);
+        }
+    }
+    if !permanent.is_empty() {
+        return Some(format!(
+            "permanent faults outlast the workload: {}; give them a duration, or do not wait for \
+             the affected nodes",
+            permanent.join(", ")
+        ));
+    }
+    if !active.is_empty() {
+        return Some(format!("faults that had not ended: {}", active.join(", ")));
+    }
+    let hint =
+        "a call to a crashed node may never complete: add a timeout, such as `World::within`";
+    has_crash.then(|| hint.to_owned())
+}
+
+/// Describes when the failure occurred, if known.
+fn place(report: &RunReport) -> String {
+    let Some(digest) = report.known_digest() else {
+        return "no trace is available: the run's process terminated".to_owned();
+    };
+    match &report.outcome {
+        Outcome::Violated(violation) => format!(
+            "at +{}.{:09}s, record {} of {}, digest {digest}",
+            violation.time / 1_000_000_000,
+            violation.time % 1_000_000_000,
+            violation.index,
+            report.records
+        ),
+        Outcome::Passed
+        | Outcome::Stalled { .. }
+        | Outcome::Diverged { .. }
+        | Outcome::Panicked { .. } => format!(
+            "after {:?} of simulated time, {} records, digest {digest}",
+            report.simulated, report.records
+        ),
+    }
+}
+
+/// Lists the live tasks: one line per task whose wait is known, then one line per node for
+/// the others, omitting those that have live descendants.
+fn tasks(live: &[String]) -> Vec<String> {
+    let (waiting, live): (Vec<_>, Vec<_>) = live.iter().partition(|it| it.contains(WAITING_FOR));
+    let path = |task: &str| task.split(" (").next().unwrap_or(task).to_owned();
+    let paths: Vec<String> = live.iter().map(|task| path(task)).collect();
+    let mut nodes: Vec<(&str, Vec<&str>)> = Vec::new();
+    for task in &paths {
+        let below = format!("{task}/");
+        if paths.iter().any(|other| other.starts_with(&below)) {
+            continue;
+        }
+        let (node, name) = task.split_once(' ').unwrap_or(("", task));
+        match nodes.last_mut() {
+            Some((last, names)) if *last == node => names.push(name),
+            Some(_) | None => nodes.push((node, vec![name])),
+        }
+    }
+    let line = |(node, names): (&str, Vec<&str>)| format!("  {node} {}", names.join(", "));
+    let waiting = waiting.into_iter().map(|task| format!("  {task}"));
+    waiting.chain(nodes.into_iter().map(line)).collect()
+}
+
+/// Indents `lines`. If there are too many, keeps the first ones and the last one, which may
+/// be the conclusion.
+fn capped(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
+    if lines.len() <= lines_max {
+        return lines.iter().map(|line| format!("{indent}{line}")).collect();
+    }
+    let (last, first) = (&lines[lines.len() - 1], &lines[..lines_max - 2]);
+    let mut capped: Vec<_> = first.iter().map(|line| format!("{indent}{line}")).collect();
+    let more = lines.len() - first.len() - 1;
+    capped.push(format!("{indent}… {more} more lines"));
+    capped.push(format!("{indent}{last}"));
+    capped
+}
+
+/// Indents `lines`. If there are too many, keeps the first ones and counts the rest.
+fn capped_end(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
+    let more = lines.len().saturating_sub(lines_max - 1);
+    let shown = if more > 1 { lines_max - 1 } else { lines.len() };
+    let mut capped: Vec<_> = lines[..shown]
+        .iter()
+        .map(|line| format!("{indent}{line}"))
+        .collect();
+    if more > 1 {
+        capped.push(format!("{indent}and {more} more"));
+    }
+    capped
+}
+
+/// Wraps a long line into at most `WRAPPED_MAX` lines.
+fn wrapped(line: &str) -> Vec<String> {
+    let width = LINE_CHARS_MAX - 6;
+    let mut lines = Vec::new();
+    let mut rest = line;
+    while lines.len() + 1 < WRAPPED_MAX {
+        let Some((end, _)) = rest.char_indices().nth(width) else {
+            break;
+        };
+        let end = match rest[..end].rfind(' ') {
+            Some(space) if space > end / 2 => space + 1,
+            Some(_) | None => end,
+        };
+        let indent = if lines.is_empty() { "" } else { "  " };
+        lines.push(format!("{indent}{}", rest[..end].trim_end()));
+        rest = &rest[end..];
+    }
+    let indent = if lines.is_empty() { "" } else { "  " };
+    lines.push(format!("{indent}{rest}"));
+    lines
+}
+
+fn without_control(line: &str) -> String {
+    line.replace(char::is_control, " ")
+}
+
+/// Replaces control characters and truncates the line to the maximum length.
+fn clipped(line: &str) -> String {
+    let clean = without_control(line);
+    if clean.chars().count() <= LINE_CHARS_MAX {
+        return clean;
+    }
+    let mut cut: String = clean.chars().take(LINE_CHARS_MAX - 1).collect();
+    cut.push('…');
+    cut
+}

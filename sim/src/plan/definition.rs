@@ -1,0 +1,266 @@
+//! Plans: the complete input of a run.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::event::kind::EventKind;
+
+/// The complete input of a run. A plan is plain data that can be printed, stored, edited
+/// and shrunk.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Plan {
+    /// The scenario's name.
+    pub scenario: Label,
+    /// The seed for all decisions about messages, writes and the workload.
+    pub seed: u64,
+    /// The seed of the task scheduler, independent of `seed`.
+    pub scheduler_seed: u64,
+    /// The nodes and the fault-free network between them.
+    pub topology: Topology,
+    /// The operations of the workload, in ascending order of time.
+    pub operations: Vec<Operation>,
+    /// The faults to inject.
+    pub episodes: Vec<Episode>,
+    /// The time and size limits of the run.
+    pub limits: Limits,
+}
+
+/// The version of the simulator's model of disks, sockets and clocks.
+///
+/// A model that allows more outcomes makes the same plan run differently. A
+/// [`Capsule`](crate::Capsule) therefore replays under the model that recorded it. Seeds and
+/// plans without a capsule run under the default, which is the latest.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, PartialOrd, Ord)]
+#[non_exhaustive]
+pub enum SimulationModel {
+    /// Directory entries are durable at once, unsynced writes persist in order, every crash
+    /// resets connections, and clock faults do not affect the clocks of `std::time`.
+    V1,
+    /// The seed chooses among the outcomes that Linux allows for crashes, unsynced data and
+    /// reads from sockets, and clock faults affect every clock of a node.
+    #[default]
+    V2,
+}
+
+/// The nodes of a run and the behavior of the network in the absence of faults.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Topology {
+    /// The number of nodes, named `n1` to `nN`. At most [`Topology::NODES_MAX`].
+    pub nodes: u32,
+    /// The minimum message delay.
+    pub delay_min: Duration,
+    /// The maximum message delay. Delays are uniformly distributed between the two bounds.
+    pub delay_max: Duration,
+}
+
+impl Topology {
+    /// The maximum number of nodes in a run.
+    pub const NODES_MAX: u32 = 1_000;
+
+    /// Creates a topology of `nodes` nodes with message delays of 0.5 to 2 milliseconds.
+    #[must_use]
+    pub const fn new(nodes: u32) -> Self {
+        Self {
+            nodes,
+            delay_min: Duration::from_micros(500),
+            delay_max: Duration::from_millis(2),
+        }
+    }
+
+    /// Returns the ids of all nodes in ascending order.
+    pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.nodes).map(NodeId)
+    }
+}
+
+/// One step of a scenario's workload. The scenario defines the meaning of the action.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Operation {
+    /// The time since the start of the run.
+    pub at: Duration,
+    /// The node on which the operation runs.
+    pub node: NodeId,
+    /// The scenario-defined action.
+    pub action: Label,
+    /// A scenario-defined argument.
+    pub value: u64,
+}
+
+/// The limits of a run. A run either finishes or reports the limit that it exceeded.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Limits {
+    /// The duration of the safety phase (faults and workload), in simulated time.
+    pub safety: Duration,
+    /// The time allowed for the healed quorum to converge, in simulated time.
+    pub liveness: Duration,
+    /// The time allowed for the final graceful stop of a node, in simulated time.
+    pub stop: Duration,
+    /// The maximum number of trace records.
+    pub records_max: u64,
+}
+
+impl Default for Limits {
+    fn default() -> Self {
+        Self {
+            safety: Duration::from_secs(10),
+            liveness: Duration::from_secs(30),
+            stop: Duration::from_secs(60),
+            records_max: 2_000_000,
+        }
+    }
+}
+
+/// An error for an invalid plan. Nothing was run; correct the plan.
+#[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
+#[non_exhaustive]
+pub enum PlanError {
+    /// The cluster is empty or too large.
+    #[error("a plan needs 1 to {} nodes, not {nodes}", Topology::NODES_MAX)]
+    Nodes {
+        /// The requested number of nodes.
+        nodes: u32,
+    },
+    /// A value is out of range.
+    #[error("{what} is {value}, but must be {range}")]
+    OutOfRange {
+        /// The name of the value.
+        what: String,
+        /// The actual value.
+        value: String,
+        /// The allowed range.
+        range: &'static str,
+    },
+    /// An episode is started or ended by an unknown event.
+    #[error(
+        "episode {episode} waits for the event {name:?}, which does not exist{}",
+        alike(name)
+    )]
+    UnknownEvent {
+        /// The index of the episode.
+        episode: usize,
+        /// The event name.
+        name: String,
+    },
+    /// An operation or episode refers to a node that is not in the topology.
+    #[error("{what} refers to {node}, but the plan has n1 to n{nodes}")]
+    UnknownNode {
+        /// The operation or episode.
+        what: String,
+        /// The node.
+        node: NodeId,
+        /// The number of nodes in the topology.
+        nodes: u32,
+    },
+}
+
+impl Plan {
+    /// Creates a plan with no operations and no faults.
+    #[must_use]
+    pub fn new(scenario: impl Into<Label>, seed: u64, nodes: u32) -> Self {
+        Self {
+            scenario: scenario.into(),
+            seed,
+            scheduler_seed: seed,
+            topology: Topology::new(nodes),
+            operations: Vec::new(),
+            episodes: Vec::new(),
+            limits: Limits::default(),
+        }
+    }
+
+    /// Checks that the plan can be run.
+    ///
+    /// # Errors
+    ///
+    /// Returns the first [`PlanError`] found.
+    pub fn validate(&self) -> Result<(), PlanError> {
+        let nodes = self.topology.nodes;
+        if nodes == 0 || nodes > Topology::NODES_MAX {
+            return Err(PlanError::Nodes { nodes });
+        }
+        if self.topology.delay_min > self.topology.delay_max {
+            return Err(PlanError::OutOfRange {
+                what: "topology.delay_min".to_owned(),
+                value: format!("{:?}", self.topology.delay_min),
+                range: "at most topology.delay_max",
+            });
+        }
+        for (index, operation) in self.operations.iter().enumerate() {
+            self.check_node(|| format!("operation {index}"), operation.node)?;
+        }
+        for (index, episode) in self.episodes.iter().enumerate() {
+            for node in episode.target.nodes() {
+                self.check_node(|| format!("episode {index}"), node)?;
+            }
+            if episode.target.is_disk() && !matches!(episode.fault, Fault::Hold | Fault::Delay(_)) {
+                return Err(PlanError::OutOfRange {
+                    what: format!("episode {index}: the fault on a disk"),
+                    value: episode.fault.word().to_owned(),
+                    range: "Hold or Delay; other faults must target the node",
+                });
+            }
+            let events = episode.start.check_events();
+            events.map_err(|name| PlanError::UnknownEvent {
+                episode: index,
+                name,
+            })?;
+            if episode.target.needs_event() && matches!(episode.start, Start::At(_)) {
+                return Err(PlanError::OutOfRange {
+                    what: format!("episode {index}: its start"),
+                    value: "a time".to_owned(),
+                    range: "an event, because the target is the node that emits it",
+                });
+            }
+            episode
+                .fault
+                .validate()
+                .map_err(|(what, value, range)| PlanError::OutOfRange {
+                    what: format!("episode {index}: {what}"),
+                    value,
+                    range,
+                })?;
+        }
+        Ok(())
+    }
+
+    fn check_node(&self, what: impl Fn() -> String, node: NodeId) -> Result<(), PlanError> {
+        let nodes = self.topology.nodes;
+        if (1..=nodes).contains(&node.0) {
+            Ok(())
+        } else {
+            Err(PlanError::UnknownNode {
+                what: what(),
+                node,
+                nodes,
+            })
+        }
+    }
+}
+
+/// Returns a hint that lists the events in the domain of `name`, or all domains if that
+/// domain is unknown.
+fn alike(name: &str) -> String {
+    let domain = |name: &'static str| name.split('.').next().unwrap_or(name);
+    let wanted = name.split('.').next().unwrap_or(name);
+    let names = EventKind::all().map(EventKind::name);
+    let of_domain: Vec<_> = names
+        .clone()
+        .filter(|name| domain(name) == wanted)
+        .collect();
+    if !of_domain.is_empty() {
+        return format!("; there are {}", of_domain.join(", "));
+    }
+    let mut domains: Vec<_> = names.map(domain).collect();
+    domains.dedup();
+    format!("; names begin with {}", domains.join(", "))
+}

@@ -1,0 +1,312 @@
+//! Episodes: faults with a target, a start and a duration.
+
+use std::ops::Range;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::trigger::Awaited;
+
+/// A fault interval: one fault that is active for some time. For each episode, a run
+/// reports whether it was armed, fired, was effective (changed something) and was healed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Episode {
+    /// The fault to inject.
+    pub fault: Fault,
+    /// The nodes or links that it affects.
+    pub target: Target,
+    /// The time or event at which it starts.
+    pub start: Start,
+    /// The duration. `None` makes the episode *permanent*: it lasts until the workload has
+    /// finished, and the liveness phase heals it only for a quorum of nodes.
+    pub duration: Option<Duration>,
+}
+
+/// The nodes or links that an episode affects. A node fault that targets links affects
+/// their senders.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Target {
+    /// Every node and every link.
+    All,
+    /// One node. For message faults, every link to and from it (isolation).
+    Node(NodeId),
+    /// The node that leads a replicated store when the episode starts. If there is no
+    /// leader, the episode does not start.
+    Leader,
+    /// One directed link.
+    Link {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+    },
+    /// Every link between two groups, in both directions: a two-way partition.
+    Between {
+        /// One side.
+        left: Vec<NodeId>,
+        /// The other side.
+        right: Vec<NodeId>,
+    },
+    /// Every link from one group to another: a one-way partition.
+    OneWay {
+        /// The senders.
+        from: Vec<NodeId>,
+        /// The receivers.
+        to: Vec<NodeId>,
+    },
+}
+
+impl Target {
+    /// The pseudo-node that represents a disk as the destination of a link. No real node
+    /// has this id.
+    pub const DISK: NodeId = NodeId(0);
+
+    /// A placeholder for the node that leads a replicated store when the episode starts. If
+    /// there is no leader, the episode does not start.
+    pub const LEADER: NodeId = NodeId(u32::MAX);
+
+    /// A placeholder for the node whose event starts the episode; see [`Start::On`].
+    ///
+    /// ```
+    /// use steadfast_sim::fault::Target;
+    ///
+    /// let its_disk = Target::disk(Target::EVENT_NODE);
+    /// let its_link = Target::Link { from: Target::EVENT_NODE, to: Target::EVENT_PEER };
+    /// # assert!(its_disk.nodes().is_empty() && its_link.nodes().is_empty());
+    /// ```
+    pub const EVENT_NODE: NodeId = NodeId(u32::MAX - 1);
+
+    /// A placeholder for a peer of the node whose event starts the episode: the node that
+    /// the event refers to, such as the receiver of a message, or otherwise any other node.
+    pub const EVENT_PEER: NodeId = NodeId(u32::MAX - 2);
+
+    /// Returns the target for a node's disk, represented as the link from the node to the
+    /// disk.
+    ///
+    /// [`Fault::Hold`] stalls the disk: no operation completes until the episode ends.
+    /// [`Fault::Delay`] adds latency to each operation. No other fault is valid on this
+    /// target; faults that make a disk fail target its node.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use steadfast::runtime::NodeId;
+    /// use steadfast_sim::fault::{Episode, Fault, Start, Target};
+    ///
+    /// let stall = Episode {
+    ///     fault: Fault::Hold,
+    ///     target: Target::disk(NodeId(2)),
+    ///     start: Start::At(Duration::from_secs(1)),
+    ///     duration: Some(Duration::from_secs(3)),
+    /// };
+    /// assert_eq!(stall.fault.word_on(&stall.target), "disk_stall");
+    /// ```
+    #[must_use]
+    pub const fn disk(node: NodeId) -> Self {
+        Self::Link {
+            from: node,
+            to: Self::DISK,
+        }
+    }
+
+    /// Returns whether the target is a disk.
+    pub(crate) const fn is_disk(&self) -> bool {
+        matches!(self, Self::Link { to: Self::DISK, .. })
+    }
+
+    /// Replaces placeholders such as [`LEADER`](Self::LEADER) with real nodes. Returns
+    /// `None` if one of them cannot be resolved.
+    pub(crate) fn resolve(&self, places: Places) -> Option<Self> {
+        let node = |node: NodeId| match node {
+            Self::LEADER => places.leader,
+            Self::EVENT_NODE => places.event_node,
+            Self::EVENT_PEER => places.event_peer,
+            named => Some(named),
+        };
+        let nodes = |nodes: &[NodeId]| nodes.iter().copied().map(node).collect::<Option<Vec<_>>>();
+        Some(match self {
+            Self::All => Self::All,
+            Self::Leader => Self::Node(places.leader?),
+            Self::Node(named) => Self::Node(node(*named)?),
+            Self::Link { from, to } => Self::Link {
+                from: node(*from)?,
+                to: node(*to)?,
+            },
+            Self::Between { left, right } => Self::Between {
+                left: nodes(left)?,
+                right: nodes(right)?,
+            },
+            Self::OneWay { from, to } => Self::OneWay {
+                from: nodes(from)?,
+                to: nodes(to)?,
+            },
+        })
+    }
+
+    /// Returns whether the target has a placeholder that is resolved from a triggering
+    /// event.
+    pub(crate) fn needs_event(&self) -> bool {
+        let needs = |node: &NodeId| [Self::EVENT_NODE, Self::EVENT_PEER].contains(node);
+        match self {
+            Self::All | Self::Leader => false,
+            Self::Node(node) => needs(node),
+            Self::Link { from, to } => needs(from) || needs(to),
+            Self::Between { left, right } => left.iter().chain(right).any(needs),
+            Self::OneWay { from, to } => from.iter().chain(to).any(needs),
+        }
+    }
+
+    /// Returns the nodes that the target names explicitly, excluding placeholders.
+    #[must_use]
+    pub fn nodes(&self) -> Vec<NodeId> {
+        let mut nodes = match self {
+            Self::All | Self::Leader => Vec::new(),
+            Self::Node(node) => vec![*node],
+            Self::Link { from, to } => vec![*from, *to],
+            Self::Between { left, right } => left.iter().chain(right).copied().collect(),
+            Self::OneWay { from, to } => from.iter().chain(to).copied().collect(),
+        };
+        let has_disk = self.is_disk();
+        nodes.retain(|node| !is_placeholder(*node) && (!has_disk || *node != Self::DISK));
+        nodes
+    }
+
+    /// Returns whether a node fault on this target applies to `node`.
+    #[must_use]
+    pub fn covers_node(&self, node: NodeId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Leader => false,
+            Self::Node(named) => *named == node,
+            Self::Link { from, .. } => *from == node,
+            Self::Between { left, right } => left.contains(&node) || right.contains(&node),
+            Self::OneWay { from, .. } => from.contains(&node),
+        }
+    }
+
+    /// Returns whether a message fault on this target applies to messages from `sender` to
+    /// `receiver`.
+    #[must_use]
+    pub fn covers_link(&self, sender: NodeId, receiver: NodeId) -> bool {
+        match self {
+            Self::All => true,
+            Self::Leader => false,
+            Self::Node(node) => (*node == sender) != (*node == receiver),
+            Self::Link { from, to } => *from == sender && *to == receiver,
+            Self::Between { left, right } => {
+                left.contains(&sender) && right.contains(&receiver)
+                    || right.contains(&sender) && left.contains(&receiver)
+            }
+            Self::OneWay { from, to } => from.contains(&sender) && to.contains(&receiver),
+        }
+    }
+}
+
+/// The nodes that the placeholders of a target resolve to.
+#[derive(Debug, Clone, Copy, Default)]
+pub(crate) struct Places {
+    pub(crate) leader: Option<NodeId>,
+    pub(crate) event_node: Option<NodeId>,
+    pub(crate) event_peer: Option<NodeId>,
+}
+
+const fn is_placeholder(node: NodeId) -> bool {
+    matches!(
+        node,
+        Target::LEADER | Target::EVENT_NODE | Target::EVENT_PEER
+    )
+}
+
+/// Returns a human-readable name for a node or placeholder.
+pub(crate) fn node_words(node: NodeId) -> String {
+    match node {
+        Target::LEADER => "the leader".to_owned(),
+        Target::EVENT_NODE => "the node of the event".to_owned(),
+        Target::EVENT_PEER => "its peer".to_owned(),
+        named => named.to_string(),
+    }
+}
+
+impl Episode {
+    /// Creates an episode that is active during `time`, measured from the start of the run.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use steadfast::runtime::NodeId;
+    /// use steadfast_sim::fault::{Episode, Fault, Target};
+    ///
+    /// let time = Duration::from_secs(2)..Duration::from_secs(5);
+    /// let cut = Fault::Cut { in_flight: true };
+    /// let alone = Episode::during(cut, Target::Node(NodeId(3)), time);
+    /// assert_eq!(alone.duration, Some(Duration::from_secs(3)));
+    /// ```
+    #[must_use]
+    pub const fn during(fault: Fault, target: Target, time: Range<Duration>) -> Self {
+        Self {
+            fault,
+            target,
+            start: Start::At(time.start),
+            duration: Some(time.end.saturating_sub(time.start)),
+        }
+    }
+
+    /// Returns whether neither a duration nor an event ends the episode.
+    pub(crate) fn is_permanent(&self) -> bool {
+        self.duration.is_none() && !matches!(Awaited::of(&self.start), Ok((_, Some(_))))
+    }
+
+    /// Returns whether the episode affects messages rather than nodes or disks.
+    pub(crate) const fn is_on_links(&self) -> bool {
+        self.fault.is_on_links() && !self.target.is_disk()
+    }
+}
+
+/// The start condition of an episode.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Start {
+    /// At a time since the start of the run.
+    At(Duration),
+    /// At the `count`th occurrence of an event.
+    On {
+        /// The event.
+        event: Trigger,
+        /// The occurrence to wait for, starting at 1.
+        count: u32,
+    },
+}
+
+/// An event that starts an episode. For any other trace event, use [`Trigger::event`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Trigger {
+    /// A supervisor scheduled a restart.
+    Restart,
+    /// The child with this id was started.
+    ChildStarted(Label),
+    /// A supervisor began stopping.
+    SupervisorStopping,
+    /// A process exited abnormally.
+    AbnormalExit,
+    /// A node started, including its first start.
+    NodeStarted(NodeId),
+    /// A message was sent on this link.
+    MessageSent {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+    },
+    /// A node became the leader of a replicated store.
+    Led,
+    /// The leader of a replicated store persisted entries, none of which is committed yet.
+    LeaderStored,
+    /// A follower persisted entries. They may be committed without the leader knowing yet.
+    FollowerStored,
+    /// The leader applied entries. They are committed, but responses may not have been sent
+    /// yet.
+    LeaderApplied,
+    /// The workload recorded a note that starts with this text.
+    Note(Label),
+}

@@ -1,0 +1,202 @@
+//! The extensible set of faults, and its representation in [`Fault`].
+//!
+//! Every type between a plan and its faults is exhaustive, so none can gain a variant or a
+//! field. An extended fault is therefore packed into values of [`Fault::Reorder`] that are
+//! not valid reorderings. Only this file knows the packing: all other code calls
+//! [`Fault::extended`], and serialized and debug output show the extended fault itself.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::plan::fault::kind::Fault;
+
+/// A fault from the set that can grow in later releases. Convert it into a [`Fault`] to use
+/// it in an episode, with any target and trigger.
+///
+/// ```
+/// use std::time::Duration;
+/// use steadfast_sim::fault::{Episode, ExtendedFault, Target};
+///
+/// let ten_megabits = ExtendedFault::LinkBandwidth { bytes_per_second: 1_250_000 };
+/// let time = Duration::from_secs(1)..Duration::from_secs(5);
+/// let slow = Episode::during(ten_megabits.into(), Target::All, time);
+/// assert_eq!(slow.fault.extended(), Some(ten_megabits));
+/// ```
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub enum ExtendedFault {
+    /// The synced data of one file on the node is damaged when the episode starts, whether
+    /// the node is up or down. The end of the episode does not repair it.
+    ///
+    /// The seed chooses the file and the position, and favors recently synced bytes. A note
+    /// in the trace describes the damage.
+    Corrupt(Corruption),
+    /// Each of the target's links transmits one message at a time, in order, at this rate.
+    /// Queued messages are delivered when the episode ends.
+    LinkBandwidth {
+        /// The rate of each directed link, at least 1.
+        bytes_per_second: u64,
+    },
+    /// Like [`LinkBandwidth`](Self::LinkBandwidth), but all messages that the node sends to
+    /// other hosts share one queue.
+    UplinkBandwidth {
+        /// The rate of the node's uplink, at least 1.
+        bytes_per_second: u64,
+    },
+    /// The node's reads, writes and syncs take additional time in proportion to their size.
+    /// Concurrent operations share the rate equally.
+    DiskThroughput {
+        /// The rate of the node's disk, at least 1.
+        bytes_per_second: u64,
+    },
+}
+
+/// The damage that [`ExtendedFault::Corrupt`] does to a file.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub enum Corruption {
+    /// One bit is inverted.
+    FlipBit,
+    /// One aligned page of 4 KiB is filled with zeros.
+    ZeroPage,
+    /// The file is shortened, in half of the cases to its exact length at an earlier sync.
+    Truncate,
+    /// The file is deleted.
+    RemoveFile,
+}
+
+impl Corruption {
+    /// All kinds of damage.
+    pub const ALL: &[Self] = &[
+        Self::FlipBit,
+        Self::ZeroPage,
+        Self::Truncate,
+        Self::RemoveFile,
+    ];
+}
+
+/// An [`ExtendedFault`] without its parameters, for generating random faults.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[non_exhaustive]
+pub enum ExtendedFaultKind {
+    /// [`ExtendedFault::Corrupt`], with any kind of damage.
+    Corrupt,
+    /// [`ExtendedFault::LinkBandwidth`].
+    LinkBandwidth,
+    /// [`ExtendedFault::UplinkBandwidth`].
+    UplinkBandwidth,
+    /// [`ExtendedFault::DiskThroughput`].
+    DiskThroughput,
+}
+
+impl ExtendedFaultKind {
+    /// All kinds. Later releases may add to them, which changes the generated faults.
+    pub const ALL: &[Self] = &[
+        Self::Corrupt,
+        Self::LinkBandwidth,
+        Self::UplinkBandwidth,
+        Self::DiskThroughput,
+    ];
+}
+
+/// The probability that represents tag 0. It is far from any value that a mistake produces.
+const FIRST_TAG: f64 = -1e12;
+
+impl ExtendedFault {
+    pub(crate) const fn word(self) -> &'static str {
+        match self {
+            Self::Corrupt(Corruption::FlipBit) => "flip_bit",
+            Self::Corrupt(Corruption::ZeroPage) => "zero_page",
+            Self::Corrupt(Corruption::Truncate) => "truncate_file",
+            Self::Corrupt(Corruption::RemoveFile) => "remove_file",
+            Self::LinkBandwidth { .. } => "link_bandwidth",
+            Self::UplinkBandwidth { .. } => "uplink_bandwidth",
+            Self::DiskThroughput { .. } => "disk_throughput",
+        }
+    }
+
+    pub(crate) const fn is_on_disk(self) -> bool {
+        match self {
+            Self::Corrupt(_) | Self::DiskThroughput { .. } => true,
+            Self::LinkBandwidth { .. } | Self::UplinkBandwidth { .. } => false,
+        }
+    }
+
+    /// Returns the rate in bytes per second, if the fault has one.
+    pub(crate) const fn rate(self) -> Option<u64> {
+        match self {
+            Self::Corrupt(_) => None,
+            Self::LinkBandwidth { bytes_per_second }
+            | Self::UplinkBandwidth { bytes_per_second }
+            | Self::DiskThroughput { bytes_per_second } => Some(bytes_per_second),
+        }
+    }
+
+    /// Replaces the rate, if the fault has one.
+    pub(crate) const fn with_rate(self, bytes_per_second: u64) -> Self {
+        match self {
+            Self::Corrupt(_) => self,
+            Self::LinkBandwidth { .. } => Self::LinkBandwidth { bytes_per_second },
+            Self::UplinkBandwidth { .. } => Self::UplinkBandwidth { bytes_per_second },
+            Self::DiskThroughput { .. } => Self::DiskThroughput { bytes_per_second },
+        }
+    }
+
+    /// Converts this into a [`Fault`], like `into` but usable in constants.
+    #[must_use]
+    pub const fn to_fault(self) -> Fault {
+        let (tag, parameter): (u8, u64) = match self {
+            Self::Corrupt(corruption) => (0, corruption as u64),
+            Self::LinkBandwidth { bytes_per_second } => (1, bytes_per_second),
+            Self::UplinkBandwidth { bytes_per_second } => (2, bytes_per_second),
+            Self::DiskThroughput { bytes_per_second } => (3, bytes_per_second),
+        };
+        Fault::Reorder {
+            probability: FIRST_TAG - tag as f64,
+            window: Duration::from_secs(parameter),
+        }
+    }
+}
+
+impl From<ExtendedFault> for Fault {
+    fn from(fault: ExtendedFault) -> Self {
+        fault.to_fault()
+    }
+}
+
+impl Fault {
+    /// Returns the extended fault that this value was converted from, if any.
+    ///
+    /// Call this before matching on a fault that may be an extended one: a `match` sees it
+    /// as a [`Reorder`](Self::Reorder) with a negative probability.
+    #[must_use]
+    pub const fn extended(&self) -> Option<ExtendedFault> {
+        let Self::Reorder {
+            probability,
+            window,
+        } = *self
+        else {
+            return None;
+        };
+        let tag = (FIRST_TAG - probability) as u8;
+        if probability != FIRST_TAG - tag as f64 {
+            return None;
+        }
+        Some(match (tag, window.as_secs()) {
+            (0, index) if index < Corruption::ALL.len() as u64 => {
+                ExtendedFault::Corrupt(Corruption::ALL[index as usize])
+            }
+            (1, bytes_per_second) => ExtendedFault::LinkBandwidth { bytes_per_second },
+            (2, bytes_per_second) => ExtendedFault::UplinkBandwidth { bytes_per_second },
+            (3, bytes_per_second) => ExtendedFault::DiskThroughput { bytes_per_second },
+            _ => return None,
+        })
+    }
+
+    /// Returns whether the fault damages synced data.
+    pub(crate) const fn corrupts(&self) -> bool {
+        matches!(self.extended(), Some(ExtendedFault::Corrupt(_)))
+    }
+}

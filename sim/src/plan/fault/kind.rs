@@ -1,0 +1,217 @@
+//! The supported faults.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::plan::fault::episode::Target;
+use crate::plan::fault::extended::ExtendedFault;
+use crate::plan::fault::stored::StoredFault;
+
+/// The distribution of the latency that [`Fault::Delay`] adds to messages or disk
+/// operations.
+#[derive(Debug, Clone, Copy, PartialEq, Serialize, Deserialize)]
+pub enum Delay {
+    /// Uniform between two bounds.
+    Uniform {
+        /// The minimum delay.
+        min: Duration,
+        /// The maximum delay.
+        max: Duration,
+    },
+    /// Exponential, capped at ten times the mean.
+    Exponential {
+        /// The mean.
+        mean: Duration,
+    },
+    /// Usually fast, occasionally slow.
+    Bimodal {
+        /// The usual delay.
+        fast: Duration,
+        /// The rare delay.
+        slow: Duration,
+        /// The probability of the slow delay, from 0 to 1.
+        slow_probability: f64,
+    },
+}
+
+/// A fault that can be injected. Message faults apply to the links of the episode's target;
+/// node and disk faults apply to its nodes. [`Hold`](Self::Hold) and [`Delay`](Self::Delay)
+/// can also target a disk; see [`Target::disk`].
+///
+/// Corruption of synced data, limited bandwidth and limited disk throughput are variants of
+/// [`ExtendedFault`], which converts into this type; see [`extended`](Self::extended).
+#[derive(Clone, Copy, PartialEq, Serialize, Deserialize)]
+#[serde(from = "StoredFault", into = "StoredFault")]
+pub enum Fault {
+    /// Messages are dropped at random.
+    Drop {
+        /// The probability per message, from 0 to 1.
+        probability: f64,
+    },
+    /// Messages are delayed.
+    Delay(Delay),
+    /// Messages are duplicated at random. The duplicate arrives after the original.
+    Duplicate {
+        /// The probability per message, from 0 to 1.
+        probability: f64,
+    },
+    /// Messages are delayed at random by up to `window`, so that later ones overtake them.
+    Reorder {
+        /// The probability per message, from 0 to 1.
+        probability: f64,
+        /// The maximum additional delay.
+        window: Duration,
+    },
+    /// Messages are held until the episode ends, and then released in order.
+    Hold,
+    /// The target's links drop all messages.
+    Cut {
+        /// Whether messages already in flight are dropped too.
+        in_flight: bool,
+    },
+    /// The node crashes, losing its memory and all unsynced data. It restarts as the next
+    /// incarnation when the episode ends.
+    Crash {
+        /// Whether the whole disk is erased as well.
+        wipe_disk: bool,
+    },
+    /// The node is paused, and resumes when the episode ends.
+    Pause,
+    /// The node is slow: its timers fire late and its outgoing messages are delayed.
+    Slow {
+        /// The slowdown factor, at least 1.
+        factor: f64,
+    },
+    /// The node's wall clock jumps by an offset, and jumps back when the episode ends.
+    ClockOffset {
+        /// The offset in milliseconds. A negative offset moves the clock back.
+        offset_ms: i64,
+    },
+    /// The node's clocks run faster or slower.
+    ClockDrift {
+        /// The drift in parts per million, from -900,000 to 900,000.
+        rate_ppm: i64,
+    },
+    /// If the node crashes, part of each file's unsynced data survives (a torn tail): a
+    /// prefix, or any subset of its pages. In [path-based files](crate::files), so does any
+    /// subset of the directory entries. Without this fault, all unsynced data is lost.
+    TornTail,
+    /// The node's disk operations fail at random.
+    DiskError {
+        /// The probability per operation, from 0 to 1.
+        probability: f64,
+    },
+    /// The node's disk is full.
+    DiskFull,
+}
+
+impl Fault {
+    /// Returns a one-word name for tables and traces.
+    #[must_use]
+    pub const fn word(&self) -> &'static str {
+        if let Some(extended) = self.extended() {
+            return extended.word();
+        }
+        match self {
+            Self::Drop { .. } => "drop",
+            Self::Delay(Delay::Uniform { .. }) => "delay_uniform",
+            Self::Delay(Delay::Exponential { .. }) => "delay_exponential",
+            Self::Delay(Delay::Bimodal { .. }) => "delay_bimodal",
+            Self::Duplicate { .. } => "duplicate",
+            Self::Reorder { .. } => "reorder",
+            Self::Hold => "hold",
+            Self::Cut { .. } => "cut",
+            Self::Crash { wipe_disk: false } => "crash",
+            Self::Crash { wipe_disk: true } => "crash_wiped",
+            Self::Pause => "pause",
+            Self::Slow { .. } => "slow",
+            Self::ClockOffset { .. } => "clock_offset",
+            Self::ClockDrift { .. } => "clock_drift",
+            Self::TornTail => "torn_tail",
+            Self::DiskError { .. } => "disk_error",
+            Self::DiskFull => "disk_full",
+        }
+    }
+
+    /// Returns a one-word name for the fault on a target, which distinguishes, for example,
+    /// held messages from a stalled disk.
+    #[must_use]
+    pub const fn word_on(&self, target: &Target) -> &'static str {
+        if !target.is_disk() {
+            self.word()
+        } else if matches!(self, Self::Delay(_)) {
+            "disk_delay"
+        } else {
+            "disk_stall"
+        }
+    }
+
+    /// Returns whether the fault affects messages rather than nodes.
+    pub(crate) const fn is_on_links(&self) -> bool {
+        if let Some(extended) = self.extended() {
+            return matches!(extended, ExtendedFault::LinkBandwidth { .. });
+        }
+        match self {
+            Self::Drop { .. }
+            | Self::Delay(_)
+            | Self::Duplicate { .. }
+            | Self::Reorder { .. }
+            | Self::Hold
+            | Self::Cut { .. } => true,
+            Self::Crash { .. }
+            | Self::Pause
+            | Self::Slow { .. }
+            | Self::ClockOffset { .. }
+            | Self::ClockDrift { .. }
+            | Self::TornTail
+            | Self::DiskError { .. }
+            | Self::DiskFull => false,
+        }
+    }
+
+    /// Checks the parameters. The error holds the field, its value and its allowed range.
+    pub(crate) fn validate(&self) -> Result<(), (&'static str, String, &'static str)> {
+        if let Some(extended) = self.extended() {
+            return match extended.rate() {
+                Some(0) => Err(("bytes_per_second", "0".to_owned(), "at least 1")),
+                Some(_) | None => Ok(()),
+            };
+        }
+        let unit = |what, value: f64| {
+            if (0.0..=1.0).contains(&value) {
+                Ok(())
+            } else {
+                Err((what, value.to_string(), "from 0 to 1"))
+            }
+        };
+        match *self {
+            Self::Drop { probability }
+            | Self::Duplicate { probability }
+            | Self::Reorder { probability, .. }
+            | Self::DiskError { probability } => unit("probability", probability),
+            Self::Delay(Delay::Bimodal {
+                slow_probability, ..
+            }) => unit("slow_probability", slow_probability),
+            Self::Delay(Delay::Uniform { min, max }) if min > max => {
+                Err(("min", format!("{min:?}"), "at most max"))
+            }
+            Self::Slow { factor } if !(1.0..=1e6).contains(&factor) => {
+                Err(("factor", factor.to_string(), "from 1 to 1000000"))
+            }
+            Self::ClockDrift { rate_ppm } if rate_ppm.abs() > 900_000 => {
+                Err(("rate_ppm", rate_ppm.to_string(), "from -900000 to 900000"))
+            }
+            Self::Delay(_)
+            | Self::Hold
+            | Self::Cut { .. }
+            | Self::Crash { .. }
+            | Self::Pause
+            | Self::Slow { .. }
+            | Self::ClockOffset { .. }
+            | Self::ClockDrift { .. }
+            | Self::TornTail
+            | Self::DiskFull => Ok(()),
+        }
+    }
+}

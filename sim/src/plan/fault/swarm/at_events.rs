@@ -1,0 +1,122 @@
+//! Swarm episodes that are triggered by events and target the node where the event occurs.
+
+use crate::plan::fault::swarm::generator::Draw;
+use crate::plan::fault::swarm::fault_kind::FaultKind;
+use crate::plan::fault::swarm::config::Swarm;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::key::Key;
+
+/// The maximum occurrence count that an episode waits for.
+const COUNT_MAX: f64 = 64.0;
+
+/// The maximum occurrence count for a trigger that matches a whole domain.
+const DOMAIN_COUNT_MAX: f64 = 1_000.0;
+
+/// The maximum number of fault kinds that are triggered by events in one seed.
+const KINDS_MAX: u64 = 3;
+
+/// Generates event-triggered episodes, independently of the mix of kinds so that they do
+/// not change it.
+pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
+    let all = draw.part("events");
+    let kinds = kinds_at_events(draw, all);
+    let events = &draw.swarm.events;
+    if events.is_empty() || kinds.is_empty() || draw.nodes.is_empty() {
+        return Vec::new();
+    }
+    let count = (2.0 * draw.swarm.at_events * all.unit()).round() as u64;
+    let episodes = (0..count.min(Swarm::EPISODES_MAX as u64)).map(|index| {
+        let key = all.with(index);
+        let kind = kinds[key.with_text("kind").below(kinds.len() as u64) as usize];
+        let event = &events[key.with_text("event").below(events.len() as u64) as usize];
+        // Some events occur once in a run, others hundreds of times.
+        let is_domain = event
+            .event_words()
+            .is_some_and(|words| words.ends_with('.'));
+        let most = if is_domain {
+            DOMAIN_COUNT_MAX
+        } else {
+            COUNT_MAX
+        };
+        let occurrence = most.powf(key.with_text("count").unit());
+        let (fault, target) = strike(draw, key, kind);
+        Episode {
+            fault,
+            target,
+            start: Start::On {
+                event: event.clone(),
+                count: occurrence as u32,
+            },
+            // An episode triggered by the first event of a run must not last for the whole
+            // run.
+            duration: Some(draw.length(key)),
+        }
+    });
+    episodes.collect()
+}
+
+/// Selects a per-seed subset of the allowed kinds, favoring those that take effect
+/// immediately. Clock faults are excluded, because their exact start time does not matter.
+fn kinds_at_events(draw: &Draw<'_>, key: Key) -> Vec<FaultKind> {
+    let allowed = draw.swarm.kinds.iter().copied();
+    let allowed = allowed.filter(|(kind, _)| !FaultKind::CLOCKS.contains(kind));
+    let ranked = allowed.map(|(kind, weight)| {
+        let weight = match kind {
+            FaultKind::Crash | FaultKind::Cut | FaultKind::Hold | FaultKind::Pause => 4 * weight,
+            FaultKind::Drop
+            | FaultKind::Delay
+            | FaultKind::Duplicate
+            | FaultKind::Reorder
+            | FaultKind::CrashWiped
+            | FaultKind::Slow
+            | FaultKind::ClockOffset
+            | FaultKind::ClockDrift
+            | FaultKind::TornTail
+            | FaultKind::DiskError
+            | FaultKind::DiskFull => weight,
+        };
+        let unit = key.with_text("mixture").with(kind as u64).unit();
+        (unit.powf(1.0 / f64::from(weight)), kind)
+    });
+    let mut ranked: Vec<_> = ranked.collect();
+    ranked.sort_by(|(left, _), (right, _)| right.total_cmp(left));
+    ranked.truncate(1 + key.with_text("kinds").below(KINDS_MAX) as usize);
+    ranked.into_iter().map(|(_, kind)| kind).collect()
+}
+
+/// Samples a fault and its target, which is usually the event's node, its links or its
+/// disk.
+fn strike(draw: &Draw<'_>, key: Key, kind: FaultKind) -> (Fault, Target) {
+    let fault = draw.fault(key.with_text("strength"), kind);
+    let place = key.with_text("target");
+    if !draw.swarm.nodes.is_empty() {
+        // Only the configured nodes may be targeted, wherever the event occurs.
+        let target = if kind.is_on_links() {
+            draw.links(place)
+        } else {
+            draw.node(place)
+        };
+        return (fault, target);
+    }
+    if draw.swarm.slow_disks > 0.0 && place.with(1).chance(0.2) {
+        return (Fault::Hold, Target::disk(Target::EVENT_NODE));
+    }
+    let (node, peer) = (Target::EVENT_NODE, Target::EVENT_PEER);
+    let target = match place.below(8) {
+        0..=3 => Target::Node(node),
+        4 => Target::Node(peer),
+        _ if !kind.is_on_links() => Target::Node(node),
+        5..=6 => Target::Link {
+            from: node,
+            to: peer,
+        },
+        _ => Target::Link {
+            from: peer,
+            to: node,
+        },
+    };
+    (fault, target)
+}

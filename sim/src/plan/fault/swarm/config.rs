@@ -1,0 +1,273 @@
+//! The configuration of a swarm.
+
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::plan::fault::swarm::generator::Draw;
+use crate::plan::fault::swarm::fault_kind::FaultKind;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::extended::ExtendedFaultKind;
+use crate::plan::fault::episode::Trigger;
+use crate::plan::definition::Topology;
+
+/// A generator of random fault episodes.
+///
+/// Every seed gets its own mix: a subset of the allowed kinds, few or many episodes,
+/// isolated or simultaneous, and occasionally none at all. Omitting some kinds explores the
+/// effects of the others more deeply than always enabling all of them.
+///
+/// ```
+/// use std::time::Duration;
+/// use steadfast_sim::Topology;
+/// use steadfast_sim::fault::{FaultKind, Swarm};
+///
+/// let swarm = Swarm::of(FaultKind::MESSAGES)
+///     .and(FaultKind::NODES)
+///     .weight(FaultKind::Crash, 4)
+///     .between(Duration::from_secs(1), Duration::from_secs(8));
+/// let episodes = swarm.draw(42, &Topology::new(5));
+/// assert!(episodes.len() <= Swarm::EPISODES_MAX);
+/// assert_eq!(episodes, swarm.draw(42, &Topology::new(5)));
+/// ```
+#[derive(Debug, Clone)]
+pub struct Swarm {
+    pub(super) kinds: Vec<(FaultKind, u32)>,
+    pub(super) intensity: f64,
+    pub(super) first: Duration,
+    pub(super) last: Duration,
+    pub(super) shortest: Duration,
+    pub(super) longest: Duration,
+    pub(super) nodes: Vec<NodeId>,
+    pub(super) triggers: Vec<Trigger>,
+    pub(super) triggered: f64,
+    pub(super) correlated: f64,
+    pub(super) unhealed: f64,
+    pub(super) calm: f64,
+    pub(super) slow_disks: f64,
+    pub(super) events: Vec<Trigger>,
+    pub(super) at_events: f64,
+    pub(super) sequences: f64,
+    pub(super) extended: f64,
+    pub(super) extended_kinds: Vec<ExtendedFaultKind>,
+    pub(super) uniform: bool,
+}
+
+impl Swarm {
+    /// The maximum number of episodes per seed.
+    pub const EPISODES_MAX: usize = 64;
+
+    /// Creates a swarm of these kinds, each with weight 1. By default it generates about 6
+    /// episodes on any node, which start in the first 8 seconds and last from 10
+    /// milliseconds to 3 seconds.
+    #[must_use]
+    pub fn of(kinds: &[FaultKind]) -> Self {
+        let swarm = Self {
+            kinds: Vec::new(),
+            intensity: 6.0,
+            first: Duration::ZERO,
+            last: Duration::from_secs(8),
+            shortest: Duration::from_millis(10),
+            longest: Duration::from_secs(3),
+            nodes: Vec::new(),
+            triggers: Vec::new(),
+            triggered: 0.3,
+            correlated: 0.25,
+            unhealed: 0.0,
+            calm: 0.05,
+            slow_disks: 0.0,
+            events: Vec::new(),
+            at_events: 0.0,
+            sequences: 0.0,
+            extended: 0.0,
+            extended_kinds: Vec::new(),
+            uniform: false,
+        };
+        swarm.and(kinds)
+    }
+
+    /// Adds these kinds.
+    #[must_use]
+    pub fn and(mut self, kinds: &[FaultKind]) -> Self {
+        for kind in kinds {
+            if !self.kinds.iter().any(|(known, _)| known == kind) {
+                self.kinds.push((*kind, 1));
+            }
+        }
+        self
+    }
+
+    /// Sets the relative probability of a kind. A weight of 0 removes it.
+    #[must_use]
+    pub fn weight(mut self, kind: FaultKind, weight: u32) -> Self {
+        self.kinds.retain(|(known, _)| *known != kind);
+        if weight > 0 {
+            self.kinds.push((kind, weight));
+        }
+        self
+    }
+
+    /// Sets the average number of episodes. A seed gets between a quarter of this and twice
+    /// as many, and at most [`EPISODES_MAX`](Self::EPISODES_MAX).
+    #[must_use]
+    pub const fn intensity(mut self, episodes: f64) -> Self {
+        self.intensity = episodes;
+        self
+    }
+
+    /// Sets the window in which episodes start, measured from the start of the run.
+    #[must_use]
+    pub const fn between(mut self, first: Duration, last: Duration) -> Self {
+        self.first = first;
+        self.last = last;
+        self
+    }
+
+    /// Sets the range of episode durations. Durations are log-uniform, so short ones are as
+    /// likely as long ones.
+    #[must_use]
+    pub const fn lengths(mut self, shortest: Duration, longest: Duration) -> Self {
+        self.shortest = shortest;
+        self.longest = longest;
+        self
+    }
+
+    /// Restricts the targets to these nodes. An empty list allows all nodes.
+    #[must_use]
+    pub fn nodes(mut self, nodes: impl IntoIterator<Item = NodeId>) -> Self {
+        self.nodes = nodes.into_iter().collect();
+        self
+    }
+
+    /// Sets the triggers that can start an episode instead of a time. If any are given, 30%
+    /// of the episodes use one.
+    #[must_use]
+    pub fn triggers(mut self, triggers: impl IntoIterator<Item = Trigger>) -> Self {
+        self.triggers = triggers.into_iter().collect();
+        self
+    }
+
+    /// Sets the probability, from 0 to 1, that an episode has the same start, duration and
+    /// target as the previous one.
+    #[must_use]
+    pub const fn correlated(mut self, probability: f64) -> Self {
+        self.correlated = probability;
+        self
+    }
+
+    /// Sets the probability, from 0 to 1, that an episode is permanent. Defaults to 0. The
+    /// seed's other episodes are unaffected.
+    ///
+    /// A permanent episode lasts until the workload has finished, and the liveness phase
+    /// heals it only for a quorum. Use it to check that a quorum makes progress on its own,
+    /// with a workload that never waits for a particular node.
+    #[must_use]
+    pub const fn unhealed(mut self, probability: f64) -> Self {
+        self.unhealed = probability;
+        self
+    }
+
+    /// Sets the probability, from 0 to 1, that a seed gets none of the episodes that
+    /// [`intensity`](Self::intensity) controls. Defaults to 0.05.
+    ///
+    /// The additional episodes of [`slow_disks`](Self::slow_disks),
+    /// [`on_events`](Self::on_events), [`sequences`](Self::sequences) and
+    /// [`extended`](Self::extended) are drawn independently, so `calm(1.0)` leaves only those.
+    #[must_use]
+    pub const fn calm(mut self, probability: f64) -> Self {
+        self.calm = probability;
+        self
+    }
+
+    /// Sets the average number of additional episodes that stall or slow a disk. A seed
+    /// gets from none to twice as many. Defaults to 0. The seed's other episodes are
+    /// unaffected.
+    #[must_use]
+    pub const fn slow_disks(mut self, episodes: f64) -> Self {
+        self.slow_disks = episodes;
+        self
+    }
+
+    /// Sets the average number of additional episodes that are triggered by one of these
+    /// events. A seed gets from none to twice as many. They affect the event's node, its
+    /// links or its disk immediately after the event. Events are named as in
+    /// [`Trigger::event`].
+    ///
+    /// This finds bugs that need two rare events to coincide, such as a crash between a
+    /// write and its sync. Defaults to 0.
+    ///
+    /// ```
+    /// use steadfast_sim::fault::{FaultKind, Swarm};
+    ///
+    /// let swarm = Swarm::of(FaultKind::NODES)
+    ///     .on_events(2.0, ["disk.replace store/snapshot", "coordination.lock.acquired"]);
+    /// # let plan = steadfast_sim::Plan::new("doc", 1, 3);
+    /// # assert!((0..9).any(|seed| !swarm.draw(seed, &plan.topology).is_empty()));
+    /// ```
+    #[must_use]
+    pub fn on_events<'a>(
+        mut self,
+        episodes: f64,
+        events: impl IntoIterator<Item = &'a str>,
+    ) -> Self {
+        self.at_events = episodes;
+        self.events = events.into_iter().map(Trigger::event).collect();
+        self
+    }
+
+    /// Sets the average number of additional fault sequences. A seed gets from none to
+    /// twice as many. A sequence is a group of related episodes: nodes fail one after
+    /// another and recover in a different order, or one target fails repeatedly. Defaults
+    /// to 0.
+    #[must_use]
+    pub const fn sequences(mut self, sequences: f64) -> Self {
+        self.sequences = sequences;
+        self
+    }
+
+    /// Sets the average number of additional episodes with
+    /// [extended faults](crate::fault::ExtendedFault) of these kinds. A seed gets from none
+    /// to twice as many. Defaults to 0. The seed's other episodes are unaffected.
+    ///
+    /// Rates are log-uniform from 100 kB/s to 100 MB/s. If the swarm includes
+    /// [`FaultKind::Crash`], most corruptions follow a crash of their node, so that the
+    /// program reads the damaged file. Several nodes may be corrupted in one run; use
+    /// [`nodes`](Self::nodes) to stay within what the program tolerates.
+    ///
+    /// ```
+    /// use steadfast_sim::fault::{ExtendedFaultKind, FaultKind, Swarm};
+    ///
+    /// let swarm = Swarm::of(&[FaultKind::Crash]).extended(1.0, &[ExtendedFaultKind::Corrupt]);
+    /// # let plan = steadfast_sim::Plan::new("doc", 1, 3);
+    /// # assert!((0..9).any(|seed| !swarm.draw(seed, &plan.topology).is_empty()));
+    /// ```
+    #[must_use]
+    pub fn extended(mut self, episodes: f64, kinds: &[ExtendedFaultKind]) -> Self {
+        self.extended = episodes;
+        self.extended_kinds = kinds.to_vec();
+        self
+    }
+
+    /// Disables the per-seed mix: every allowed kind is always enabled, and episodes are
+    /// independent of each other. Useful as a baseline.
+    #[must_use]
+    pub fn uniform(self) -> Self {
+        Self {
+            triggered: 0.0,
+            correlated: 0.0,
+            calm: 0.0,
+            slow_disks: 0.0,
+            at_events: 0.0,
+            sequences: 0.0,
+            uniform: true,
+            ..self
+        }
+    }
+
+    /// Generates the episodes for a seed, in ascending order of start time. Triggered
+    /// episodes come last.
+    #[must_use]
+    pub fn draw(&self, seed: u64, topology: &Topology) -> Vec<Episode> {
+        Draw::new(self, seed, topology).episodes()
+    }
+}

@@ -1,0 +1,82 @@
+//! Extended faults in a swarm.
+
+use crate::plan::fault::swarm::generator::Draw;
+use crate::plan::fault::swarm::fault_kind::FaultKind;
+use crate::plan::fault::swarm::config::Swarm;
+use crate::plan::fault::extended::Corruption;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::extended::ExtendedFault;
+use crate::plan::fault::extended::ExtendedFaultKind;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::key::Key;
+
+/// The lowest rate, in bytes per second.
+const RATE_MIN: f64 = 1e5;
+
+/// The ratio of the highest rate to the lowest.
+const RATE_SPAN: f64 = 1e3;
+
+/// Generates the episodes of extended faults, independently of all other episodes.
+pub(super) fn extended(draw: &Draw<'_>) -> Vec<Episode> {
+    let all = draw.part("extended");
+    let count = (2.0 * draw.swarm.extended * all.unit()).round() as u64;
+    if draw.swarm.extended_kinds.is_empty() || draw.nodes.is_empty() {
+        return Vec::new();
+    }
+    let indexes = 0..count.min(Swarm::EPISODES_MAX as u64);
+    let episodes = indexes.flat_map(|index| episodes(draw, all.with(index)));
+    episodes.collect()
+}
+
+/// Generates one episode, possibly preceded by a crash.
+fn episodes(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
+    let swarm = draw.swarm;
+    let kind = *one_of(key.with_text("kind"), &swarm.extended_kinds);
+    let fault = fault(key.with_text("strength"), kind).to_fault();
+    let (target, mut start) = (key.with_text("target"), draw.start(key.with_text("start")));
+    let event = key.with_text("event");
+    let is_at_event = !swarm.events.is_empty() && swarm.nodes.is_empty() && event.chance(0.3);
+    let target = if is_at_event {
+        start = Start::On {
+            event: one_of(event.with(1), &swarm.events).clone(),
+            count: 1 + event.with(2).below(8) as u32,
+        };
+        Target::Node(Target::EVENT_NODE)
+    } else if fault.is_on_links() {
+        draw.links(target)
+    } else {
+        Target::Node(*one_of(target, &draw.nodes))
+    };
+    let episode = Episode {
+        fault,
+        target,
+        start,
+        duration: draw.duration(key),
+    };
+    // Most programs read their files only when they start.
+    let may_crash = swarm.kinds.iter().any(|it| it.0 == FaultKind::Crash);
+    if fault.corrupts() && may_crash && key.with_text("crash").chance(0.75) {
+        let crash = Episode {
+            fault: Fault::Crash { wipe_disk: false },
+            ..episode.clone()
+        };
+        return vec![crash, episode];
+    }
+    vec![episode]
+}
+
+fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
+    let bytes_per_second = (RATE_MIN * RATE_SPAN.powf(key.unit())) as u64;
+    match kind {
+        ExtendedFaultKind::Corrupt => ExtendedFault::Corrupt(*one_of(key, Corruption::ALL)),
+        ExtendedFaultKind::LinkBandwidth => ExtendedFault::LinkBandwidth { bytes_per_second },
+        ExtendedFaultKind::UplinkBandwidth => ExtendedFault::UplinkBandwidth { bytes_per_second },
+        ExtendedFaultKind::DiskThroughput => ExtendedFault::DiskThroughput { bytes_per_second },
+    }
+}
+
+fn one_of<T>(key: Key, items: &[T]) -> &T {
+    &items[key.below(items.len() as u64) as usize]
+}

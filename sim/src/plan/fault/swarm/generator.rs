@@ -1,0 +1,300 @@
+//! Generation of a swarm's episodes for one seed.
+
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::plan::fault::swarm::at_events::at_events;
+use crate::plan::fault::swarm::extended::extended;
+use crate::plan::fault::swarm::fault_kind::FaultKind;
+use crate::plan::fault::swarm::config::Swarm;
+use crate::plan::fault::swarm::sequences::sequences;
+use crate::plan::fault::kind::Delay;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::key::Key;
+use crate::plan::definition::Topology;
+
+/// The generator for one seed. Every value is a keyed hash of the seed, the episode and the
+/// value's purpose.
+pub(super) struct Draw<'a> {
+    pub(super) swarm: &'a Swarm,
+    key: Key,
+    pub(super) nodes: Vec<NodeId>,
+    /// The maximum fault-free delay, which scales the strength of message faults.
+    delay_max: Duration,
+}
+
+impl<'a> Draw<'a> {
+    pub(super) fn new(swarm: &'a Swarm, seed: u64, topology: &Topology) -> Self {
+        let allowed = |node: &NodeId| swarm.nodes.is_empty() || swarm.nodes.contains(node);
+        Self {
+            swarm,
+            key: Key::new(seed, "swarm"),
+            nodes: topology.ids().filter(allowed).collect(),
+            delay_max: topology.delay_max.max(Duration::from_micros(100)),
+        }
+    }
+
+    pub(super) fn episodes(&self) -> Vec<Episode> {
+        let mut episodes = self.of_kinds();
+        episodes.extend(self.slow_disks());
+        episodes.extend(at_events(self));
+        episodes.extend(sequences(self));
+        episodes.extend(extended(self));
+        episodes.truncate(Swarm::EPISODES_MAX);
+        episodes.sort_by_key(|episode| match episode.start {
+            Start::At(at) => (0, at),
+            Start::On { count, .. } => (1, Duration::from_secs(u64::from(count))),
+        });
+        episodes
+    }
+
+    fn of_kinds(&self) -> Vec<Episode> {
+        let kinds = self.mixture();
+        if kinds.is_empty() || self.nodes.is_empty() || self.part("calm").chance(self.swarm.calm) {
+            return Vec::new();
+        }
+        let share = 0.25 + 1.75 * self.part("count").unit();
+        let count = (self.swarm.intensity * share).round().max(1.0) as u64;
+        let mut episodes: Vec<Episode> = Vec::new();
+        for index in 0..count.min(Swarm::EPISODES_MAX as u64) {
+            let key = self.part("episode").with(index);
+            let last = episodes.last();
+            let episode = self.episode(key, choose_weighted(key.with_text("kind"), &kinds), last);
+            episodes.push(episode);
+        }
+        episodes
+    }
+
+    /// Generates disk stalls and delays, independently of the mix of kinds so that they do
+    /// not change it.
+    fn slow_disks(&self) -> Vec<Episode> {
+        let all = self.part("slow disks");
+        let count = (2.0 * self.swarm.slow_disks * all.unit()).round() as u64;
+        if self.nodes.is_empty() {
+            return Vec::new();
+        }
+        let episodes = (0..count.min(Swarm::EPISODES_MAX as u64)).map(|index| {
+            let key = all.with(index);
+            let kind = if key.with_text("kind").chance(0.5) {
+                FaultKind::Hold
+            } else {
+                FaultKind::Delay
+            };
+            Episode {
+                fault: self.fault(key.with_text("strength"), kind),
+                target: Target::disk(self.pick(key.with_text("target"))),
+                start: self.start(key.with_text("start")),
+                duration: self.duration(key),
+            }
+        });
+        episodes.collect()
+    }
+
+    pub(super) fn part(&self, what: &str) -> Key {
+        self.key.with_text(what)
+    }
+
+    /// Selects a nonempty subset of the allowed kinds, favoring those with higher weights.
+    fn mixture(&self) -> Vec<(FaultKind, u32)> {
+        let mut kinds = self.swarm.kinds.clone();
+        if self.swarm.uniform {
+            return kinds;
+        }
+        let count = 1 + self.part("kinds").below(kinds.len() as u64) as usize;
+        kinds.sort_by(|(left, left_weight), (right, right_weight)| {
+            let rank = |kind: FaultKind, weight: u32| {
+                let unit = self.part("mixture").with(kind as u64).unit();
+                unit.powf(1.0 / f64::from(weight))
+            };
+            rank(*right, *right_weight).total_cmp(&rank(*left, *left_weight))
+        });
+        kinds.truncate(count);
+        kinds
+    }
+
+    fn episode(&self, key: Key, kind: FaultKind, last: Option<&Episode>) -> Episode {
+        let fault = self.fault(key.with_text("strength"), kind);
+        let along = key.with_text("along").chance(self.swarm.correlated);
+        let follows = last.filter(|last| along && last.fault.is_on_links() == kind.is_on_links());
+        if let Some(last) = follows {
+            return Episode {
+                fault,
+                ..last.clone()
+            };
+        }
+        let target = if kind.is_on_links() {
+            self.links(key.with_text("target"))
+        } else {
+            self.node(key.with_text("target"))
+        };
+        Episode {
+            fault,
+            target,
+            start: self.start(key.with_text("start")),
+            duration: self.duration(key),
+        }
+    }
+
+    pub(super) fn duration(&self, key: Key) -> Option<Duration> {
+        let heals = !key.with_text("heals").chance(self.swarm.unhealed);
+        heals.then(|| self.length(key))
+    }
+
+    pub(super) fn length(&self, key: Key) -> Duration {
+        let (shortest, longest) = (self.swarm.shortest, self.swarm.longest);
+        logarithmic(key.with_text("length"), shortest, longest)
+    }
+
+    pub(super) fn start(&self, key: Key) -> Start {
+        let triggers = &self.swarm.triggers;
+        if !triggers.is_empty() && key.chance(self.swarm.triggered) {
+            let index = key.with(1).below(triggers.len() as u64) as usize;
+            return Start::On {
+                event: triggers[index].clone(),
+                // Favor early occurrences, because there may be few.
+                count: 1 + (8.0 * key.with(2).unit().powi(2)) as u32,
+            };
+        }
+        Start::At(self.time(key.with(3)))
+    }
+
+    /// Samples a start time for an episode.
+    pub(super) fn time(&self, key: Key) -> Duration {
+        let span = self.swarm.last.saturating_sub(self.swarm.first);
+        self.swarm.first + uniform(key, Duration::ZERO, span)
+    }
+
+    /// Samples a node target: usually one node, occasionally all, as in a power failure.
+    pub(super) fn node(&self, key: Key) -> Target {
+        if key.chance(0.05) && self.swarm.nodes.is_empty() {
+            return Target::All;
+        }
+        Target::Node(self.pick(key.with(1)))
+    }
+
+    /// Samples a link target: one link, an isolated node, a one-way or two-way partition,
+    /// or the whole network.
+    pub(super) fn links(&self, key: Key) -> Target {
+        let (left, right) = self.halves(key.with(1));
+        if right.is_empty() {
+            return Target::All;
+        }
+        match key.below(20) {
+            0..=1 => Target::All,
+            2..=7 => Target::Node(left[0]),
+            8..=12 => Target::Link {
+                from: left[0],
+                to: right[0],
+            },
+            13..=16 => Target::Between { left, right },
+            _ => Target::OneWay {
+                from: left,
+                to: right,
+            },
+        }
+    }
+
+    /// Shuffles the nodes and splits them in two. The second group is empty only if there
+    /// is a single node.
+    fn halves(&self, key: Key) -> (Vec<NodeId>, Vec<NodeId>) {
+        let mut left = self.nodes.clone();
+        left.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        let most = left.len().saturating_sub(1) as u64;
+        let size = 1 + key.with_text("size").below(most) as usize;
+        let right = left.split_off(size.min(left.len()));
+        (left, right)
+    }
+
+    fn pick(&self, key: Key) -> NodeId {
+        self.nodes[key.below(self.nodes.len() as u64) as usize]
+    }
+
+    pub(super) fn fault(&self, key: Key, kind: FaultKind) -> Fault {
+        let probability = |least: f64, most: f64| least * (most / least).powf(key.unit());
+        let times = |most: u32| logarithmic(key.with(1), self.delay_max, self.delay_max * most);
+        match kind {
+            FaultKind::Drop => Fault::Drop {
+                probability: probability(0.005, 0.7),
+            },
+            FaultKind::Delay => Fault::Delay(match key.with(2).below(3) {
+                0 => {
+                    let max = times(100);
+                    let min = uniform(key.with(3), Duration::ZERO, max);
+                    Delay::Uniform { min, max }
+                }
+                1 => Delay::Exponential { mean: times(50) },
+                _ => Delay::Bimodal {
+                    fast: Duration::ZERO,
+                    slow: times(500),
+                    slow_probability: probability(0.005, 0.3),
+                },
+            }),
+            FaultKind::Duplicate => Fault::Duplicate {
+                probability: probability(0.01, 0.8),
+            },
+            FaultKind::Reorder => Fault::Reorder {
+                probability: probability(0.01, 0.8),
+                window: times(50),
+            },
+            FaultKind::Hold => Fault::Hold,
+            FaultKind::Cut => Fault::Cut {
+                in_flight: key.chance(0.5),
+            },
+            FaultKind::Crash => Fault::Crash { wipe_disk: false },
+            FaultKind::CrashWiped => Fault::Crash { wipe_disk: true },
+            FaultKind::Pause => Fault::Pause,
+            FaultKind::Slow => Fault::Slow {
+                factor: 1.2 * (50.0_f64 / 1.2).powf(key.unit()),
+            },
+            FaultKind::ClockOffset => Fault::ClockOffset {
+                offset_ms: signed(key.with(1), 10, 86_400_000),
+            },
+            FaultKind::ClockDrift => Fault::ClockDrift {
+                rate_ppm: signed(key.with(1), 10, 200_000),
+            },
+            FaultKind::TornTail => Fault::TornTail,
+            FaultKind::DiskError => Fault::DiskError {
+                probability: probability(0.005, 0.5),
+            },
+            FaultKind::DiskFull => Fault::DiskFull,
+        }
+    }
+}
+
+fn choose_weighted(key: Key, kinds: &[(FaultKind, u32)]) -> FaultKind {
+    let total = kinds.iter().map(|(_, weight)| u64::from(*weight)).sum();
+    let mut left = key.below(total);
+    for (kind, weight) in kinds {
+        match left.checked_sub(u64::from(*weight)) {
+            Some(rest) => left = rest,
+            None => return *kind,
+        }
+    }
+    unreachable!("the number is below the sum of all weights")
+}
+
+fn uniform(key: Key, least: Duration, most: Duration) -> Duration {
+    let span = most.saturating_sub(least);
+    least + span.mul_f64(key.unit())
+}
+
+/// Samples a log-uniform duration.
+pub(super) fn logarithmic(key: Key, least: Duration, most: Duration) -> Duration {
+    let least = least.max(Duration::from_nanos(1));
+    if most <= least {
+        return least;
+    }
+    let ratio = most.as_secs_f64() / least.as_secs_f64();
+    least.mul_f64(ratio.powf(key.unit())).min(most)
+}
+
+/// Samples a number with a random sign and a log-uniform magnitude.
+fn signed(key: Key, least: u32, most: u32) -> i64 {
+    let size = f64::from(least) * (f64::from(most) / f64::from(least)).powf(key.unit());
+    let size = size as i64;
+    if key.with(1).chance(0.5) { size } else { -size }
+}

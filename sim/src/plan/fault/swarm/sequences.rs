@@ -1,0 +1,99 @@
+//! Sequences of related episodes in a swarm.
+
+use std::time::Duration;
+
+use crate::plan::fault::swarm::generator::Draw;
+use crate::plan::fault::swarm::generator::logarithmic;
+use crate::plan::fault::swarm::fault_kind::FaultKind;
+use crate::plan::fault::swarm::config::Swarm;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::episode::Target;
+use crate::plan::key::Key;
+
+/// The relationship between the episodes of a sequence.
+#[derive(Clone, Copy)]
+enum Pattern {
+    /// The same fault on one node after another, ending in a different order.
+    Across,
+    /// One fault after another on the same target.
+    Succession,
+    /// The same fault on the same target, repeatedly.
+    Flapping,
+}
+
+/// Generates sequences of episodes, independently of the mix of kinds.
+pub(super) fn sequences(draw: &Draw<'_>) -> Vec<Episode> {
+    let all = draw.part("sequences");
+    let count = (2.0 * draw.swarm.sequences * all.unit()).round() as u64;
+    if draw.swarm.kinds.is_empty() || draw.nodes.is_empty() {
+        return Vec::new();
+    }
+    let sequences = (0..count.min(Swarm::EPISODES_MAX as u64))
+        .flat_map(|index| sequence(draw, all.with(index)));
+    sequences.collect()
+}
+
+fn sequence(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
+    let patterns = [Pattern::Across, Pattern::Succession, Pattern::Flapping];
+    let pattern = patterns[key.with_text("pattern").below(3) as usize];
+    let any_kind = |key: Key| {
+        let index = key.with_text("kind").below(draw.swarm.kinds.len() as u64);
+        draw.swarm.kinds[index as usize].0
+    };
+    let first = any_kind(key);
+    let longest = draw.swarm.longest.max(draw.swarm.shortest);
+    let step = logarithmic(key.with_text("step"), draw.swarm.shortest, longest / 2);
+    let begin = draw.time(key.with_text("start"));
+    let of = |index: u64, kind: FaultKind, target: Target, start: Duration, end: Duration| {
+        // Faults of the same kind have the same strength throughout a sequence.
+        let strength = key.with_text("strength").with(kind as u64);
+        let end = end.max(start + Duration::from_nanos(1 + index));
+        Episode::during(draw.fault(strength, kind), target, start..end)
+    };
+    let target = |kind: FaultKind| {
+        if kind.is_on_links() {
+            draw.links(key.with_text("target"))
+        } else {
+            draw.node(key.with_text("target"))
+        }
+    };
+    match pattern {
+        Pattern::Across => {
+            let mut nodes = draw.nodes.clone();
+            nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+            nodes.truncate(4);
+            let count = nodes.len() as u32;
+            let mut order: Vec<u32> = (1..=count).collect();
+            order.sort_by_key(|place| key.with_text("end").with(u64::from(*place)).bits());
+            let episodes = (0..).zip(nodes).zip(order).map(|((index, node), place)| {
+                let end = begin + step * (count + place);
+                let start = begin + step * index;
+                of(u64::from(index), first, Target::Node(node), start, end)
+            });
+            episodes.collect()
+        }
+        Pattern::Succession => {
+            let count = 2 + key.with_text("count").below(3) as u32;
+            let episodes = (0..count).map(|index| {
+                let kind = match any_kind(key.with(u64::from(index))) {
+                    // Link faults and node faults cannot share a target.
+                    kind if kind.is_on_links() == first.is_on_links() => kind,
+                    _ => first,
+                };
+                let start = begin + step * index;
+                of(u64::from(index), kind, target(first), start, start + step)
+            });
+            episodes.collect()
+        }
+        Pattern::Flapping => {
+            let count = 3 + key.with_text("count").below(4) as u32;
+            let share = 0.2 + 0.7 * key.with_text("share").unit();
+            let episodes = (0..count).map(|index| {
+                let start = begin + step * index;
+                let end = start + step.mul_f64(share);
+                of(u64::from(index), first, target(first), start, end)
+            });
+            episodes.collect()
+        }
+    }
+}

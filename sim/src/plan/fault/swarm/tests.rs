@@ -1,0 +1,282 @@
+//! Tests of swarms.
+
+use std::collections::BTreeSet;
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::plan::fault::swarm::fault_kind::FaultKind;
+use crate::plan::fault::swarm::config::Swarm;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::extended::ExtendedFaultKind;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::fault::episode::Trigger;
+use crate::plan::definition::Plan;
+use crate::plan::definition::Topology;
+
+const SEEDS: u64 = 600;
+
+fn everything() -> Swarm {
+    Swarm::of(FaultKind::MESSAGES)
+        .and(FaultKind::NODES)
+        .and(FaultKind::CLOCKS)
+        .and(FaultKind::DISKS)
+        .triggers([Trigger::Restart])
+}
+
+fn draw(swarm: &Swarm, seed: u64) -> Vec<Episode> {
+    swarm.draw(seed, &Topology::new(5))
+}
+
+fn words(episodes: &[Episode]) -> BTreeSet<&'static str> {
+    episodes
+        .iter()
+        .map(|episode| episode.fault.word())
+        .collect()
+}
+
+#[test]
+fn every_swarm_can_be_run() {
+    for nodes in 1..=6 {
+        for seed in 0..SEEDS {
+            let mut plan = Plan::new("swarm", seed, nodes);
+            plan.episodes = everything().draw(seed, &plan.topology);
+            assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+            assert!(plan.episodes.len() <= Swarm::EPISODES_MAX);
+        }
+    }
+}
+
+#[test]
+fn a_seed_has_one_swarm_and_seeds_differ() {
+    let swarms: BTreeSet<_> = (0..SEEDS)
+        .map(|seed| {
+            let episodes = draw(&everything(), seed);
+            assert_eq!(episodes, draw(&everything(), seed));
+            format!("{episodes:?}")
+        })
+        .collect();
+    // Swarms without faults are identical.
+    assert!(swarms.len() > SEEDS as usize * 9 / 10, "{}", swarms.len());
+}
+
+#[test]
+fn mixtures_have_every_kind_and_leave_every_kind_out() {
+    let swarms: Vec<_> = (0..SEEDS).map(|seed| draw(&everything(), seed)).collect();
+    let all: BTreeSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
+    assert_eq!(all.len(), 17, "{all:?}");
+    for word in all {
+        let with = swarms.iter().filter(|swarm| words(swarm).contains(word));
+        let with = with.count();
+        assert!((20..500).contains(&with), "{word} in {with}");
+    }
+    let alone = swarms.iter().filter(|swarm| words(swarm).len() == 1);
+    assert!(alone.count() > 20);
+}
+
+#[test]
+fn only_allowed_kinds_nodes_and_times_are_drawn() {
+    let swarm = Swarm::of(&[FaultKind::Crash, FaultKind::Drop])
+        .weight(FaultKind::Drop, 0)
+        .nodes([NodeId(2), NodeId(4)])
+        .between(Duration::from_secs(2), Duration::from_secs(3))
+        .lengths(Duration::from_millis(100), Duration::from_millis(200));
+    for seed in 0..SEEDS {
+        for episode in draw(&swarm, seed) {
+            assert_eq!(episode.fault, Fault::Crash { wipe_disk: false });
+            let allowed = [NodeId(2), NodeId(4)].map(Target::Node);
+            assert!(allowed.contains(&episode.target), "{:?}", episode.target);
+            let Start::At(at) = episode.start else {
+                panic!("{:?}", episode.start);
+            };
+            assert!((2.0..=3.0).contains(&at.as_secs_f64()), "{at:?}");
+            let lengths = Duration::from_millis(100)..=Duration::from_millis(200);
+            assert!(
+                episode
+                    .duration
+                    .is_none_or(|length| lengths.contains(&length))
+            );
+        }
+    }
+}
+
+#[test]
+fn weights_decide_how_often_a_kind_is_drawn() {
+    let swarm = Swarm::of(FaultKind::MESSAGES).weight(FaultKind::Hold, 10);
+    let drawn: Vec<_> = (0..SEEDS).flat_map(|seed| draw(&swarm, seed)).collect();
+    let of = |word| {
+        drawn
+            .iter()
+            .filter(|episode| episode.fault.word() == word)
+            .count()
+    };
+    assert!(of("hold") > 4 * of("cut"), "{} {}", of("hold"), of("cut"));
+    assert!(of("cut") > 50);
+}
+
+#[test]
+fn some_episodes_come_together_and_some_do_not_end() {
+    let alone = everything().correlated(0.0).unhealed(0.0).calm(0.0);
+    let together = everything().correlated(1.0).unhealed(1.0).calm(0.0);
+    for seed in 0..SEEDS {
+        let episodes = draw(&alone, seed);
+        assert!(!episodes.is_empty());
+        assert!(episodes.iter().all(|episode| episode.duration.is_some()));
+        let episodes = draw(&together, seed);
+        assert!(episodes.iter().all(|episode| episode.duration.is_none()));
+        let of_nodes = |episode: &&Episode| !episode.fault.is_on_links();
+        let pairs: Vec<_> = episodes.iter().filter(of_nodes).collect();
+        if pairs.len() == episodes.len() {
+            assert!(pairs.windows(2).all(|pair| pair[0].start == pair[1].start));
+            assert!(
+                pairs
+                    .windows(2)
+                    .all(|pair| pair[0].target == pair[1].target)
+            );
+        }
+    }
+    assert!((0..SEEDS).any(|seed| draw(&everything(), seed).is_empty()));
+    assert!((0..SEEDS).all(|seed| draw(&everything().calm(1.0), seed).is_empty()));
+}
+
+#[test]
+fn episodes_are_permanent_only_on_request_and_nothing_else_changes() {
+    let mut permanent = 0;
+    for seed in 0..SEEDS {
+        let finite = draw(&everything().slow_disks(1.0), seed);
+        let mut mixed = draw(&everything().slow_disks(1.0).unhealed(0.1), seed);
+        for (episode, finite) in mixed.iter_mut().zip(&finite) {
+            assert!(!finite.is_permanent(), "seed {seed}");
+            permanent += usize::from(episode.is_permanent());
+            episode.duration = episode.duration.or(finite.duration);
+        }
+        assert_eq!(mixed, finite, "seed {seed}");
+    }
+    assert!(permanent > 0);
+}
+
+#[test]
+fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
+    let swarm = everything().on_events(1.0, ["disk.sync"]);
+    let extended = swarm.clone().extended(2.0, ExtendedFaultKind::ALL);
+    let (mut faults, mut crashes) = (BTreeSet::new(), 0);
+    for seed in 0..SEEDS {
+        let mut plan = Plan::new("swarm", seed, 5);
+        plan.episodes = draw(&extended, seed);
+        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+        let mut usual = draw(&swarm, seed).into_iter().peekable();
+        let mut added = plan.episodes;
+        added.retain(|episode| usual.next_if_eq(episode).is_none());
+        assert_eq!(usual.next(), None, "seed {seed}");
+        for (index, episode) in added.iter().enumerate() {
+            if episode.fault.extended().is_some() {
+                faults.insert(episode.fault.word());
+                continue;
+            }
+            let next = &added[index + 1];
+            assert_eq!(episode.fault.word(), "crash");
+            assert!(next.fault.corrupts());
+            assert_eq!(
+                (&next.target, &next.start),
+                (&episode.target, &episode.start)
+            );
+            crashes += 1;
+        }
+    }
+    assert_eq!(faults.len(), 7, "{faults:?}");
+    assert!(crashes > 0);
+}
+
+#[test]
+fn slow_disks_come_besides_what_is_drawn_without_them() {
+    let is_of_disk = |episode: &Episode| episode.target.is_disk();
+    let mut faults = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let mut episodes = draw(&everything().slow_disks(2.0), seed);
+        let disks = episodes.iter().filter(|episode| is_of_disk(episode));
+        faults.extend(disks.map(|episode| episode.fault.word_on(&episode.target)));
+        let mut plan = Plan::new("swarm", seed, 5);
+        plan.episodes.clone_from(&episodes);
+        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+        episodes.retain(|episode| !is_of_disk(episode));
+        assert_eq!(episodes, draw(&everything(), seed), "seed {seed}");
+    }
+    assert_eq!(Vec::from_iter(faults), ["disk_delay", "disk_stall"]);
+}
+
+#[test]
+fn the_number_of_episodes_follows_the_intensity() {
+    let mean = |intensity| {
+        let swarm = everything().intensity(intensity).calm(0.0);
+        let drawn: usize = (0..SEEDS).map(|seed| draw(&swarm, seed).len()).sum();
+        drawn as f64 / SEEDS as f64
+    };
+    assert!((2.0..4.5).contains(&mean(3.0)), "{}", mean(3.0));
+    assert!((10.0..16.0).contains(&mean(12.0)), "{}", mean(12.0));
+    assert!(mean(1e9) <= Swarm::EPISODES_MAX as f64);
+}
+
+#[test]
+fn episodes_at_events_and_sequences_come_besides_what_is_drawn_without_them() {
+    let events = ["store.led", "disk.sync"];
+    let more = everything().on_events(3.0, events).sequences(1.0);
+    let (mut at_events, mut total) = (0, 0);
+    for seed in 0..SEEDS {
+        let episodes = draw(&more, seed);
+        let mut plan = Plan::new("swarm", seed, 5);
+        plan.episodes.clone_from(&episodes);
+        assert_eq!(plan.validate(), Ok(()), "seed {seed}");
+        let before = draw(&everything(), seed);
+        assert!(
+            before.iter().all(|episode| episodes.contains(episode)),
+            "seed {seed}"
+        );
+        total += episodes.len() - before.len();
+        let waits = |episode: &&Episode| {
+            let named = events.map(Trigger::event);
+            matches!(&episode.start, Start::On { event, .. } if named.contains(event))
+        };
+        at_events += episodes.iter().filter(waits).count();
+    }
+    let seeds = SEEDS as usize;
+    assert!((2 * seeds..4 * seeds).contains(&at_events), "{at_events}");
+    // A sequence has two episodes at least.
+    assert!(total - at_events > 2 * seeds, "{total}");
+}
+
+#[test]
+fn a_sequence_across_nodes_ends_in_another_order_than_it_began() {
+    let swarm = Swarm::of(&[FaultKind::Cut]).calm(1.0).sequences(0.5);
+    let mut orders = BTreeSet::new();
+    for seed in 0..SEEDS {
+        let episodes = draw(&swarm, seed);
+        let nodes: BTreeSet<_> = episodes.iter().flat_map(|e| e.target.nodes()).collect();
+        if nodes.len() < 4 || episodes.len() != 4 {
+            continue;
+        }
+        let mut ends: Vec<_> = (0..4)
+            .map(
+                |index| match (&episodes[index].start, episodes[index].duration) {
+                    (Start::At(at), Some(duration)) => (*at + duration, index),
+                    other => panic!("{other:?}"),
+                },
+            )
+            .collect();
+        ends.sort_unstable();
+        orders.insert(ends.into_iter().map(|(_, index)| index).collect::<Vec<_>>());
+    }
+    assert!(orders.len() > 12, "{orders:?}");
+}
+
+#[test]
+fn without_mixtures_every_kind_is_in_the_most_seeds() {
+    let swarm = Swarm::of(&[FaultKind::Crash, FaultKind::Cut, FaultKind::Pause]).intensity(12.0);
+    let with_all = |swarm: &Swarm| {
+        let all = (0..SEEDS).filter(|seed| words(&draw(swarm, *seed)).len() == 3);
+        all.count()
+    };
+    assert!(with_all(&swarm) < SEEDS as usize / 2);
+    assert!(with_all(&swarm.clone().uniform()) > SEEDS as usize * 3 / 4);
+}

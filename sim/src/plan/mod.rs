@@ -1,0 +1,17 @@
+//! The input of a run, as plain data.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `key` | pseudorandom decisions as keyed hashes |
+//! | `topology` | the nodes of a run and their fault-free network |
+//! | `fault` | faults, their targets and triggers, and random fault generation |
+//! | `event` | the events that a run can record and that a trigger can wait for |
+//! | `definition` | [`Plan`] and its validation |
+
+mod definition;
+pub(crate) mod event;
+pub mod fault;
+mod key;
+
+pub use definition::{Limits, Operation, Plan, PlanError, SimulationModel, Topology};
+pub use key::Key;

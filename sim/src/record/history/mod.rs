@@ -1,0 +1,30 @@
+//! Histories and their file formats. The public module [`history`](crate::history) documents
+//! both.
+
+mod edn;
+mod edn_value;
+mod entry;
+mod error;
+mod fields;
+mod format;
+mod jepsen;
+mod json;
+mod log;
+mod operation;
+mod read;
+mod scanner;
+#[cfg(test)]
+mod tests;
+mod value;
+mod vocabulary;
+
+pub(crate) use entry::{Entry, Kind};
+pub use error::{EventError, HistoryError};
+pub use format::Format;
+pub use log::{Completion, History};
+pub use operation::{Moment, Operation, Outcome};
+pub(crate) use read::enter;
+pub use read::{HistoryFile, HistoryLimits, read};
+pub use value::Value;
+pub use vocabulary::{HistoryOf, Invocation, Vocabulary};
+

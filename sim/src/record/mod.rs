@@ -1,0 +1,22 @@
+//! The output of a run, as plain data.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `decode` | decoding of input files to UTF-8 |
+//! | `outcome` | whether a run passed, and why not |
+//! | `history` | client operations and their results |
+//! | `trace` | the records of a run, their digest, and their text and file formats |
+//! | `run_report` | a finished run with its statistics |
+//! | `build` | the identity of the executable that produced a run |
+
+mod build;
+mod decode;
+pub(crate) mod history;
+mod outcome;
+mod run_report;
+pub mod trace;
+
+pub use build::Build;
+pub use decode::DecodedText;
+pub use outcome::{Outcome, Violation};
+pub use run_report::{EpisodeReport, Run, RunReport};

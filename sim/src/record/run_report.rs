@@ -1,0 +1,85 @@
+//! The result of a run: outcome, digest, statistics and captured trace.
+
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::record::outcome::Outcome;
+use crate::record::outcome::Violation;
+use crate::record::trace::digest::Digest;
+use crate::plan::event::Record;
+
+/// A finished run: its report and the captured part of its trace.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct Run {
+    /// The outcome and statistics.
+    pub report: RunReport,
+    /// The captured records in order: all of them, the last few, or none.
+    pub trace: Vec<Record>,
+    /// The digests of the first 256, 512, … records.
+    pub prefix_digests: Vec<Digest>,
+}
+
+/// The outcome and statistics of a run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct RunReport {
+    /// The outcome.
+    pub outcome: Outcome,
+    /// The digest of the whole trace.
+    pub digest: Digest,
+    /// The number of trace records.
+    pub records: u64,
+    /// The elapsed simulated time.
+    pub simulated: Duration,
+    /// The number of messages delivered.
+    pub messages: u64,
+    /// The number of tasks spawned.
+    pub tasks: u64,
+    /// The status of each episode, in plan order.
+    pub episodes: Vec<EpisodeReport>,
+    /// All violations reported by the checkers, oldest first.
+    pub violations: Vec<Violation>,
+    /// The rendered events that led to a failure, oldest first, limited to the captured
+    /// records. See [`explain()`](crate::explain()).
+    pub tail: Vec<String>,
+}
+
+impl RunReport {
+    /// Creates a report that holds only an outcome, for a run whose process was killed or
+    /// crashed.
+    #[must_use]
+    pub const fn lost(outcome: Outcome) -> Self {
+        Self {
+            outcome,
+            digest: Digest(0),
+            records: 0,
+            simulated: Duration::ZERO,
+            messages: 0,
+            tasks: 0,
+            episodes: Vec::new(),
+            violations: Vec::new(),
+            tail: Vec::new(),
+        }
+    }
+
+    /// Returns the digest, or `None` if the run's process was killed or crashed.
+    #[must_use]
+    pub fn known_digest(&self) -> Option<Digest> {
+        (self.records > 0).then_some(self.digest)
+    }
+}
+
+/// The status of one fault episode at the end of a run.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct EpisodeReport {
+    /// The one-word name of the fault.
+    pub fault: String,
+    /// Whether the episode was armed, that is, waiting for its start.
+    pub armed: bool,
+    /// Whether the episode started.
+    pub fired: bool,
+    /// Whether the episode had an effect.
+    pub effective: bool,
+    /// Whether the episode ended before the run did.
+    pub healed: bool,
+}

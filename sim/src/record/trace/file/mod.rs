@@ -1,0 +1,22 @@
+//! Reads and writes trace files, which use JSON Lines.
+//!
+//! The first line is the header (format version, plan, build). Each record follows on its
+//! own line, with its vector clock. The last line is the footer (digest, number of records,
+//! outcome), so a file without one is truncated. Reading is strict: any inconsistency is
+//! rejected with its line number.
+//!
+//! [`DecodedText`] decodes all user-supplied files, including trace files.
+
+mod error;
+mod format;
+mod reader;
+#[cfg(test)]
+mod tests;
+mod writer;
+
+pub use error::TraceFileError;
+pub use format::{FORMAT_VERSION, Footer, Header, LINE_BYTES_MAX, TraceFile};
+pub use reader::read;
+pub use writer::write;
+
+pub use crate::record::DecodedText;

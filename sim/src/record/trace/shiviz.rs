@@ -1,0 +1,125 @@
+//! Exports a trace for ShiViz, a viewer for distributed logs.
+
+use std::collections::BTreeMap;
+use std::fmt::Write;
+
+use steadfast::runtime::NodeId;
+
+use crate::record::trace::clock::Clocks;
+use crate::plan::event::Record;
+use crate::record::trace::render::options::Options;
+use crate::record::trace::render::renderer::Renderer;
+
+/// The regular expression that parses the output of [`shiviz`]. Paste it into ShiViz's
+/// field for the log parsing expression.
+pub const SHIVIZ_EXPRESSION: &str = r"(?<host>\S*) (?<clock>{.*})\n(?<event>.*)";
+
+/// Returns a ShiViz log with two lines per record: the host and its vector clock, then the
+/// event. Events outside any node use the host `world`.
+#[must_use]
+pub fn shiviz(records: &[Record], options: Options) -> String {
+    shiviz_of(records, 0..records.len(), options)
+}
+
+/// Like [`shiviz`], but only for the records at the given ascending positions. The other
+/// records still advance the clocks.
+#[must_use]
+pub fn shiviz_of(
+    records: &[Record],
+    places: impl IntoIterator<Item = usize>,
+    options: Options,
+) -> String {
+    let mut places = places.into_iter().peekable();
+    let mut renderer = Renderer::new(options);
+    let mut clocks = Clocks::new();
+    // ShiViz requires each host's clock to count its shown events without gaps. These are the
+    // original counts of the shown events, so the position of one is its new count.
+    let mut shown = BTreeMap::<NodeId, Vec<u64>>::new();
+    let mut world = 0_u64;
+    let mut text = String::new();
+    for (place, record) in records.iter().enumerate() {
+        let clock = clocks.next(record);
+        if places.next_if_eq(&place).is_none() {
+            renderer.learn(record);
+            continue;
+        }
+        let Some(line) = renderer.line(record) else {
+            continue;
+        };
+        let (host, counts) = match record.node {
+            Some(node) => {
+                shown.entry(node).or_default().push(clock.0[&node]);
+                let counts = clock.0.iter().filter_map(|(node, count)| {
+                    let count = shown.get(node)?.partition_point(|shown| shown <= count);
+                    (count > 0).then(|| format!("\"{node}\":{count}"))
+                });
+                (node.to_string(), counts.collect::<Vec<_>>().join(","))
+            }
+            None => {
+                world += 1;
+                ("world".to_owned(), format!("\"world\":{world}"))
+            }
+        };
+        writeln!(text, "{host} {{{counts}}}\n{line}").expect("writing to memory cannot fail");
+    }
+    text
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast::runtime::Port;
+
+    use super::*;
+    use crate::plan::event::MessageId;
+    use crate::plan::event::NetEvent;
+    use crate::plan::event::RunEvent;
+    use crate::plan::event::TraceEvent;
+
+    #[test]
+    fn clocks_count_the_shown_events_without_gaps() {
+        let message = MessageId {
+            from: NodeId(1),
+            to: NodeId(2),
+            ordinal: 1,
+        };
+        let sent = NetEvent::Sent {
+            message,
+            port: Port(3),
+            len: 2,
+            hash: 1,
+        };
+        let delivered = NetEvent::Delivered { message, copy: 0 };
+        let events = [
+            (Some(NodeId(1)), TraceEvent::Net(sent)),
+            (Some(NodeId(2)), TraceEvent::Net(delivered)),
+            (None, TraceEvent::Run(RunEvent::Finished)),
+        ];
+        let records: Vec<Record> = (0..)
+            .zip(events)
+            .map(|(index, (node, event))| Record {
+                index,
+                time: 0,
+                node,
+                event,
+            })
+            .collect();
+        insta::assert_snapshot!(shiviz(&records, Options::FULL.without_times()), @r#"
+        n1 {"n1":1}
+        n1 message n1->n2#1 sent to port 3, 2 bytes, hash 0000000000000001
+        n2 {"n1":1,"n2":1}
+        n2 message n1->n2#1 delivered
+        world {"world":1}
+        world run finished
+        "#);
+
+        // A second send, and only that and what follows it shown: no gaps, no hidden hosts.
+        let mut records = records;
+        records.insert(0, records[0].clone());
+        let clocks = |places: &[usize]| {
+            let text = shiviz_of(&records, places.iter().copied(), Options::FULL);
+            text.lines().step_by(2).collect::<Vec<_>>().join(" ")
+        };
+        assert_eq!(clocks(&[1, 2]), r#"n1 {"n1":1} n2 {"n1":1,"n2":1}"#);
+        assert_eq!(clocks(&[2]), r#"n2 {"n2":1}"#);
+    }
+}

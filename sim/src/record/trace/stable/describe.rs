@@ -1,0 +1,315 @@
+//! Describes one record without the fields that depend on the schedule.
+//!
+//! Events are read through their serialized form. Its variant and field names are a stored
+//! format, so the text is as stable as trace files are.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use serde::Deserialize;
+use serde_json::{Map, Value};
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent};
+use steadfast::failure::FailureId;
+use steadfast::membership::Member;
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::registry::{Metadata, RegistryKey};
+use steadfast::runtime::NodeId;
+
+use crate::record::trace::render::names::OneLine;
+use crate::plan::event::Record;
+use crate::plan::event::TraceEvent;
+
+/// Fields whose values depend on timing, on randomness or on unrelated work, as
+/// `(event family, field)`.
+const UNSTABLE: &[(&str, &str)] = &[
+    ("Lock", "ahead"),
+    ("Lock", "held"),
+    ("Lock", "queue"),
+    ("Lock", "waited"),
+    ("Election", "ahead"),
+    ("Election", "led"),
+    ("Election", "revision"),
+    ("Election", "waited"),
+    ("Barrier", "arrived"),
+    ("Consensus", "took"),
+    ("Consensus", "waited"),
+    ("Session", "process"),
+    ("Registry", "missed"),
+    ("Registry", "revision"),
+    ("Supervision", "delay"),
+    ("Supervision", "in_window"),
+    ("Supervision", "index"),
+    ("Fault", "after"),
+];
+
+/// The event families in the order of their sections, each with its title and the fields
+/// that name its object. Other families follow, titled by their own names.
+const FAMILIES: &[(&str, &str, &[&str])] = &[
+    ("Lock", "lock", &["lock"]),
+    ("Election", "election", &["election"]),
+    ("Barrier", "barrier", &["barrier"]),
+    ("Counter", "counter", &["counter"]),
+    ("Consensus", "consensus", &["instance"]),
+    ("Session", "sessions", &[]),
+    ("Registry", "registry", &["registry", "key"]),
+    ("Supervision", "supervisor", &["supervisor"]),
+    ("Process", "process", &["process"]),
+    ("Failure", "failures", &[]),
+];
+
+/// The heading of the events about one object.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub(super) struct Section {
+    rank: usize,
+    title: String,
+}
+
+impl fmt::Display for Section {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str(&self.title)
+    }
+}
+
+/// A sequence of events within a section and a node. Events of different threads are
+/// treated as concurrent.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Thread {
+    /// A lock request or a candidacy that has its fencing token.
+    Request { token: u64, session: u64 },
+    /// The events of a session that carry no token.
+    Session(u64),
+    /// One counter operation.
+    Revision(u64),
+    /// A process, failure, observer or member; empty for the node as a whole.
+    Other(String),
+}
+
+impl Thread {
+    pub(super) const fn token(&self) -> Option<u64> {
+        match self {
+            Self::Request { token, .. } => Some(*token),
+            Self::Session(_) | Self::Revision(_) | Self::Other(_) => None,
+        }
+    }
+
+    /// Returns the store revision that orders this thread among the others.
+    pub(super) const fn order(&self) -> Option<u64> {
+        match self {
+            Self::Revision(revision) => Some(*revision),
+            Self::Request { .. } | Self::Session(_) | Self::Other(_) => self.token(),
+        }
+    }
+
+    fn of(family: &str, fields: &Fields) -> Self {
+        let number = |name: &str| fields.get(name).and_then(Value::as_u64);
+        let token = number("token").or_else(|| number("term"));
+        let field = match (family, number("session"), token, number("revision")) {
+            (_, Some(session), Some(token), _) => return Self::Request { token, session },
+            (_, Some(session), None, _) => return Self::Session(session),
+            ("Counter", _, _, Some(revision)) => return Self::Revision(revision),
+            ("Election", ..) => "observer",
+            ("Failure", ..) => "failure",
+            ("Membership", ..) => "member",
+            ("Process", ..) => "process",
+            ("Registry", ..) => "peer",
+            _ => return Self::Other(String::new()),
+        };
+        Self::Other(fields.get(field).map(Value::to_string).unwrap_or_default())
+    }
+}
+
+/// A boundary of the time during which a lock or a leadership is held.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum Hold {
+    Starts,
+    Ends,
+}
+
+/// One event, with its identifiers not yet renumbered.
+pub(super) struct Line {
+    /// The position of the record in the trace.
+    pub(super) position: usize,
+    pub(super) node: Option<NodeId>,
+    pub(super) thread: Thread,
+    pub(super) hold: Option<Hold>,
+    pub(super) text: String,
+}
+
+type Fields = BTreeMap<String, Value>;
+
+/// Turns records into lines, naming processes by their paths.
+pub(super) struct Describer<'a> {
+    paths: BTreeMap<ProcessId, &'a Label>,
+}
+
+impl<'a> Describer<'a> {
+    pub(super) fn new(records: &'a [Record]) -> Self {
+        let mut paths = BTreeMap::new();
+        for Record { event, .. } in records {
+            if let TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
+                process, path, ..
+            })) = event
+            {
+                paths.insert(*process, path);
+            }
+        }
+        Self { paths }
+    }
+
+    pub(super) fn describe(&self, position: usize, record: &Record) -> (Section, Line) {
+        let (family, variant, mut fields) = flatten(&record.event);
+        let thread = Thread::of(&family, &fields);
+        let rank = FAMILIES.iter().position(|(name, ..)| *name == family);
+        let mut title = vec![rank.map_or_else(|| words(&family), |rank| FAMILIES[rank].1.into())];
+        for name in rank.map_or(&[][..], |rank| FAMILIES[rank].2) {
+            let value = fields.remove(*name);
+            title.extend(value.map(|value| self.value(name, &value, record.node)));
+        }
+        let mut details = Vec::new();
+        for (name, value) in &fields {
+            let is_empty = value.is_null() || value.as_object().is_some_and(Map::is_empty);
+            let repeats_title = family == "Process" && name == "path";
+            if is_empty || repeats_title || UNSTABLE.contains(&(family.as_str(), name.as_str())) {
+                continue;
+            }
+            let name = match (family.as_str(), name.as_str()) {
+                ("Election", "term") => "token",
+                ("Barrier", "generation") | ("Consensus", "index") => "revision",
+                (_, name) => name,
+            };
+            let value = self.value(name, value, record.node);
+            details.push(format!("{} {value}", name.replace('_', " ")));
+        }
+        let mut text = words(&variant);
+        if !details.is_empty() {
+            text = format!("{text}: {}", details.join(", "));
+        }
+        let section = Section {
+            rank: rank.unwrap_or(FAMILIES.len()),
+            title: OneLine(&title.join(" ")).to_string(),
+        };
+        let line = Line {
+            position,
+            node: record.node,
+            thread,
+            hold: match variant.as_str() {
+                "Granted" | "Elected" | "Resumed" => Some(Hold::Starts),
+                "Released" | "Resigned" | "Lost" => Some(Hold::Ends),
+                _ => None,
+            },
+            text: OneLine(&text).to_string(),
+        };
+        (section, line)
+    }
+
+    /// Returns the text of the field `name` of an event on `node`.
+    fn value(&self, name: &str, value: &Value, node: Option<NodeId>) -> String {
+        if let Ok(process) = ProcessId::deserialize(value)
+            && value.is_object()
+        {
+            return self.process(process, node);
+        }
+        let typed = match name {
+            "candidate" | "peer" => shown::<NodeId>(value),
+            "failure" => shown::<FailureId>(value),
+            "key" => shown::<RegistryKey>(value).map(|key| format!("\"{key}\"")),
+            "member" => shown::<Member>(value),
+            "metadata" => shown::<Metadata>(value),
+            "reason" => shown::<ExitReason>(value),
+            _ => None,
+        };
+        let is_variant = |text: &str| {
+            const NAMES: [&str; 12] = [
+                "auto_shutdown",
+                "cause",
+                "end",
+                "how",
+                "keys",
+                "kind",
+                "phase",
+                "restart",
+                "rule",
+                "severity",
+                "shutdown",
+                "strategy",
+            ];
+            (name.is_empty() || NAMES.contains(&name)) && text.starts_with(char::is_uppercase)
+        };
+        typed.unwrap_or_else(|| match value {
+            Value::String(text) if is_variant(text) => words(text),
+            Value::String(text) => format!("\"{text}\""),
+            Value::Array(items) => {
+                let items: Vec<_> = items.iter().map(|it| self.value("", it, node)).collect();
+                format!("[{}]", items.join(", "))
+            }
+            Value::Object(fields) => match Duration::deserialize(value) {
+                Ok(duration) => format!("{duration:?}"),
+                Err(_) => {
+                    // `serde_json` keeps insertion order if any crate enables that feature.
+                    let sorted: BTreeMap<_, _> = fields.iter().collect();
+                    let field = |(name, value): (&String, &Value)| {
+                        let inner = if is_variant(name) { "" } else { name };
+                        format!("{} {}", words(name), self.value(inner, value, node))
+                    };
+                    sorted.into_iter().map(field).collect::<Vec<_>>().join(" ")
+                }
+            },
+            Value::Null | Value::Bool(_) | Value::Number(_) => value.to_string(),
+        })
+    }
+
+    /// Returns the path of a process, without the counters in the names of dynamic children.
+    fn process(&self, process: ProcessId, node: Option<NodeId>) -> String {
+        let path = self.paths.get(&process).map_or("?", |path| path.as_str());
+        let segments = path
+            .split('/')
+            .map(|segment| match segment.rsplit_once('#') {
+                Some((name, number)) if number.parse::<u64>().is_ok() => name,
+                Some(_) | None => segment,
+            });
+        let path = segments.collect::<Vec<_>>().join("/");
+        if node == Some(process.node) {
+            format!("\"{path}\"")
+        } else {
+            format!("\"{path}\" on {}", process.node)
+        }
+    }
+}
+
+fn shown<'de, T: Deserialize<'de> + fmt::Display>(value: &'de Value) -> Option<String> {
+    T::deserialize(value).ok().map(|typed| typed.to_string())
+}
+
+/// Returns the names of the two innermost enum variants of an event, and its fields.
+fn flatten(event: &TraceEvent) -> (String, String, Fields) {
+    let mut value = serde_json::to_value(event).expect("every event has a JSON form");
+    let (mut family, mut variant) = (String::new(), String::new());
+    loop {
+        let (name, inner) = match value {
+            Value::String(unit) => (unit, Value::Null),
+            Value::Object(map) if map.keys().any(|key| key.starts_with(char::is_uppercase)) => {
+                map.into_iter().next().expect("a variant has one key")
+            }
+            Value::Object(map) => return (family, variant, map.into_iter().collect()),
+            Value::Null | Value::Bool(_) | Value::Number(_) | Value::Array(_) => {
+                return (family, variant, Fields::new());
+            }
+        };
+        family = std::mem::replace(&mut variant, name);
+        value = inner;
+    }
+}
+
+/// Converts `ChildStarted` to `child started`.
+fn words(name: &str) -> String {
+    let mut text = String::new();
+    for letter in name.chars() {
+        if letter.is_uppercase() && !text.is_empty() {
+            text.push(' ');
+        }
+        text.extend(letter.to_lowercase());
+    }
+    text
+}

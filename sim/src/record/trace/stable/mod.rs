@@ -1,0 +1,197 @@
+//! A text form of a trace that depends on the protocol's behavior and not on the schedule.
+
+mod describe;
+mod identifiers;
+#[cfg(test)]
+mod tests;
+
+use std::collections::BTreeMap;
+use std::fmt::Write as _;
+use std::ops::Range;
+
+use steadfast::runtime::NodeId;
+
+use crate::record::trace::stable::describe::Describer;
+use crate::record::trace::stable::describe::Hold;
+use crate::record::trace::stable::describe::Line;
+use crate::record::trace::stable::describe::Section;
+use crate::record::trace::stable::describe::Thread;
+use crate::record::trace::stable::identifiers::Numbering;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Record;
+use crate::plan::event::TraceEvent;
+use crate::record::trace::filter::Filter;
+use crate::record::trace::filter::FilterError;
+use crate::record::trace::render::options::Domain;
+use crate::record::trace::render::options::Domains;
+
+/// The domains that are shown if none is selected.
+const DEFAULT_DOMAINS: Domains = Domains::NONE
+    .with(Domain::Coordination)
+    .with(Domain::Registry)
+    .with(Domain::Supervision)
+    .with(Domain::Failure);
+
+/// Renders a trace in a form that unrelated changes to the program do not affect, for
+/// snapshot tests.
+///
+/// Events are grouped by the object that they are about, and then by request or node. Only
+/// the order within such a group is kept. Timestamps, measured durations and queue lengths
+/// are omitted, and nodes, sessions, tokens and revisions are renumbered.
+///
+/// ```no_run
+/// # use steadfast::SystemBuilder;
+/// # fn service(system: SystemBuilder) -> SystemBuilder { system }
+/// # fn in_a_test() {
+/// use steadfast_sim::trace::StableTrace;
+/// use steadfast_sim::{assert_trace_snapshot, test};
+///
+/// let archive = StableTrace::new().subject("archive");
+/// assert_trace_snapshot!(test("archive").system(service).stable(archive), seed = 1);
+/// # }
+/// ```
+#[derive(Debug, Clone, Default)]
+pub struct StableTrace {
+    filter: Filter,
+    domains: Option<Domains>,
+    keeps_node_names: bool,
+}
+
+impl StableTrace {
+    /// Selects the coordination, registry, supervision and failure events of all nodes.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Selects the events of `domain` instead of the default ones. Repeat it to add more.
+    #[must_use]
+    pub fn domain(mut self, domain: Domain) -> Self {
+        self.domains = Some(self.domains.unwrap_or(Domains::NONE).with(domain));
+        self
+    }
+
+    /// Keeps only the events of `node`. Repeat it to add more.
+    #[must_use]
+    pub fn node(mut self, node: NodeId) -> Self {
+        self.filter = self.filter.node(Some(node));
+        self
+    }
+
+    /// Keeps only the events about a lock, election, barrier, name or process, matched as
+    /// by [`Filter::subject`]. Repeat it to add more.
+    #[must_use]
+    pub fn subject(mut self, name: impl Into<String>) -> Self {
+        self.filter = self.filter.subject(name);
+        self
+    }
+
+    /// Shows nodes as `n1`, `n2` instead of lettering them by first appearance. Use it when
+    /// nodes have different roles; when equal nodes race, the winner depends on the schedule.
+    #[must_use]
+    pub const fn keep_node_names(mut self) -> Self {
+        self.keeps_node_names = true;
+        self
+    }
+
+    /// Returns the text for `records`, which must start at the beginning of the run.
+    ///
+    /// # Errors
+    ///
+    /// Returns [`FilterError`] if a selected node or subject does not occur in the records.
+    pub fn render(&self, records: &[Record]) -> Result<String, FilterError> {
+        let domains = self.domains.unwrap_or(DEFAULT_DOMAINS);
+        let selected = self.filter.clone().domains(domains).select(records)?;
+        let describer = Describer::new(records);
+        let mut sections = BTreeMap::<Section, Groups>::new();
+        for position in selected {
+            let (section, line) = describer.describe(position, &records[position]);
+            sections.entry(section).or_default().add(line);
+        }
+        let mut numbering = Numbering::new(self.keeps_node_names);
+        let mut text = String::new();
+        for (section, groups) in sections {
+            let mut groups = groups.into_text(records);
+            numbering.rank(groups.iter().map(|(_, group)| group.as_str()));
+            groups.sort_by_cached_key(|(order, group)| (*order, numbering.masked(group)));
+            writeln!(text, "{section}").expect("writing to a string cannot fail");
+            text.extend(groups.iter().map(|(_, group)| numbering.renumbered(group)));
+        }
+        Ok(text)
+    }
+}
+
+/// The events of one section, split into groups whose internal order is meaningful.
+#[derive(Default)]
+struct Groups(BTreeMap<(Option<NodeId>, Thread), Vec<Line>>);
+
+impl Groups {
+    fn add(&mut self, line: Line) {
+        let key = (line.node, line.thread.clone());
+        // A request has no token until it is queued; its first lines then follow it.
+        let earlier = match line.thread {
+            Thread::Request { session, .. } if !self.0.contains_key(&key) => {
+                self.0.remove(&(line.node, Thread::Session(session)))
+            }
+            Thread::Request { .. }
+            | Thread::Session(_)
+            | Thread::Revision(_)
+            | Thread::Other(_) => None,
+        };
+        let lines = self.0.entry(key).or_insert(earlier.unwrap_or_default());
+        lines.push(line);
+    }
+
+    /// Returns the text of each group, with its position in the store's order if it has one.
+    fn into_text(self, records: &[Record]) -> Vec<(u64, String)> {
+        let holds: BTreeMap<u64, Range<usize>> = self
+            .0
+            .iter()
+            .filter_map(|((_, thread), lines)| Some((thread.token()?, hold(lines, records)?)))
+            .collect();
+        let group_text = |((node, thread), lines): ((Option<NodeId>, Thread), Vec<Line>)| {
+            let mut text = match node {
+                Some(node) => format!("  on {node}\n"),
+                None => "  outside the nodes\n".to_owned(),
+            };
+            for line in lines {
+                let relations = match (line.hold, thread.token()) {
+                    (Some(Hold::Starts), Some(token)) => relations(token, &holds),
+                    _ => String::new(),
+                };
+                writeln!(text, "    {}{relations}", line.text)
+                    .expect("writing to a string cannot fail");
+            }
+            (thread.order().unwrap_or(u64::MAX), text)
+        };
+        self.0.into_iter().map(group_text).collect()
+    }
+}
+
+/// Returns the span of records during which a request held its lock or leadership.
+fn hold(lines: &[Line], records: &[Record]) -> Option<Range<usize>> {
+    let start = lines.iter().find(|line| line.hold == Some(Hold::Starts))?;
+    let end = lines.iter().find(|line| line.hold == Some(Hold::Ends));
+    let end = end.map(|line| line.position).or_else(|| {
+        (start.position..records.len()).find(|position| {
+            let Record { node, event, .. } = &records[*position];
+            *node == start.node && matches!(event, TraceEvent::Node(NodeEvent::Crashed { .. }))
+        })
+    });
+    Some(start.position..end.unwrap_or(records.len()))
+}
+
+/// Describes how a hold departs from "one at a time, in token order". Grouping by request
+/// would otherwise hide that.
+fn relations(token: u64, holds: &BTreeMap<u64, Range<usize>>) -> String {
+    let own = &holds[&token];
+    let others = holds.iter().filter(|(other, _)| **other != token);
+    let relation = |(other, theirs): (&u64, &Range<usize>)| {
+        if theirs.start < own.end && own.start < theirs.end {
+            Some(format!("; overlaps token {other}"))
+        } else {
+            (*other > token && theirs.start < own.start).then(|| format!("; after token {other}"))
+        }
+    };
+    others.filter_map(relation).collect()
+}

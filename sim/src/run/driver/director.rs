@@ -1,0 +1,480 @@
+//! Drives a run through its phases and dispatches due events.
+
+use std::future::Future;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use madsim::runtime::Handle;
+use madsim::task::AbortHandle;
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+
+use crate::run::driver::hosted::Boot;
+use crate::run::driver::hosted::Workload;
+use crate::run::panic::catch;
+use super::recovery::self as recovery;
+use crate::run::driver::recovery::outage;
+use crate::run::driver::recovery::probe_programs;
+use crate::plan::key::Key;
+use crate::plan::definition::SimulationModel;
+use crate::run::runtime::state::Act;
+use crate::run::runtime::event_queue::Due;
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::node::service::RECOVERY_MAX;
+use crate::run::runtime::shared::Shared;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::state::State;
+use crate::run::runtime::node::service::describe_outage;
+use crate::run::runtime::node::program::end_detached;
+use crate::run::runtime::node::program::end_program;
+use crate::run::runtime::state::nanoseconds;
+use crate::run::runtime::node::service::recovering;
+use crate::run::runtime::task::current::run_on;
+use crate::run::scenario::BoxFuture;
+use crate::run::scenario::Scenario;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Phase;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+use crate::run::world::World;
+
+/// The maximum simulated time that the safety phase waits for the nodes to boot.
+const BOOT_MAX: Duration = Duration::from_secs(1);
+
+/// The grace period after the safety phase for a workload that must complete, in simulated
+/// time. The workload started later than the run and may have a request in flight.
+const LAST_STEPS_MAX: Duration = Duration::from_secs(5);
+
+/// The run ended early. The journal holds the outcome.
+pub(super) struct Over;
+
+/// The driver of one run. Lives on madsim's node 0, inside the future that madsim blocks
+/// on.
+pub(super) struct Director<'a> {
+    scenario: &'a dyn Scenario,
+    shared: Arc<Shared>,
+    /// The host on which the workload runs.
+    host: Arc<NodeInstance>,
+    madsim: Handle,
+}
+
+impl<'a> Director<'a> {
+    /// Creates a director, or returns `None` if the workload's host is unknown to madsim.
+    pub(super) fn new(
+        scenario: &'a dyn Scenario,
+        shared: Arc<Shared>,
+        madsim: Handle,
+    ) -> Option<Self> {
+        let host = {
+            let mut state = shared.lock();
+            let node = state.workload_host();
+            let handle = madsim.get_node(state.madsim(node))?;
+            let incarnation = state.begin_incarnation(shared.now(), node);
+            let host = Arc::new(NodeInstance::new(node, incarnation, shared.clone(), handle));
+            state.start_workload_host(&host);
+            host
+        };
+        Some(Self {
+            scenario,
+            shared,
+            host,
+            madsim,
+        })
+    }
+
+    /// Runs to completion. Mostly this pumps the event queue; the phases are polled only
+    /// when the `attention` flag is set.
+    pub(super) async fn run(&self) {
+        let mut phases = pin!(self.phases());
+        let (mut wakers, mut acts) = (Vec::new(), Vec::new());
+        std::future::poll_fn(|context| {
+            loop {
+                let now = self.shared.now();
+                let attention = {
+                    let mut state = self.shared.lock();
+                    state.event_queue.set_pump(context.waker());
+                    state.run_due(now, &mut wakers, &mut acts);
+                    std::mem::take(&mut state.attention)
+                };
+                wakers.drain(..).for_each(Waker::wake);
+                self.shared.tokio.wakers_ran();
+                acts.drain(..).for_each(|act| self.act(act));
+                if !attention {
+                    return Poll::Pending;
+                }
+                if phases.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(());
+                }
+            }
+        })
+        .await;
+    }
+
+    /// Kills all remaining hosts. madsim drops their tasks when it next runs.
+    pub(super) fn kill_all(&self) {
+        let now = self.shared.now();
+        let hosts = self.shared.lock().hosts();
+        for node in hosts {
+            let remains = self.shared.lock().crash(now, node, false);
+            self.kill(node);
+            drop(remains);
+        }
+    }
+
+    async fn phases(&self) -> Result<(), Over> {
+        self.boot().await?;
+        self.safety().await?;
+        self.liveness().await?;
+        self.recovery().await?;
+        self.stop().await
+    }
+
+    async fn boot(&self) -> Result<(), Over> {
+        self.begin(Phase::Boot);
+        let now = self.shared.now();
+        let ids = {
+            let mut state = self.shared.lock();
+            state.arm_episodes(now);
+            state.ids()
+        };
+        ids.for_each(|node| self.start(node));
+        let limit = BOOT_MAX.min(self.shared.plan.limits.safety);
+        let booted = |state: &mut State| !state.nodes.iter().any(|node| node.booting);
+        self.wait(limit, booted).await.map(drop)
+    }
+
+    async fn safety(&self) -> Result<(), Over> {
+        self.begin(Phase::Safety);
+        let workload = self.host(|world| self.scenario.drive(world))?;
+        let limit = self.shared.plan.limits.safety;
+        let ends_with_drive = self.scenario.ends_with_drive();
+        let over = |state: &mut State| match &state.workload {
+            Some(answer) => answer.is_err() || ends_with_drive,
+            None => false,
+        };
+        self.wait(limit, over).await?;
+        let must_end = self.scenario.drive_must_end();
+        if must_end && self.shared.lock().workload.is_none() {
+            let limit = limit.saturating_add(LAST_STEPS_MAX);
+            self.wait(limit, |state| state.workload.is_some()).await?;
+        }
+        workload.abort();
+        let ended = self.answer("workload", "the workload sees what it must")?;
+        if ended || !must_end {
+            return Ok(());
+        }
+        self.stall("safety")
+    }
+
+    async fn liveness(&self) -> Result<(), Over> {
+        self.begin(Phase::Liveness);
+        let core = self.choose_core();
+        self.change(|state, now, acts| state.heal_core(now, core, acts));
+        let workload = self.host(|world| self.scenario.settle(world))?;
+        let limit = self.after(self.shared.plan.limits.liveness);
+        self.wait(limit, |state| state.workload.is_some()).await?;
+        workload.abort();
+        if self.answer("liveness", "the healed core converges")? {
+            return Ok(());
+        }
+        self.stall("liveness")
+    }
+
+    /// Checks that no program of a test is down with an error. If a program has yet to
+    /// recover, first heals all faults and waits for it. Otherwise leaves the trace as it is.
+    async fn recovery(&self) -> Result<(), Over> {
+        if self.shared.lock().model < SimulationModel::V2 {
+            return Ok(());
+        }
+        let mut deadline = None;
+        loop {
+            probe_programs(&self.shared);
+            self.check_programs()?;
+            let now = self.shared.now();
+            let Some(node) = recovering(&self.shared.lock(), now) else {
+                return Ok(());
+            };
+            let deadline = *deadline.get_or_insert_with(|| {
+                self.change(State::heal_all);
+                nanoseconds(self.after(RECOVERY_MAX))
+            });
+            if now >= deadline {
+                let mut state = self.shared.lock();
+                let outage = describe_outage(&state, node);
+                recovery::violate(&mut state, now, &outage);
+                return Err(Over);
+            }
+            let next = self.after(recovery::POLL_INTERVAL);
+            self.wait(next, |_| false).await?;
+        }
+    }
+
+    /// Ends the run if a program is down with an error and will not start again.
+    fn check_programs(&self) -> Result<(), Over> {
+        let now = self.shared.now();
+        let mut state = self.shared.lock();
+        let Some(outage) = outage(&state) else {
+            return Ok(());
+        };
+        recovery::violate(&mut state, now, &outage);
+        Err(Over)
+    }
+
+    /// Ends the run as stalled, unless the error of a program explains the stall.
+    fn stall(&self, bound: &str) -> Result<(), Over> {
+        self.check_programs()?;
+        self.shared.lock().stall(bound);
+        Err(Over)
+    }
+
+    async fn stop(&self) -> Result<(), Over> {
+        self.begin(Phase::Stop);
+        self.change(State::heal_rest);
+        let now = self.shared.now();
+        let limit = self.shared.plan.limits.stop;
+        let mut stopping = 0;
+        let ids = {
+            let mut state = self.shared.lock();
+            state.is_stopping = true;
+            state.ids()
+        };
+        for id in ids {
+            let mut state = self.shared.lock();
+            let node = state.node(id);
+            let (Some(instance), Some(processes)) = (node.instance.clone(), node.processes.clone())
+            else {
+                continue;
+            };
+            let incarnation = instance.incarnation;
+            let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
+            state.record(now, Some(id), event);
+            drop(state);
+            stopping += 1;
+            self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));
+        }
+        // The limit applies to each root process separately; a node usually has one.
+        let bound = self.after(limit.saturating_mul(2).saturating_add(BOOT_MAX));
+        if self.wait(bound, |state| state.stopped == stopping).await? {
+            return Ok(());
+        }
+        self.shared.lock().stall("stop");
+        Err(Over)
+    }
+
+    /// Waits until `holds` is true or the run's time reaches `until`, and returns whether
+    /// it held.
+    async fn wait(
+        &self,
+        until: Duration,
+        mut holds: impl FnMut(&mut State) -> bool,
+    ) -> Result<bool, Over> {
+        let deadline = nanoseconds(until);
+        let now = self.shared.now();
+        self.shared
+            .lock()
+            .event_queue
+            .push(now, deadline, Due::Attention);
+        std::future::poll_fn(|_| {
+            let now = self.shared.now();
+            let mut state = self.shared.lock();
+            if state.journal.is_closed() {
+                Poll::Ready(Err(Over))
+            } else if holds(&mut state) {
+                Poll::Ready(Ok(true))
+            } else if now >= deadline {
+                Poll::Ready(Ok(false))
+            } else {
+                Poll::Pending
+            }
+        })
+        .await
+    }
+
+    /// Returns whether the workload has completed. If it failed, ends the run with a
+    /// violation.
+    fn answer(&self, checker: &str, invariant: &str) -> Result<bool, Over> {
+        let now = self.shared.now();
+        let mut state = self.shared.lock();
+        match state.workload.take() {
+            None => Ok(false),
+            Some(Ok(())) => Ok(true),
+            Some(Err(mut text)) => {
+                if let Some(outage) = outage(&state) {
+                    text = format!("{text}\n{outage}");
+                }
+                state.journal.violate(now, checker, invariant, text);
+                Err(Over)
+            }
+        }
+    }
+
+    /// Returns a quorum of nodes chosen by the seed.
+    fn choose_core(&self) -> Vec<NodeId> {
+        let plan = &self.shared.plan;
+        let key = Key::new(plan.seed, "core");
+        let mut nodes: Vec<NodeId> = plan.topology.ids().collect();
+        let quorum = nodes.len() / 2 + 1;
+        nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        nodes.truncate(quorum);
+        nodes.sort_unstable();
+        nodes
+    }
+
+    fn begin(&self, phase: Phase) {
+        let now = self.shared.now();
+        let event = TraceEvent::Run(RunEvent::PhaseStarted { phase });
+        self.shared.lock().record(now, None, event);
+    }
+
+    /// Returns the run's time after `duration` from now.
+    fn after(&self, duration: Duration) -> Duration {
+        Duration::from_nanos(self.shared.now()).saturating_add(duration)
+    }
+
+    fn change(&self, change: impl FnOnce(&mut State, u64, &mut Vec<Act>)) {
+        let now = self.shared.now();
+        let mut acts = Vec::new();
+        change(&mut self.shared.lock(), now, &mut acts);
+        acts.into_iter().for_each(|act| self.act(act));
+    }
+
+    /// Starts the workload of a phase.
+    fn host(
+        &self,
+        make: impl FnOnce(World) -> BoxFuture<'static, Result<(), String>>,
+    ) -> Result<AbortHandle, Over> {
+        let world = World::new(self.shared.clone());
+        self.shared.lock().workload = None;
+        match run_on(&self.host, || catch(|| make(world))) {
+            Ok(future) => Ok(self.spawn(Workload {
+                host: self.host.clone(),
+                future,
+            })),
+            Err(caught) => {
+                self.shared.lock().end(caught.into());
+                Err(Over)
+            }
+        }
+    }
+
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the simulator's own tasks are not supervised"
+    )]
+    #[expect(
+        clippy::unused_self,
+        reason = "only a director may spawn on the world's node"
+    )]
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        madsim::task::spawn(task).abort_handle()
+    }
+
+    fn act(&self, act: Act) {
+        match act {
+            Act::Kill { node, remains } => {
+                self.kill(node);
+                drop(remains);
+            }
+            Act::Start(node) => self.start(node),
+            Act::Pause(node) => self.madsim.pause(self.madsim_id(node)),
+            Act::Resume(node) => self.madsim.resume(self.madsim_id(node)),
+        }
+    }
+
+    fn kill(&self, node: NodeId) {
+        let id = self.madsim_id(node);
+        // Resume first: the tasks of a paused node would be dropped inside `kill`, under
+        // madsim's locks. Those of a running node are dropped when they are next scheduled.
+        self.madsim.resume(id);
+        self.madsim.kill(id);
+    }
+
+    fn start(&self, node: NodeId) {
+        let id = self.madsim_id(node);
+        let now = self.shared.now();
+        let incarnation = {
+            let mut state = self.shared.lock();
+            if state.journal.is_closed() {
+                return;
+            }
+            state.begin_incarnation(now, node)
+        };
+        if incarnation.0 > 1 {
+            self.madsim.restart(id);
+        }
+        let Some(handle) = self.madsim.get_node(id) else {
+            return;
+        };
+        let instance = Arc::new(NodeInstance::new(
+            node,
+            incarnation,
+            self.shared.clone(),
+            handle,
+        ));
+        let processes = Node::new(SimRuntime(instance.clone()));
+        let pauses = {
+            let mut state = self.shared.lock();
+            state.install(now, &instance, processes.clone());
+            state.pauses_at_start(now, node)
+        };
+        if pauses {
+            self.madsim.pause(id);
+        }
+        let plan = self.shared.plan.clone();
+        match run_on(&instance, || catch(|| self.scenario.boot(processes, plan))) {
+            Ok(future) => {
+                let handle = instance.handle.clone();
+                // Dropping madsim's handle detaches the task.
+                drop(handle.spawn(Boot { instance, future }));
+            }
+            Err(caught) => self.shared.lock().end(caught.into()),
+        }
+    }
+
+    fn madsim_id(&self, node: NodeId) -> madsim::task::NodeId {
+        self.shared.lock().madsim(node)
+    }
+}
+
+/// Stops one node gracefully and records the result.
+async fn stop_node(
+    madsim: Handle,
+    instance: Arc<NodeInstance>,
+    processes: Node<SimRuntime>,
+    limit: Duration,
+) {
+    let shared = &instance.shared;
+    let is_obedient = end_program(&instance, limit).await;
+    if !instance.is_alive() {
+        let mut state = shared.lock();
+        state.stopped += 1;
+        state.call_attention();
+        return;
+    }
+    let orderly = processes.stop(limit).await && is_obedient;
+    let now = shared.now();
+    let present = madsim.metrics().num_tasks_by_node();
+    let present = present
+        .get(&instance.node.to_string())
+        .copied()
+        .unwrap_or(0);
+    let mut state = shared.lock();
+    let known = state.node(instance.node).tasks.len()
+        + usize::from(state.node(instance.node).booting)
+        + usize::from(instance.tokio.get().is_some());
+    state.note_foreign(now, instance.node, present.saturating_sub(known) as u64);
+    let had_detached = end_detached(&mut state, now, instance.node);
+    let event = TraceEvent::Node(NodeEvent::Stopped {
+        incarnation: instance.incarnation,
+        orderly,
+    });
+    state.record(now, Some(instance.node), event);
+    if had_detached {
+        // Detached tasks are dropped later, and have no effect until then.
+        instance.die();
+    }
+    state.stopped += 1;
+    state.call_attention();
+}

@@ -1,0 +1,146 @@
+//! Finds the task that makes a run hang.
+//!
+//! A hung run is killed and its state is lost. Because runs are deterministic, it is
+//! repeated with an observer that samples where it is stuck.
+
+use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::time::Duration;
+
+use nix::sys::resource::{UsageWho, getrusage};
+use nix::sys::time::TimeValLike as _;
+
+use crate::run::isolation::isolate::IsolationError;
+use crate::run::os::stopwatch::Stopwatch;
+use crate::run::isolation::isolate::isolate_watched;
+use crate::run::os::frame::wait_readable;
+use crate::run::runtime::shared::Shared;
+
+/// The wall-clock time without simulated progress after which a run counts as stuck.
+const STANDSTILL: Duration = Duration::from_secs(2);
+
+/// Extra time beyond the run's limit for producing the diagnosis on a loaded machine.
+const DIAGNOSIS_MAX: Duration = Duration::from_secs(30);
+
+/// The CPU time during a standstill below which the run is blocked rather than busy, in
+/// microseconds. The observer uses a fraction of it.
+const BLOCKED_CPU_MAX: i64 = 30_000;
+
+/// The sampling interval.
+const SAMPLING_INTERVAL: Duration = Duration::from_millis(20);
+
+/// The world of this process, if it is being observed.
+static WATCHED: OnceLock<Mutex<Weak<Shared>>> = OnceLock::new();
+
+/// Publishes the world to this process's observer, if there is one.
+pub(super) fn show(shared: &Arc<Shared>) {
+    if let Some(watched) = WATCHED.get() {
+        *watched.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);
+    }
+}
+
+/// Repeats `run`, which timed out after `limit`, and returns one line per busy task.
+/// Returns no lines if the run completes this time.
+pub(crate) fn busy_tasks(
+    limit: Duration,
+    run: impl FnOnce() + Send,
+) -> Result<Vec<String>, IsolationError> {
+    // The run may start before its observer does.
+    let run = || {
+        WATCHED.get_or_init(Mutex::default);
+        run();
+    };
+    let busy = isolate_watched(limit.saturating_add(DIAGNOSIS_MAX), run, |has_ended| {
+        let watched = WATCHED.get_or_init(Mutex::default);
+        let since = Stopwatch::start();
+        let (mut last, mut stands, mut cpu) = (0, Stopwatch::start(), cpu_time());
+        while !has_ended() {
+            // With no file descriptors, this only sleeps.
+            drop(wait_readable(&[], Some(SAMPLING_INTERVAL)));
+            let world = watched.lock().unwrap_or_else(PoisonError::into_inner);
+            let Some(world) = world.upgrade() else {
+                continue;
+            };
+            let now = world.now();
+            if now != last {
+                (last, stands, cpu) = (now, Stopwatch::start(), cpu_time());
+            }
+            if stands.elapsed() > STANDSTILL {
+                let used = cpu_time().zip(cpu).map(|(now, before)| now - before);
+                let is_blocked = used.is_some_and(|used| used < BLOCKED_CPU_MAX);
+                return describe(&world, now, Some(if is_blocked { BLOCKED } else { BUSY }));
+            }
+            // Do not cut short the observation of a standstill.
+            if since.elapsed() > limit && stands.elapsed() < SAMPLING_INTERVAL {
+                return describe(&world, now, None);
+            }
+        }
+        Vec::new()
+    })?;
+    Ok(busy.unwrap_or_default())
+}
+
+const BUSY: &str = "a task runs without yielding";
+const BLOCKED: &str = "a task blocks the simulation's only thread. `spawn_blocking` closures run \
+                       on that thread too, so they must not wait for a channel, a lock or another \
+                       task: use an async task instead";
+
+/// Returns the CPU time of this process in microseconds.
+fn cpu_time() -> Option<i64> {
+    let usage = getrusage(UsageWho::RUSAGE_SELF).ok()?;
+    Some((usage.user_time() + usage.system_time()).num_microseconds())
+}
+
+/// Describes the state of the run. `cause` is set if simulated time is stuck.
+fn describe(world: &Shared, now: u64, cause: Option<&str>) -> Vec<String> {
+    let seconds = format!("+{}.{:09}s", now / 1_000_000_000, now % 1_000_000_000);
+    let mut lines = vec![match cause {
+        Some(cause) => format!("simulated time is stuck at {seconds}: {cause}"),
+        None => format!("simulated time had reached {seconds}"),
+    }];
+    let busy = world.try_lock().map(|state| state.polled_tasks());
+    lines.extend(match busy {
+        None => vec!["the simulator itself is busy".to_owned()],
+        Some(busy) if busy.is_empty() => {
+            vec!["no node task is running: check the code outside the nodes".to_owned()]
+        }
+        Some(busy) => busy,
+    });
+    lines
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast::runtime::NodeId;
+
+    use super::*;
+    use crate::run::script::script;
+    use crate::run::watchdog::Watchdog;
+    use crate::search::sweep::driver::run_seed;
+    use crate::record::outcome::Outcome;
+    use crate::isolation;
+
+    #[test]
+    fn a_busy_loop_is_named_with_its_node_and_time() {
+        let ended = isolation::relay(|separation| {
+            let scenario = script()
+                .process(|context| async move {
+                    context.sleep(Duration::from_secs(3)).await;
+                    while context.id().node == NodeId(2) {
+                        std::hint::spin_loop();
+                    }
+                })
+                .build();
+            let watchdog = Watchdog::new(Duration::from_secs(1)).with(separation);
+            run_seed(&*scenario, 1, watchdog)
+                .map(|planned| planned.run.report.outcome)
+                .map_err(|error| error.to_string())
+        });
+        let Ok(Ok(Outcome::Stalled { bound, live })) = ended else {
+            panic!("{ended:?}");
+        };
+        assert_eq!(bound, "wall clock");
+        assert!(live[0].contains("+3.0"), "{live:?}");
+        assert!(live[0].ends_with(BUSY), "{live:?}");
+        assert!(live[1].starts_with("n2.1 main"), "{live:?}");
+    }
+}

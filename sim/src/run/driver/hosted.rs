@@ -1,0 +1,83 @@
+//! Runs a scenario's futures as simulation tasks. Panics end the run, and results are
+//! passed to the director.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::task::{Context, Poll};
+
+use crate::run::panic::catch;
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::task::live_tasks::WakerId;
+use crate::run::runtime::node::program::boot_failed;
+use crate::run::runtime::task::current::run_on;
+use crate::run::scenario::BoxFuture;
+
+type Answer = Result<(), String>;
+
+/// The boot task of one incarnation, which runs on its node.
+pub(super) struct Boot {
+    pub(super) instance: Arc<NodeInstance>,
+    pub(super) future: BoxFuture<'static, Answer>,
+}
+
+impl Future for Boot {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let this = &mut *self;
+        let instance = &this.instance;
+        {
+            // A node may have been paused until the stop phase. Abandon its boot in that
+            // case.
+            let mut state = instance.shared.lock();
+            if state.is_stopping && instance.is_alive() {
+                state.node_mut(instance.node).booting = false;
+                state.call_attention();
+                return Poll::Ready(());
+            }
+        }
+        let polled = run_on(instance, || catch(|| this.future.as_mut().poll(context)));
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        match polled {
+            Ok(Poll::Pending) => return Poll::Pending,
+            // Ignore the result of a dead incarnation.
+            _ if !instance.is_alive() => return Poll::Ready(()),
+            Ok(Poll::Ready(Ok(()))) => {}
+            // A stopping node rejects new processes, so errors are expected.
+            Ok(Poll::Ready(Err(_))) if state.is_stopping => {}
+            Ok(Poll::Ready(Err(text))) => boot_failed(&mut state, now, instance, &text),
+            Err(caught) => state.journal.end(caught.into()),
+        }
+        state.node_mut(instance.node).booting = false;
+        state.call_attention();
+        Poll::Ready(())
+    }
+}
+
+/// The workload of a phase, which runs on its own host.
+pub(super) struct Workload {
+    pub(super) host: Arc<NodeInstance>,
+    pub(super) future: BoxFuture<'static, Answer>,
+}
+
+impl Future for Workload {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let this = &mut *self;
+        let polled = run_on(&this.host, || catch(|| this.future.as_mut().poll(context)));
+        let mut state = this.host.shared.lock();
+        match polled {
+            Ok(Poll::Pending) => {
+                state.workload_waker = WakerId::of(context.waker());
+                return Poll::Pending;
+            }
+            Ok(Poll::Ready(answer)) => state.workload = Some(answer),
+            Err(caught) => state.journal.end(caught.into()),
+        }
+        state.call_attention();
+        Poll::Ready(())
+    }
+}

@@ -1,0 +1,225 @@
+//! Runs a plan inside madsim and builds its report.
+//!
+//! `director` steps through the phases of the run, `hosted` polls the scenario's futures, and
+//! `hang` finds the task that keeps a run from finishing.
+
+mod director;
+mod hang;
+mod hosted;
+mod recovery;
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use madsim::Config;
+use madsim::runtime::{Handle, Runtime};
+use madsim::time::TimeHandle;
+
+use crate::run::driver::director::Director;
+use super::hang;
+use crate::run::panic::Caught;
+use crate::run::panic::Quiet;
+use crate::run::panic::catch;
+use crate::run::runtime::reseed::Reseed;
+use crate::record::outcome::Outcome;
+use crate::record::outcome::Violation;
+use crate::plan::definition::Plan;
+use crate::plan::definition::PlanError;
+use crate::plan::definition::SimulationModel;
+use crate::record::run_report::Run;
+use crate::record::run_report::RunReport;
+use crate::run::runtime::state::Alarm;
+use crate::run::runtime::journal::Journal;
+use crate::run::runtime::shared::Shared;
+use crate::run::runtime::state::State;
+use crate::run::runtime::plugin::WorldSimulator;
+use crate::run::scenario::Scenario;
+use crate::record::trace::recorder::Capture;
+use crate::record::trace::recorder::Recorder;
+
+/// madsim's panic message when no task can make progress.
+const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
+
+/// A simulated duration after which all alarms have fired. Time is counted in 64-bit
+/// nanoseconds, which covers 584 years.
+const AGES: Duration = Duration::from_secs(500 * 365 * 24 * 60 * 60);
+
+/// The maximum number of explanation lines in a report.
+const TAIL_MAX: usize = 30;
+
+/// Holds the world so that it is available after madsim has finished or panicked.
+type Slot = RefCell<Option<Arc<Shared>>>;
+
+/// Runs a plan on the current thread. The thread must be fresh, because the standard
+/// library seeds hash map order once per thread.
+///
+/// Never panics: every failure becomes an outcome. An invalid plan is reported as a
+/// violation by the checker "plan".
+#[must_use]
+pub fn run_plan(scenario: &dyn Scenario, plan: &Plan, capture: Capture) -> Run {
+    run_plan_reseeded(scenario, plan, capture, SimulationModel::default(), None)
+}
+
+/// Runs a plan like [`run_plan`], optionally switching to another seed partway through.
+#[must_use]
+pub(crate) fn run_plan_reseeded(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    capture: Capture,
+    model: SimulationModel,
+    reseed: Option<Reseed>,
+) -> Run {
+    if let Err(error) = plan.validate() {
+        return refused(&error);
+    }
+    let _quiet = Quiet::new();
+    let slot = Slot::default();
+    let simulated = catch(|| simulate(scenario, plan, capture, model, reseed, &slot));
+    let shared = slot.take();
+    let cleared = catch(|| {
+        if let Some(shared) = &shared {
+            shared.board.clear();
+        }
+    });
+    let broken = simulated
+        .and(cleared)
+        .err()
+        .map(|caught| explain(caught, shared.as_deref()));
+    report(shared.as_deref(), broken)
+}
+
+/// Builds the world and runs it inside madsim.
+fn simulate(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    capture: Capture,
+    model: SimulationModel,
+    reseed: Option<Reseed>,
+    slot: &Slot,
+) {
+    let journal = Journal::new(capture, plan.limits.records_max, scenario.checkers());
+    let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
+    // Dropped before the runtime, so that the destructors of remaining tasks have no
+    // effect.
+    let _end = EndOfWorld(slot);
+    runtime.add_simulator::<WorldSimulator>();
+    let nodes = plan.topology.ids();
+    let nodes = nodes.map(|node| runtime.create_node().name(node.to_string()).build().id());
+    let mut nodes: Vec<_> = nodes.collect();
+    nodes.push(runtime.create_node().name("workload").build().id());
+    runtime.block_on(async {
+        let time = TimeHandle::current();
+        let mut state = State::new(plan, journal, &time, &nodes);
+        state.model = model;
+        state.reseed = reseed;
+        state.ignores_lost_panics = scenario.ignores_lost_panics();
+        let shared = Arc::new(Shared::new(Arc::new(plan.clone()), time, state));
+        shared.lock().event_queue.set_alarm(Alarm::waker(&shared));
+        madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
+        slot.replace(Some(shared.clone()));
+        hang::show(&shared);
+        let director = Director::new(scenario, shared.clone(), Handle::current());
+        let director = director.expect("the workload's host was created in madsim");
+        director.run().await;
+        let now = shared.now();
+        shared.lock().conclude(now);
+        director.kill_all();
+        // A pending madsim alarm holds the world, and the world holds madsim's timers. Fire
+        // all alarms, to no effect, to break the reference cycle.
+        let wakers = shared.lock().event_queue.end();
+        drop(wakers);
+        TimeHandle::current().advance(AGES);
+        // madsim drops killed tasks when it runs next; without this they would leak.
+        madsim::time::sleep(Duration::from_millis(1)).await;
+    });
+}
+
+/// A guard that kills every incarnation, however the simulation exits.
+struct EndOfWorld<'a>(&'a Slot);
+
+impl Drop for EndOfWorld<'_> {
+    fn drop(&mut self) {
+        let Some(shared) = self.0.borrow().clone() else {
+            return;
+        };
+        let now = shared.now();
+        if std::thread::panicking() {
+            // Do not let the checkers evaluate an aborted run.
+            shared.lock().journal.close();
+        }
+        shared.lock().conclude(now);
+        shared.lock().event_queue.set_alarm(Waker::noop().clone());
+        let hosts = shared.lock().hosts();
+        for node in hosts {
+            let remains = shared.lock().crash(now, node, false);
+            drop(remains);
+        }
+    }
+}
+
+/// Converts a panic of the simulation into an outcome.
+fn explain(caught: Caught, shared: Option<&Shared>) -> Outcome {
+    if caught.text != NOTHING_CAN_RUN {
+        return caught.into();
+    }
+    Outcome::Stalled {
+        bound: "nothing can run".to_owned(),
+        live: shared.map_or_else(Vec::new, |shared| shared.lock().last_tasks.clone()),
+    }
+}
+
+fn refused(error: &PlanError) -> Run {
+    let violation = Violation {
+        checker: "plan".to_owned(),
+        invariant: "the plan can be run".to_owned(),
+        detail: error.to_string(),
+        index: 0,
+        time: 0,
+    };
+    report(None, Some(Outcome::Violated(violation)))
+}
+
+/// Builds the report. If there is no world, the run never started.
+fn report(shared: Option<&Shared>, broken: Option<Outcome>) -> Run {
+    let mut state = shared.map(Shared::lock);
+    let journal = state.as_deref_mut().map(State::take_journal);
+    let (recorder, mut violations, ending) = match journal {
+        Some(journal) => journal.into_parts(),
+        None => (Recorder::new(Capture::Nothing, 1), Vec::new(), None),
+    };
+    let outcome = broken.or(ending).unwrap_or(Outcome::Passed);
+    if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
+        violations.push(violation.clone());
+    }
+    let state = state.as_deref();
+    let (digest, records) = (recorder.digest(), recorder.records());
+    let prefix_digests = recorder.prefix_digests().to_vec();
+    let trace = recorder.into_trace();
+    let tail = match &outcome {
+        Outcome::Passed => Vec::new(),
+        failed @ (Outcome::Violated(_)
+        | Outcome::Stalled { .. }
+        | Outcome::Diverged { .. }
+        | Outcome::Panicked { .. }) => crate::explain(&trace, failed).lines(TAIL_MAX),
+    };
+    let report = RunReport {
+        outcome,
+        digest,
+        records,
+        simulated: Duration::from_nanos(state.and_then(|state| state.concluded).unwrap_or(0)),
+        messages: state.map_or(0, |state| state.links.delivered),
+        tasks: state.map_or(0, |state| state.tasks),
+        episodes: state.map_or_else(Vec::new, |state| state.injector.reports()),
+        violations,
+        tail,
+    };
+    Run {
+        report,
+        trace,
+        prefix_digests,
+    }
+}

@@ -1,0 +1,200 @@
+//! Conditions under which the members of a cluster reject requests.
+
+use std::collections::BTreeSet;
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use steadfast::runtime::NodeId;
+use steadfast::store::etcd::{WireError, WireRefusal};
+use steadfast::store::{KeyRange, Operation, Transaction};
+
+use crate::run::etcd::rpc::Ask;
+
+/// The state of the store's space quota.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
+pub(super) enum Room {
+    #[default]
+    Enough,
+    /// The quota is exceeded, but no member has detected it yet.
+    RunsOut,
+    /// The alarm is raised.
+    Nothing,
+}
+
+#[derive(Debug, Default)]
+struct State {
+    room: Room,
+    permitted: Option<KeyRange>,
+    users: u64,
+    learners: BTreeSet<NodeId>,
+}
+
+/// Conditions under which the members of a simulated cluster reject requests, as real ones
+/// do. A test can change them at run time. Cheap to clone; clones share their state.
+#[derive(Debug, Clone, Default)]
+pub struct Restrictions(Arc<Mutex<State>>);
+
+impl Restrictions {
+    fn lock(&self) -> MutexGuard<'_, State> {
+        // Nothing that can panic runs under this lock.
+        self.0.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+
+    /// Marks the store as over its quota. A member detects this after executing a request,
+    /// and still returns an error for it. From then on, all requests that need space are
+    /// rejected.
+    pub fn run_out_of_room(&self) {
+        self.lock().room = Room::RunsOut;
+    }
+
+    /// Frees space and disarms the alarm, as an operator would.
+    pub fn make_room(&self) {
+        self.lock().room = Room::Enough;
+    }
+
+    /// Restricts all reads, writes and watches to this key range.
+    pub fn permit_only(&self, range: KeyRange) {
+        self.lock().permitted = Some(range);
+    }
+
+    /// Simulates a change of users or roles. Existing connections then serve only their
+    /// established watches.
+    pub fn change_users(&self) {
+        self.lock().users += 1;
+    }
+
+    /// Makes the member on this node a learner, which rejects requests.
+    pub fn demote(&self, member: NodeId) {
+        self.lock().learners.insert(member);
+    }
+
+    /// Promotes the member on this node, so that it serves requests again.
+    pub fn promote(&self, member: NodeId) {
+        self.lock().learners.remove(&member);
+    }
+
+    /// Returns the number of user changes.
+    pub(super) fn users(&self) -> u64 {
+        self.lock().users
+    }
+
+    /// Checks whether a member may serve a request.
+    pub(super) fn check(&self, member: NodeId, ask: &Ask) -> Result<(), WireError> {
+        let state = self.lock();
+        if state.learners.contains(&member) {
+            let reason = "etcdserver: rpc not supported for learner".to_owned();
+            return Err(WireError::NotTaken { reason });
+        }
+        let Some(permitted) = &state.permitted else {
+            return Ok(());
+        };
+        if ranges(ask).iter().all(|range| holds(permitted, range)) {
+            return Ok(());
+        }
+        let reason = "etcdserver: permission denied".to_owned();
+        Err(WireRefusal::Other { reason }.into())
+    }
+
+    /// Returns the quota state that applies to a request.
+    pub(super) fn room(&self, ask: &Ask) -> Room {
+        let takes = match ask {
+            Ask::Transact(transaction) => {
+                let put = |step: &Operation| matches!(step, Operation::Put { .. });
+                steps(transaction).any(put)
+            }
+            Ask::Grant(..) => true,
+            Ask::Range(_)
+            | Ask::KeepAlive(_)
+            | Ask::Revoke(_)
+            | Ask::TimeToLive(_)
+            | Ask::Leases
+            | Ask::Watch(..)
+            | Ask::Next(_)
+            | Ask::Compact(_) => false,
+        };
+        if takes {
+            self.lock().room
+        } else {
+            Room::Enough
+        }
+    }
+
+    /// Raises the alarm after a member has detected the exceeded quota.
+    pub(super) fn raise_alarm(&self) {
+        let mut state = self.lock();
+        // Space may have been freed in the meantime.
+        if state.room == Room::RunsOut {
+            state.room = Room::Nothing;
+        }
+    }
+}
+
+fn steps(transaction: &Transaction) -> impl Iterator<Item = &Operation> {
+    transaction.success().iter().chain(transaction.failure())
+}
+
+/// Returns the key ranges that a request accesses.
+fn ranges(ask: &Ask) -> Vec<KeyRange> {
+    match ask {
+        Ask::Range(read) => vec![read.range().clone()],
+        Ask::Watch(range, _) => vec![range.clone()],
+        Ask::Transact(transaction) => {
+            let compared = transaction.compares().iter();
+            let compared = compared.map(|compare| compare.range().clone());
+            let changed = steps(transaction).map(|step| match step {
+                Operation::Put { key, .. } => KeyRange::key(key),
+                Operation::Delete(range) => range.clone(),
+                Operation::Read(read) => read.range().clone(),
+            });
+            compared.chain(changed).collect()
+        }
+        Ask::Grant(..)
+        | Ask::KeepAlive(_)
+        | Ask::Revoke(_)
+        | Ask::TimeToLive(_)
+        | Ask::Leases
+        | Ask::Next(_)
+        | Ask::Compact(_) => Vec::new(),
+    }
+}
+
+/// Returns whether `outer` contains every key of `inner`.
+fn holds(outer: &KeyRange, inner: &KeyRange) -> bool {
+    if let Some(single) = inner.single() {
+        return outer.contains(single);
+    }
+    let ends = match (outer.end(), inner.end()) {
+        (None, _) => outer.single().is_none(),
+        (Some(_), None) => false,
+        (Some(outer), Some(inner)) => inner <= outer,
+    };
+    outer.start() <= inner.start() && ends
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_range_holds_what_lies_in_it() {
+        let mine = KeyRange::prefix("mine/");
+        for inner in [
+            mine.clone(),
+            KeyRange::key("mine/"),
+            KeyRange::key("mine/a"),
+            KeyRange::between("mine/a", "mine/b"),
+        ] {
+            assert!(holds(&mine, &inner), "{inner}");
+        }
+        for outer in [
+            KeyRange::all(),
+            KeyRange::since("mine/a"),
+            KeyRange::key("mine"),
+            KeyRange::between("min", "mine/b"),
+            KeyRange::between("mine/a", "mine1"),
+        ] {
+            assert!(!holds(&mine, &outer), "{outer}");
+        }
+        assert!(holds(&KeyRange::all(), &mine));
+        assert!(!holds(&KeyRange::key("mine/a"), &mine));
+    }
+}

@@ -1,0 +1,162 @@
+//! Extracts the subject name and the peer node of an event, for triggers.
+
+use steadfast::event::{
+    BarrierEvent as B, BootEvent, ConsensusEvent as A, CoordinationEvent, CounterEvent as C,
+    ElectionEvent as E, Event, LockEvent as L, MembershipEvent as M, ProcessEvent, RegistryEvent,
+    StoreEvent,
+};
+use steadfast::runtime::NodeId;
+
+use crate::record::trace::subject::subject;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::NetEvent;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TaskEvent;
+use crate::plan::event::TraceEvent;
+
+/// Returns the name of an event's subject, if it has one: a file, child, service,
+/// registered process, lock or similar, or the text of a note.
+pub(super) fn name(event: &TraceEvent) -> Option<&str> {
+    match event {
+        TraceEvent::Core(event) => name_in_core(event),
+        TraceEvent::Run(RunEvent::Note { text }) => Some(text),
+        TraceEvent::Task(TaskEvent::Spawned { name, .. }) => Some(name),
+        TraceEvent::Disk(DiskEvent::Done { file, .. } | DiskEvent::Failed { file, .. }) => {
+            Some(file)
+        }
+        TraceEvent::Disk(DiskEvent::Lost { file, .. }) => Some(file.as_str()),
+        TraceEvent::Run(_)
+        | TraceEvent::Node(_)
+        | TraceEvent::Task(_)
+        | TraceEvent::Net(_)
+        | TraceEvent::Fault(_) => None,
+    }
+}
+
+fn name_in_core(event: &Event) -> Option<&str> {
+    match event {
+        Event::Process(ProcessEvent::Spawned { path, .. }) => Some(path),
+        Event::Supervision(event) => subject(event).1.map(|child| &**child),
+        Event::Boot(event) => match event {
+            BootEvent::ServiceStarted { service, .. }
+            | BootEvent::ServiceStopped { service }
+            | BootEvent::DependentRestarted { service, .. }
+            | BootEvent::HealthChanged { service, .. }
+            | BootEvent::Failed { service, .. } => Some(service),
+            BootEvent::PhaseStarted { phase } => Some(phase),
+            BootEvent::Planned { .. } | BootEvent::Completed => None,
+        },
+        Event::Registry(event) => name_in_registry(event),
+        Event::Coordination(event) => name_in_coordination(event),
+        Event::Process(_) | Event::Membership(_) | Event::Store(_) | Event::Failure(_) => None,
+    }
+}
+
+fn name_in_registry(event: &RegistryEvent) -> Option<&str> {
+    use RegistryEvent as R;
+    Some(match event {
+        R::NameRegistered { key, .. }
+        | R::NameUpdated { key, .. }
+        | R::NameUnregistered { key, .. }
+        | R::NameRefused { key, .. }
+        | R::ConflictLost { key, .. }
+        | R::ResolverFailed { key, .. } => &key.name,
+        R::ScopeOpened { scope, .. } | R::ScopeClosed { scope, .. } => scope,
+        R::RegistryStarted { registry, .. }
+        | R::PeerSynced { registry, .. }
+        | R::PeerDropped { registry, .. }
+        | R::WatcherResynced { registry, .. }
+        | R::BackendSwitched { registry, .. }
+        | R::SwitchRefused { registry, .. }
+        | R::BackendHealthChanged { registry, .. } => registry,
+    })
+}
+
+fn name_in_coordination(event: &CoordinationEvent) -> Option<&str> {
+    Some(match event {
+        CoordinationEvent::Session(_) => return None,
+        CoordinationEvent::Lock(
+            L::Requested { lock, .. }
+            | L::Queued { lock, .. }
+            | L::Granted { lock, .. }
+            | L::Refused { lock, .. }
+            | L::Withdrawn { lock, .. }
+            | L::Downgraded { lock, .. }
+            | L::RevocationRequested { lock, .. }
+            | L::Released { lock, .. }
+            | L::Lost { lock, .. }
+            | L::Removed { lock, .. },
+        ) => lock,
+        CoordinationEvent::Election(
+            E::Campaigned { election, .. }
+            | E::Elected { election, .. }
+            | E::Resumed { election, .. }
+            | E::Proclaimed { election, .. }
+            | E::Refused { election, .. }
+            | E::Withdrawn { election, .. }
+            | E::Resigned { election, .. }
+            | E::Lost { election, .. }
+            | E::Removed { election, .. }
+            | E::Observed { election, .. },
+        ) => election,
+        CoordinationEvent::Barrier(
+            B::Held { barrier, .. }
+            | B::Lifted { barrier, .. }
+            | B::Arrived { barrier, .. }
+            | B::Passed { barrier, .. }
+            | B::Left { barrier, .. }
+            | B::Withdrawn { barrier, .. }
+            | B::Reset { barrier, .. }
+            | B::Refused { barrier, .. },
+        ) => barrier,
+        CoordinationEvent::Counter(
+            C::Added { counter, .. }
+            | C::Stored { counter, .. }
+            | C::Loaded { counter, .. }
+            | C::Unknown { counter, .. }
+            | C::Refused { counter, .. },
+        ) => counter,
+        CoordinationEvent::Consensus(
+            A::Proposed { instance, .. }
+            | A::Committed { instance, .. }
+            | A::Aborted { instance, .. }
+            | A::TimedOut { instance, .. },
+        ) => instance,
+    })
+}
+
+/// Returns the other node that an event of `node` refers to, if any.
+pub(super) fn peer(node: NodeId, event: &TraceEvent) -> Option<NodeId> {
+    let named = match event {
+        TraceEvent::Net(
+            NetEvent::Sent { message, .. }
+            | NetEvent::Delivered { message, .. }
+            | NetEvent::Dropped { message, .. }
+            | NetEvent::Refused { message },
+        ) if message.from == node => message.to,
+        TraceEvent::Net(
+            NetEvent::Sent { message, .. }
+            | NetEvent::Delivered { message, .. }
+            | NetEvent::Dropped { message, .. }
+            | NetEvent::Refused { message },
+        ) => message.from,
+        TraceEvent::Core(Event::Membership(
+            M::MemberUp { member }
+            | M::MemberSuspected { member }
+            | M::MemberRefuted { member }
+            | M::MemberDown { member }
+            | M::MemberLeft { member },
+        )) => member.node,
+        TraceEvent::Core(Event::Store(StoreEvent::Voted { candidate, .. })) => *candidate,
+        TraceEvent::Core(Event::Registry(
+            RegistryEvent::PeerSynced { peer, .. } | RegistryEvent::PeerDropped { peer, .. },
+        )) => *peer,
+        TraceEvent::Core(_)
+        | TraceEvent::Run(_)
+        | TraceEvent::Node(_)
+        | TraceEvent::Task(_)
+        | TraceEvent::Disk(_)
+        | TraceEvent::Fault(_) => return None,
+    };
+    (named != node).then_some(named)
+}

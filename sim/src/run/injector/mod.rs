@@ -1,0 +1,412 @@
+//! Tracks the state of each episode and the set of active faults.
+//!
+//! The injector has no side effects. The simulated runtime and the controller of real processes
+//! each apply its results. `pattern` and `event_subject` match events against triggers, and
+//! `node_faults` combines the active episodes of one node.
+
+mod event_subject;
+mod node_faults;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::run::injector::node_faults::Condition;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::episode::Places;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::run::injector::event_subject::peer;
+use crate::plan::fault::extended::ExtendedFault;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::trigger::Awaited;
+use crate::plan::key::Key;
+use crate::plan::definition::Plan;
+use crate::record::run_report::EpisodeReport;
+use crate::plan::event::kind::EventKind;
+use crate::plan::event::kind::Kind;
+use crate::plan::event::kind::KindSet;
+use crate::plan::event::TraceEvent;
+
+/// An episode and its state.
+struct Course {
+    episode: Episode,
+    /// Identifies the episode in the keys of its decisions: a hash of the fault kind, the
+    /// target, and the number of earlier episodes with the same kind and target. It is
+    /// therefore stable when other episodes are removed, or when its own start, duration or
+    /// strength changes.
+    key: u64,
+    /// The event that starts the episode, if any.
+    first: Option<Awaited>,
+    /// The event that ends the episode, if any.
+    last: Option<Awaited>,
+    armed: bool,
+    /// The number of times that its trigger has occurred.
+    seen: u32,
+    /// The nodes of the event that started it.
+    places: Places,
+    fired: Option<u64>,
+    active: bool,
+    effective: bool,
+    /// Whether it had an effect that the trace does not record.
+    effective_untraced: bool,
+    healed: bool,
+}
+
+/// An active message fault on a link.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LinkFault {
+    pub(crate) episode: u32,
+    pub(crate) key: u64,
+    pub(crate) fault: Fault,
+}
+
+/// The effect of an event on an episode.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Change {
+    Begins(u32),
+    Ends(u32),
+}
+
+/// The state of all episodes. It has no side effects; callers apply the faults.
+pub(crate) struct Injector {
+    courses: Vec<Course>,
+    /// The event kinds that any episode is waiting for.
+    awaited: KindSet,
+    /// The healed nodes. No faults apply to them or to the links between them.
+    healed: BTreeSet<NodeId>,
+    /// Whether times and triggers have stopped starting and ending episodes.
+    frozen: bool,
+    /// A counter of changes to the active link faults.
+    generation: u64,
+    /// The node that most recently became the leader of a replicated store.
+    leader: Option<NodeId>,
+    nodes: u32,
+}
+
+impl Injector {
+    pub(crate) fn new(plan: &Plan) -> Self {
+        let mut alike: BTreeMap<u64, u64> = BTreeMap::new();
+        let courses = plan.episodes.iter().map(|episode| {
+            let said = Key::new(plan.seed, episode.fault.word())
+                .with_text(&format!("{:?}", episode.target));
+            let before = alike.entry(said.bits()).or_default();
+            let key = said.with(*before).bits();
+            *before += 1;
+            // The plan has been validated, so all event names exist.
+            let (first, last) = Awaited::of(&episode.start).unwrap_or_default();
+            Course {
+                first,
+                last,
+                places: Places::default(),
+                episode: episode.clone(),
+                key,
+                armed: false,
+                seen: 0,
+                fired: None,
+                active: false,
+                effective: false,
+                effective_untraced: false,
+                healed: false,
+            }
+        });
+        Self {
+            courses: courses.collect(),
+            awaited: KindSet::default(),
+            healed: BTreeSet::new(),
+            frozen: false,
+            generation: 1,
+            leader: None,
+            nodes: plan.topology.nodes,
+        }
+    }
+
+    /// Arms all episodes and returns each one with its start time, if it has one.
+    pub(crate) fn arm(&mut self) -> Vec<(u32, Option<Duration>)> {
+        let mut starts = Vec::new();
+        for (index, course) in (0..).zip(&mut self.courses) {
+            course.armed = true;
+            starts.push(match &course.episode.start {
+                Start::At(at) => (index, Some(*at)),
+                Start::On { .. } => (index, None),
+            });
+        }
+        self.await_events();
+        starts
+    }
+
+    /// Returns whether a network event could start or end an episode.
+    pub(crate) fn awaits_messages(&self) -> bool {
+        self.awaited.meets(KindSet::MESSAGES)
+    }
+
+    /// Recomputes the set of awaited event kinds, so that all other events are skipped
+    /// cheaply.
+    fn await_events(&mut self) {
+        let awaited = self.courses.iter().filter_map(Course::awaited);
+        self.awaited = match self.frozen {
+            true => KindSet::default(),
+            false => awaited.fold(KindSet::default(), |all, one| all.and(one.kinds)),
+        };
+    }
+
+    /// Returns the episode starts and ends that this event triggers.
+    pub(crate) fn triggered(&mut self, node: Option<NodeId>, event: &TraceEvent) -> Vec<Change> {
+        let kind = EventKind::of(event);
+        if kind == EventKind(Kind::StoreLed) {
+            self.leader = node;
+        }
+        if !self.awaited.has(kind) {
+            return Vec::new();
+        }
+        let leads = node.is_some() && node == self.leader;
+        let mut changes = Vec::new();
+        for (index, course) in (0..).zip(&mut self.courses) {
+            let Some(awaited) = course.awaited() else {
+                continue;
+            };
+            if !awaited.kinds.has(kind) || !awaited.is(node, leads, event) {
+                continue;
+            }
+            if course.has_its_event() {
+                course.last = None;
+                changes.push(Change::Ends(index));
+                continue;
+            }
+            course.seen += 1;
+            if course.has_its_event() {
+                course.places = Places {
+                    leader: None,
+                    event_node: node,
+                    event_peer: node.and_then(|node| {
+                        peer(node, event).or_else(|| course.any_other(node, self.nodes))
+                    }),
+                };
+                changes.push(Change::Begins(index));
+            }
+        }
+        if !changes.is_empty() {
+            self.await_events();
+        }
+        changes
+    }
+
+    /// Starts an episode and returns it, or returns `None` if it cannot start.
+    pub(crate) fn begin(&mut self, now: u64, index: u32) -> Option<Episode> {
+        let frozen = self.frozen;
+        let course = self.courses.get_mut(index as usize)?;
+        if frozen || course.fired.is_some() {
+            return None;
+        }
+        let places = Places {
+            leader: self.leader,
+            ..course.places
+        };
+        course.episode.target = course.episode.target.resolve(places)?;
+        course.fired = Some(now);
+        course.active = true;
+        self.generation += 1;
+        Some(course.episode.clone())
+    }
+
+    /// Ends an episode, or returns `None` if it is not active or the injector is frozen.
+    pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<(Episode, Duration)> {
+        if self.frozen {
+            return None;
+        }
+        self.finish(now, index)
+    }
+
+    /// Freezes the injector and heals the quorum `core`. Returns the episodes that affected
+    /// only the quorum, which have now ended.
+    pub(crate) fn heal_core(&mut self, now: u64, core: &[NodeId]) -> Vec<(u32, Duration)> {
+        self.freeze();
+        self.healed = core.iter().copied().collect();
+        self.generation += 1;
+        let within = |course: &Course| {
+            let nodes = course.episode.target.nodes();
+            !nodes.is_empty() && nodes.iter().all(|node| core.contains(node))
+        };
+        let over: Vec<u32> = (0..)
+            .zip(&self.courses)
+            .filter(|(_, course)| course.active && within(course))
+            .filter(|(_, course)| !reaches_outside(&course.episode))
+            .map(|(index, _)| index)
+            .collect();
+        self.finish_all(now, over)
+    }
+
+    /// Heals all remaining episodes except crashes, so crashed nodes stay down.
+    pub(crate) fn heal_rest(&mut self, now: u64) -> Vec<(u32, Duration)> {
+        self.freeze();
+        let left = (0..)
+            .zip(&self.courses)
+            .filter(|(_, course)| course.active)
+            .filter(|(_, course)| !matches!(course.episode.fault, Fault::Crash { .. }))
+            .map(|(index, _)| index)
+            .collect();
+        self.finish_all(now, left)
+    }
+
+    /// Heals all remaining episodes.
+    pub(crate) fn heal_all(&mut self, now: u64) -> Vec<(u32, Duration)> {
+        self.freeze();
+        self.finish_all(now, (0..self.courses.len() as u32).collect())
+    }
+
+    /// Returns the healed nodes in ascending order. Empty before the healing.
+    pub(crate) fn core(&self) -> Vec<NodeId> {
+        self.healed.iter().copied().collect()
+    }
+
+    /// Marks an episode as effective in the report only.
+    pub(crate) fn mark_effective_untraced(&mut self, index: u32) {
+        if let Some(course) = self.courses.get_mut(index as usize) {
+            course.effective_untraced = true;
+        }
+    }
+
+    /// Marks an episode as effective, and returns whether it was not already marked.
+    pub(crate) fn mark_effective(&mut self, index: u32) -> bool {
+        match self.courses.get_mut(index as usize) {
+            Some(course) => !std::mem::replace(&mut course.effective, true),
+            None => false,
+        }
+    }
+
+    /// Returns an episode's contribution to the keys of its decisions.
+    pub(crate) fn key(&self, index: u32) -> u64 {
+        self.courses[index as usize].key
+    }
+
+    /// Returns the active faults of a node.
+    pub(crate) fn condition(&self, node: NodeId) -> Condition {
+        let mut condition = Condition::default();
+        if self.healed.contains(&node) {
+            return condition;
+        }
+        for (index, course) in (0..).zip(&self.courses) {
+            let Episode { fault, target, .. } = &course.episode;
+            if !course.active || !target.covers_node(node) {
+                continue;
+            }
+            if target.is_disk() {
+                condition.add_to_disk(index, course.key, fault);
+            } else {
+                condition.add(index, course.key, fault);
+            }
+        }
+        condition
+    }
+
+    /// Returns the active message faults on a link.
+    pub(crate) fn on_link(&self, from: NodeId, to: NodeId) -> Vec<LinkFault> {
+        // The workload's host, whose id follows the last node's, is healed with the quorum.
+        let is_healed = |node: NodeId| self.healed.contains(&node) || node.0 > self.nodes;
+        if !self.healed.is_empty() && is_healed(from) && is_healed(to) {
+            return Vec::new();
+        }
+        let applies = |Episode { fault, target, .. }: &Episode| {
+            if matches!(
+                fault.extended(),
+                Some(ExtendedFault::UplinkBandwidth { .. })
+            ) {
+                return target.covers_node(from) && !is_healed(from);
+            }
+            fault.is_on_links() && target.covers_link(from, to)
+        };
+        let active = (0..)
+            .zip(&self.courses)
+            .filter(|(_, course)| course.active && applies(&course.episode));
+        active
+            .map(|(episode, course)| LinkFault {
+                episode,
+                key: course.key,
+                fault: course.episode.fault,
+            })
+            .collect()
+    }
+
+    /// Returns a counter that changes whenever the result of [`on_link`](Self::on_link) may
+    /// change.
+    pub(crate) const fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    pub(crate) fn reports(&self) -> Vec<EpisodeReport> {
+        let reports = self.courses.iter().map(|course| EpisodeReport {
+            fault: (course.episode.fault)
+                .word_on(&course.episode.target)
+                .to_owned(),
+            armed: course.armed,
+            fired: course.fired.is_some(),
+            effective: course.effective || course.effective_untraced,
+            healed: course.healed,
+        });
+        reports.collect()
+    }
+
+    fn freeze(&mut self) {
+        self.frozen = true;
+        self.await_events();
+    }
+
+    fn finish(&mut self, now: u64, index: u32) -> Option<(Episode, Duration)> {
+        let course = self.courses.get_mut(index as usize)?;
+        let fired = course.fired.filter(|_| course.active)?;
+        course.active = false;
+        course.healed = true;
+        self.generation += 1;
+        let after = Duration::from_nanos(now.saturating_sub(fired));
+        Some((course.episode.clone(), after))
+    }
+
+    fn finish_all(&mut self, now: u64, indexes: Vec<u32>) -> Vec<(u32, Duration)> {
+        let finished = indexes.into_iter().filter_map(|index| {
+            let (_, after) = self.finish(now, index)?;
+            Some((index, after))
+        });
+        finished.collect()
+    }
+}
+
+impl Course {
+    /// Returns whether the start trigger has occurred the required number of times.
+    const fn has_its_event(&self) -> bool {
+        match self.episode.start {
+            Start::At(_) => true,
+            Start::On { count, .. } => self.seen >= count,
+        }
+    }
+
+    /// Returns the event that the episode is currently waiting for.
+    const fn awaited(&self) -> Option<&Awaited> {
+        if !self.armed {
+            None
+        } else if self.has_its_event() {
+            self.last.as_ref()
+        } else {
+            self.first.as_ref()
+        }
+    }
+
+    /// Returns a node other than `node`, chosen by the seed.
+    fn any_other(&self, node: NodeId, nodes: u32) -> Option<NodeId> {
+        let others = u64::from(nodes).saturating_sub(1);
+        let chosen = Key::new(self.key, "peer").below(others) as u32 + 1;
+        (others > 0).then_some(NodeId(if chosen >= node.0 { chosen + 1 } else { chosen }))
+    }
+}
+
+/// Returns whether the episode also affects nodes or links that its target does not name.
+fn reaches_outside(episode: &Episode) -> bool {
+    match episode.target {
+        Target::All => true,
+        // Isolation affects the links to every other node.
+        Target::Node(_) => episode.fault.is_on_links(),
+        Target::Leader | Target::Link { .. } | Target::Between { .. } | Target::OneWay { .. } => {
+            false
+        }
+    }
+}

@@ -1,0 +1,95 @@
+//! Reduces a backtrace to the frames that locate a call.
+
+use crate::run::runtime::task::portable_path;
+
+/// The number of frames that fit in a failure report.
+const FRAMES_MAX: usize = 7;
+
+/// Crates, each with a part of the paths of its source files.
+type Crates = [(&'static str, &'static str)];
+
+const SIMULATOR: &Crates = &[
+    ("steadfast_sim", "/sim/src/"),
+    ("steadfast_host", "/sim/host/src/"),
+    ("madsim", "/madsim-"),
+    ("async_task", "/async-task-"),
+];
+
+const STANDARD: &Crates = &[
+    ("std", "/library/std/"),
+    ("core", "/library/core/"),
+    ("alloc", "/library/alloc/"),
+    ("test", "/library/test/"),
+];
+
+struct Frame<'a> {
+    /// With only line tables as debug information, it may lack its module path.
+    function: &'a str,
+    /// The source location, or an empty string.
+    place: &'a str,
+}
+
+impl Frame<'_> {
+    fn is_rust(&self) -> bool {
+        self.function.contains("::") || self.place.contains(".rs:")
+    }
+
+    fn is_in(&self, crates: &Crates) -> bool {
+        let path = self.function.trim_start_matches(['<', '&']);
+        let path = path.split('<').next().unwrap_or(path);
+        crates
+            .iter()
+            .any(|(name, source)| match path.split_once("::") {
+                Some((root, _)) if !root.contains(' ') => root == *name,
+                Some(_) | None => self.place.contains(source),
+            })
+    }
+}
+
+/// Returns one line for each of the innermost frames of `backtrace`, in the format of
+/// [`std::backtrace::Backtrace`]. Of the standard library's frames, only the function that
+/// other code called is kept.
+#[must_use]
+pub fn call_site(backtrace: &str) -> String {
+    let mut frames: Vec<Frame<'_>> = Vec::new();
+    for line in backtrace.lines().map(str::trim) {
+        if let (Some(place), Some(frame)) = (line.strip_prefix("at "), frames.last_mut()) {
+            frame.place = place;
+        } else if let Some((_, function)) = line.split_once(": ") {
+            let place = "";
+            frames.push(Frame { function, place });
+        }
+    }
+    frames.retain(|frame| frame.is_rust() && !frame.is_in(SIMULATOR));
+    let caller = frames.iter().position(|frame| !frame.is_in(STANDARD));
+    let (called, callers) = frames.split_at(caller.unwrap_or(0));
+    let callers = callers.iter().filter(|frame| !frame.is_in(STANDARD));
+    let lines = called.last().into_iter().chain(callers).take(FRAMES_MAX);
+    let lines = lines.map(|Frame { function, place }| match *place {
+        "" => format!("  {function}"),
+        place => format!("  {function} at {}", portable_path(place)),
+    });
+    lines.collect::<Vec<_>>().join("\n")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn frames_of_the_simulator_and_the_standard_library_are_left_out() {
+        let backtrace = "   0: steadfast_sim::run::isolation::real_io::permits
+   1: open64
+             at /home/a/steadfast/sim/src/run/isolation/libc_io.rs:1:1
+   2: {closure#0}<std::fs::File>
+             at /rustc/1234/library/std/src/sys/fs/unix.rs:10:5
+   3: std::fs::write
+   4: save
+             at /home/a/shop/src/lib.rs:7:9
+   5: <core::pin::Pin<P> as core::future::future::Future>::poll
+   6: <unknown>
+   7: shop::main";
+        let expected = "  std::fs::write\n  save at shop/src/lib.rs:7:9\n  shop::main";
+        assert_eq!(call_site(backtrace), expected);
+    }
+}

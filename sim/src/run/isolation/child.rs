@@ -1,0 +1,291 @@
+//! Forked child processes.
+
+use std::cell::Cell;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::thread;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use nix::sys::signal::{Signal, kill};
+use nix::sys::wait::{WaitStatus, waitpid};
+use nix::unistd::{ForkResult, Pid};
+
+use crate::run::os::stopwatch::Stopwatch;
+
+/// An error from forking a process.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum ForkError {
+    /// The process has more than one thread, so a child could inherit locks held by the
+    /// others. Nothing was forked; retry after the other threads have exited.
+    #[error("cannot fork: the process has {threads} threads, but must be single-threaded")]
+    Threads {
+        /// The number of threads.
+        threads: usize,
+    },
+    /// The threads could not be counted because `/proc` is unavailable. Nothing was forked.
+    #[error("cannot count the threads of the process in /proc/self/task")]
+    Uncounted(#[source] io::Error),
+    /// The `fork` system call failed. A retry may succeed.
+    #[error("fork failed")]
+    Refused(#[source] Errno),
+    /// The thread to fork from could not be spawned. A retry may succeed.
+    #[error("cannot spawn the thread to fork from")]
+    NoThread(#[source] io::Error),
+}
+
+/// A forked child. Dropping the handle does not terminate it; see [`Child::wait`].
+#[derive(Debug)]
+pub(crate) struct Child(Pid);
+
+/// The exit status of a child.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum ChildEnd {
+    /// It exited with this code.
+    Exited(i32),
+    /// It was terminated by this signal.
+    Signalled(Signal),
+}
+
+impl Child {
+    /// Kills the child.
+    pub(crate) fn kill(&self) {
+        match kill(self.0, Signal::SIGKILL) {
+            // This cannot fail: an exited child exists until it is reaped, and it belongs
+            // to the same user.
+            Ok(()) | Err(_) => {}
+        }
+    }
+
+    /// Kills and reaps the child.
+    pub(crate) fn end(self) {
+        self.kill();
+        match self.wait() {
+            // The status is irrelevant, because the child was killed.
+            Ok(ChildEnd::Exited(_) | ChildEnd::Signalled(_)) | Err(_) => {}
+        }
+    }
+
+    /// Waits for the child to exit.
+    pub(crate) fn wait(self) -> Result<ChildEnd, Errno> {
+        loop {
+            match waitpid(self.0, None) {
+                Ok(WaitStatus::Exited(_, code)) => return Ok(ChildEnd::Exited(code)),
+                Ok(WaitStatus::Signaled(_, signal, _)) => return Ok(ChildEnd::Signalled(signal)),
+                // Keep waiting if the child was stopped or continued, or the wait was
+                // interrupted.
+                Ok(_) | Err(Errno::EINTR) => {}
+                Err(error) => return Err(error),
+            }
+        }
+    }
+}
+
+/// Runs `body` in a forked child. The process must be single-threaded, or the caller must
+/// be its lone thread. The child has only the calling thread.
+pub(crate) fn fork(body: impl FnOnce()) -> Result<Child, ForkError> {
+    let place = PLACE.get();
+    let body = || {
+        PLACE.set(Place::Anywhere);
+        body();
+    };
+    match place {
+        Place::Anywhere => {
+            single_thread()?;
+            fork_now(body)
+        }
+        Place::Lone => {
+            let child = fork_beside_waiting_main(body)?;
+            PLACE.set(Place::Settled);
+            Ok(child)
+        }
+        Place::Settled => fork_now(body),
+    }
+}
+
+/// Fails if this process has more than one thread.
+fn single_thread() -> Result<(), ForkError> {
+    match thread_count().map_err(ForkError::Uncounted)? {
+        1 => Ok(()),
+        threads => Err(ForkError::Threads { threads }),
+    }
+}
+
+/// Runs `body` in a forked child of a process whose main thread only waits for the calling
+/// thread, as when a harness runs a single test. The child is single-threaded.
+pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, ForkError> {
+    let since = Stopwatch::start();
+    loop {
+        let threads = thread_count().map_err(ForkError::Uncounted)?;
+        let waits = threads::is_main_asleep().map_err(ForkError::Uncounted)?;
+        if threads == 2 && waits {
+            return fork_now(body);
+        }
+        // The main thread may not have blocked yet.
+        if threads != 2 || since.elapsed() > SETTLE_MAX {
+            return Err(ForkError::Threads { threads });
+        }
+        thread::yield_now();
+    }
+}
+
+/// Whether the calling thread is a lone thread (see `on_lone_thread`), and the state of the
+/// main thread.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Place {
+    /// Not a lone thread.
+    Anywhere,
+    /// A lone thread; the main thread is not yet known to be blocked.
+    Lone,
+    /// A lone thread; the main thread is blocked until it exits.
+    Settled,
+}
+
+thread_local! {
+    static PLACE: Cell<Place> = const { Cell::new(Place::Anywhere) };
+}
+
+/// Runs `work` on a *lone thread*, for which the main thread only waits. The caller must be
+/// the main thread and the only thread.
+///
+/// A child forked from the lone thread starts with fresh thread-local state without having
+/// to spawn a thread, provided that `work` touches no thread-local state that a run can
+/// observe.
+pub(crate) fn on_lone_thread(
+    stack_bytes: usize,
+    work: impl FnOnce() + Send,
+) -> Result<(), ForkError> {
+    single_thread()?;
+    thread::scope(|scope| {
+        thread::Builder::new()
+            .name(RUN_THREAD.to_owned())
+            .stack_size(stack_bytes)
+            .spawn_scoped(scope, || {
+                PLACE.set(Place::Lone);
+                work();
+            })
+            .map(|_| ())
+            .map_err(ForkError::NoThread)
+    })
+}
+
+/// The name of a thread that executes a run.
+pub(super) const RUN_THREAD: &str = "run";
+
+/// Returns whether the calling thread is a lone thread.
+pub(super) fn is_lone() -> bool {
+    PLACE.get() != Place::Anywhere
+}
+
+pub(crate) use threads::count as thread_count;
+
+/// The maximum time for the main thread to block after starting its only test.
+const SETTLE_MAX: Duration = Duration::from_secs(10);
+
+/// The threads of this process, read from `/proc`.
+#[cfg(not(target_os = "macos"))]
+mod threads {
+    use std::{fs, io};
+
+    pub(crate) fn count() -> io::Result<usize> {
+        Ok(fs::read_dir("/proc/self/task")?.count())
+    }
+
+    /// Returns whether the main thread is asleep, which implies that it is not the caller.
+    pub(super) fn is_main_asleep() -> io::Result<bool> {
+        let main = std::process::id();
+        let status = fs::read_to_string(format!("/proc/self/task/{main}/stat"))?;
+        // The state follows the name, which is in parentheses and may contain any character.
+        let state = status.rsplit_once(") ").map(|(_, rest)| rest);
+        Ok(state.is_some_and(|state| state.starts_with('S')))
+    }
+}
+
+/// The threads of this process, read with `proc_pidinfo`.
+#[cfg(target_os = "macos")]
+#[expect(unsafe_code, reason = "macOS has no /proc")]
+mod threads {
+    use std::io;
+    use std::mem::MaybeUninit;
+
+    use nix::libc::{self, proc_taskinfo};
+
+    pub(crate) fn count() -> io::Result<usize> {
+        usize::try_from(task_info()?.pti_threadnum).map_err(io::Error::other)
+    }
+
+    /// Returns whether the caller is not the main thread and is the only running one.
+    pub(super) fn is_main_asleep() -> io::Result<bool> {
+        // SAFETY: the function has no preconditions.
+        let is_main = unsafe { libc::pthread_main_np() } == 1;
+        Ok(!is_main && task_info()?.pti_numrunning == 1)
+    }
+
+    fn task_info() -> io::Result<proc_taskinfo> {
+        let mut info = MaybeUninit::<proc_taskinfo>::uninit();
+        let size = size_of::<proc_taskinfo>() as libc::c_int;
+        let (process, buffer) = (nix::unistd::getpid().as_raw(), info.as_mut_ptr().cast());
+        // SAFETY: the buffer is writable and has the given size.
+        if unsafe { libc::proc_pidinfo(process, libc::PROC_PIDTASKINFO, 0, buffer, size) } != size {
+            return Err(io::Error::last_os_error());
+        }
+        // SAFETY: the call wrote all of the structure.
+        Ok(unsafe { info.assume_init() })
+    }
+}
+
+/// Forks and runs `body` in the child. The child then exits without running exit handlers
+/// or flushing the buffers that it inherited from its parent.
+fn fork_now(body: impl FnOnce()) -> Result<Child, ForkError> {
+    let parent = nix::unistd::getpid();
+    // SAFETY: the child has only the calling thread, so it must not need a lock that
+    // another thread held. Either there is no other thread, or the other one is the main
+    // thread, which sleeps until the calling thread exits or sends its result. The main
+    // thread holds at most the internal lock of the primitive that it waits on, which the
+    // child does not touch, and the C library makes the allocator usable in the child.
+    #[expect(unsafe_code, reason = "forks a process in which no lock is held")]
+    let forked = unsafe { nix::unistd::fork() }.map_err(ForkError::Refused)?;
+    match forked {
+        ForkResult::Parent { child } => Ok(Child(child)),
+        ForkResult::Child => {
+            end_with_parent(parent);
+            // Unwinding further would run the parent's code in the child.
+            let code = match catch_unwind(AssertUnwindSafe(body)) {
+                Ok(()) => 0,
+                Err(_) => EXIT_PANICKED,
+            };
+            exit_now(code)
+        }
+    }
+}
+
+/// The exit code of a child whose body panicked, as for any Rust program.
+const EXIT_PANICKED: i32 = 101;
+
+/// Exits the process without running exit handlers or flushing buffers, which are copies of
+/// the parent's.
+pub(super) fn exit_now(code: i32) -> ! {
+    // SAFETY: `_exit` has no preconditions.
+    #[expect(
+        unsafe_code,
+        reason = "the standard library has no exit without handlers"
+    )]
+    unsafe {
+        nix::libc::_exit(code)
+    }
+}
+
+/// Ensures that this child does not outlive its parent.
+#[cfg(target_os = "linux")]
+pub(super) fn end_with_parent(parent: Pid) {
+    let asked = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
+    // The parent may have exited before the death signal was set.
+    if asked.is_err() || nix::unistd::getppid() != parent {
+        exit_now(EXIT_PANICKED);
+    }
+}
+
+/// Other systems have no parent-death signal, so a child of a killed parent finishes its run.
+#[cfg(not(target_os = "linux"))]
+pub(super) fn end_with_parent(_parent: Pid) {}

@@ -1,0 +1,284 @@
+//! Runs a closure in its own process, on a fresh thread, under a watchdog.
+
+use std::any::Any;
+use std::io;
+use std::panic::{AssertUnwindSafe, catch_unwind};
+use std::thread;
+use std::time::Duration;
+
+use serde::de::DeserializeOwned;
+use serde::{Deserialize, Serialize};
+
+use crate::run::isolation::child::ChildEnd;
+use crate::run::isolation::child::ForkError;
+use crate::run::isolation::child::RUN_THREAD;
+use crate::run::isolation::child::exit_now;
+use crate::run::isolation::child::fork;
+use crate::run::isolation::child::is_lone;
+use crate::run::isolation::child::threads::count as thread_count;
+use crate::run::os::frame::FRAME_MAX;
+use crate::run::os::frame::FrameError;
+use crate::run::os::frame::read_frame;
+use crate::run::os::frame::write_frame;
+use crate::run::os::panic_message::PanicMessage;
+
+/// The stack size of a run's thread.
+pub(crate) const STACK_BYTES: usize = 8 * 1024 * 1024;
+
+/// The result of an isolated closure.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub enum Ending<T> {
+    /// It returned.
+    Returned(T),
+    /// It panicked with this message.
+    Panicked(String),
+    /// It was killed at the wall-clock timeout.
+    TimedOut,
+    /// It was terminated by a signal.
+    Signalled {
+        /// The name of the signal, such as `SIGABRT` for an abort.
+        signal: String,
+        /// The messages of the last panics before the signal, if any.
+        last_panics: String,
+    },
+    /// It exited the process with this code.
+    Exited(i32),
+}
+
+/// An error from isolating a closure or receiving its result. If the closure ran, its
+/// process has exited. Each variant states whether a retry may succeed.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum IsolationError {
+    /// No process could be forked, so the closure did not run. See [`ForkError`].
+    #[error(transparent)]
+    Fork(#[from] ForkError),
+    /// An I/O error occurred, and the closure may have run. A retry may succeed.
+    #[error("the pipe to an isolated run failed")]
+    Pipe(#[source] io::Error),
+    /// No thread could be spawned, so the closure did not run. A retry may succeed.
+    #[error("cannot spawn a thread for an isolated run: {reason}")]
+    Thread {
+        /// The operating system's error message.
+        reason: String,
+    },
+    /// The closure ran, but its result is too large to send back. Retrying cannot succeed;
+    /// capture less data.
+    #[error(
+        "the result of an isolated run has {bytes} bytes, more than {}",
+        FRAME_MAX
+    )]
+    AnswerTooLong {
+        /// The size of the result.
+        bytes: u64,
+    },
+    /// The closure ran, but its result cannot be encoded or decoded. Retrying cannot
+    /// succeed.
+    #[error("the result of an isolated run cannot be encoded: {reason}")]
+    Encoding {
+        /// The codec's error message.
+        reason: String,
+    },
+}
+
+/// The message that a child sends back.
+#[derive(Serialize, Deserialize)]
+enum Answer<T> {
+    Returned(T),
+    Panicked(String),
+    Unsent(Unsent),
+}
+
+/// The reason why a child cannot send its result.
+#[derive(Serialize, Deserialize)]
+enum Unsent {
+    Thread(String),
+    TooLong(u64),
+    Encoding(String),
+}
+
+/// Returns whether this process is single-threaded, and can therefore fork.
+#[must_use]
+pub fn is_single_threaded() -> bool {
+    // Isolation by fork is unavailable if threads cannot be counted.
+    thread_count().is_ok_and(|threads| threads == 1)
+}
+
+/// Runs `work` in a forked child, on a thread with fresh state, and returns its result. The
+/// child is killed after `limit` of wall-clock time. The calling process must be
+/// single-threaded.
+///
+/// # Errors
+///
+/// Returns an [`IsolationError`] if the child cannot be started or its result cannot be
+/// received. A panic, crash or hang of `work` is not an error, and is reported as an
+/// [`Ending`].
+pub fn isolate<T, F>(limit: Duration, work: F) -> Result<Ending<T>, IsolationError>
+where
+    T: Serialize + DeserializeOwned + Send,
+    F: FnOnce() -> T + Send,
+{
+    let (mut reader, mut writer) = io::pipe().map_err(IsolationError::Pipe)?;
+    let panic_message = PanicMessage::new().map_err(IsolationError::Pipe)?;
+    let shared = panic_message.clone();
+    // The closure owns the write end, so dropping it closes the parent's copy. If the write
+    // fails, the parent sees the child exit without a result.
+    let lone = is_lone();
+    let child = fork(move || {
+        shared.listen();
+        let ending = if lone {
+            Ok(on_this_thread(work))
+        } else {
+            on_fresh_thread(work)
+        };
+        drop(write_frame(&mut writer, &encode_answer(ending)));
+    })?;
+    let frame = read_frame(&mut reader, Some(limit));
+    if !matches!(frame, Ok(_) | Err(FrameError::Closed)) {
+        child.kill();
+    }
+    let ended = child
+        .wait()
+        .map_err(|error| IsolationError::Pipe(error.into()))?;
+    match frame {
+        Ok(bytes) => decode_answer(&bytes),
+        Err(FrameError::TimedOut) => Ok(Ending::TimedOut),
+        Err(FrameError::Closed) => Ok(match ended {
+            ChildEnd::Exited(code) => Ending::Exited(code),
+            ChildEnd::Signalled(signal) => Ending::Signalled {
+                signal: signal.as_str().to_owned(),
+                last_panics: panic_message.read().map_err(IsolationError::Pipe)?,
+            },
+        }),
+        Err(FrameError::TooLong { bytes }) => Err(IsolationError::AnswerTooLong { bytes }),
+        Err(FrameError::Io(error)) => Err(IsolationError::Pipe(error)),
+    }
+}
+
+/// Runs `work` in a forked child while `watch` observes it from another thread. `watch` is
+/// passed a function that returns whether `work` has finished. The child exits as soon as
+/// `watch` returns, even if `work` is still running. Returns the result of `watch`, or
+/// `None` if it takes longer than `limit`. Otherwise behaves like [`isolate`].
+pub(crate) fn isolate_watched<T, F, W>(
+    limit: Duration,
+    work: F,
+    watch: W,
+) -> Result<Option<T>, IsolationError>
+where
+    T: Serialize + DeserializeOwned + Send,
+    F: FnOnce() + Send,
+    W: FnOnce(&dyn Fn() -> bool) -> T,
+{
+    let (mut reader, mut writer) = io::pipe().map_err(IsolationError::Pipe)?;
+    let child = fork(move || {
+        thread::scope(|scope| {
+            let thread = thread::Builder::new()
+                .name(RUN_THREAD.to_owned())
+                .stack_size(STACK_BYTES)
+                .spawn_scoped(scope, work);
+            if let Ok(thread) = thread {
+                let answer = watch(&|| thread.is_finished());
+                drop(write_frame(
+                    &mut writer,
+                    &encode_answer(Ok(Ending::Returned(answer))),
+                ));
+            }
+            // Exit without joining, because the thread may never finish.
+            exit_now(0);
+        });
+    })?;
+    let frame = read_frame(&mut reader, Some(limit));
+    child.end();
+    match frame {
+        Ok(bytes) => match decode_answer(&bytes)? {
+            Ending::Returned(answer) => Ok(Some(answer)),
+            Ending::Panicked(_)
+            | Ending::TimedOut
+            | Ending::Signalled { .. }
+            | Ending::Exited(_) => Ok(None),
+        },
+        Err(_) => Ok(None),
+    }
+}
+
+/// Runs `work` on a fresh thread of this process. Thread-local state is fresh, but
+/// process-wide state is shared with earlier runs.
+///
+/// # Errors
+///
+/// Returns [`IsolationError::Thread`] if the thread cannot be spawned.
+pub fn on_fresh_thread<T, F>(work: F) -> Result<Ending<T>, IsolationError>
+where
+    T: Send,
+    F: FnOnce() -> T + Send,
+{
+    thread::scope(|scope| {
+        let thread = thread::Builder::new()
+            .name(RUN_THREAD.to_owned())
+            .stack_size(STACK_BYTES)
+            .spawn_scoped(scope, work)
+            .map_err(|error| IsolationError::Thread {
+                reason: error.to_string(),
+            })?;
+        Ok(match thread.join() {
+            Ok(value) => Ending::Returned(value),
+            Err(payload) => Ending::Panicked(panic_text(&*payload)),
+        })
+    })
+}
+
+/// Runs `work` on the current thread, which has fresh state and exits with its process.
+fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
+    match catch_unwind(AssertUnwindSafe(work)) {
+        Ok(value) => Ending::Returned(value),
+        Err(payload) => Ending::Panicked(panic_text(&*payload)),
+    }
+}
+
+/// Encodes the message that a child sends back.
+pub(super) fn encode_answer<T: Serialize>(ending: Result<Ending<T>, IsolationError>) -> Vec<u8> {
+    let answer = match ending {
+        Ok(Ending::Returned(value)) => Answer::Returned(value),
+        Ok(Ending::Panicked(text)) => Answer::Panicked(text),
+        Ok(Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_)) => {
+            unreachable!("a thread of this process neither times out nor ends a process")
+        }
+        Err(error) => Answer::Unsent(Unsent::Thread(error.to_string())),
+    };
+    match postcard::to_stdvec(&answer) {
+        Ok(bytes) if bytes.len() <= FRAME_MAX => bytes,
+        Ok(bytes) => encode_unsent(Unsent::TooLong(bytes.len() as u64)),
+        Err(error) => encode_unsent(Unsent::Encoding(error.to_string())),
+    }
+}
+
+fn encode_unsent(unsent: Unsent) -> Vec<u8> {
+    postcard::to_stdvec(&Answer::<()>::Unsent(unsent))
+        .expect("encoding a short string into memory cannot fail")
+}
+
+/// Decodes the message that a child sent back.
+pub(super) fn decode_answer<T: DeserializeOwned>(
+    bytes: &[u8],
+) -> Result<Ending<T>, IsolationError> {
+    match postcard::from_bytes(bytes) {
+        Ok(Answer::Returned(value)) => Ok(Ending::Returned(value)),
+        Ok(Answer::Panicked(text)) => Ok(Ending::Panicked(text)),
+        Ok(Answer::Unsent(Unsent::Thread(reason))) => Err(IsolationError::Thread { reason }),
+        Ok(Answer::Unsent(Unsent::TooLong(bytes))) => Err(IsolationError::AnswerTooLong { bytes }),
+        Ok(Answer::Unsent(Unsent::Encoding(reason))) => Err(IsolationError::Encoding { reason }),
+        Err(error) => Err(IsolationError::Encoding {
+            reason: error.to_string(),
+        }),
+    }
+}
+
+pub(super) fn panic_text(payload: &(dyn Any + Send)) -> String {
+    if let Some(text) = payload.downcast_ref::<&str>() {
+        (*text).to_owned()
+    } else if let Some(text) = payload.downcast_ref::<String>() {
+        text.clone()
+    } else {
+        "a panic without text".to_owned()
+    }
+}

@@ -1,0 +1,140 @@
+//! Wrappers for the C library's functions that open the real network or disk.
+//!
+//! Each wrapper passes its call to [`permits`] and then to the C library. Unlike a seccomp
+//! filter, wrappers are not inherited by the programs that a test starts, and do not see the
+//! files that `malloc` opens under its lock.
+
+#![cfg(all(target_os = "linux", target_env = "gnu"))]
+#![expect(unsafe_code, reason = "defines and calls functions of the C library")]
+
+use std::ffi::{CStr, OsStr, c_char, c_int, c_uint, c_void};
+use std::os::unix::ffi::OsStrExt as _;
+use std::path::Path;
+use std::ptr::null_mut;
+use std::sync::atomic::{AtomicPtr, Ordering};
+
+use nix::errno::Errno;
+use nix::libc::{self, addrinfo, mode_t, sockaddr, socklen_t};
+
+use crate::run::isolation::real_io::Access;
+use crate::run::isolation::real_io::permits;
+
+/// The signature of `getaddrinfo`.
+type Getaddrinfo = unsafe extern "C" fn(Text, Text, *const addrinfo, *mut *mut addrinfo) -> c_int;
+
+/// A C string, or null.
+type Text = *const c_char;
+
+static GETADDRINFO: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
+
+/// Makes `getaddrinfo` call `replacement` instead of the C library in this process.
+pub fn replace_getaddrinfo(replacement: Getaddrinfo) {
+    GETADDRINFO.store(replacement as *mut c_void, Ordering::Relaxed);
+}
+
+/// Defines a function that fails with `$failure` if `$access` is not permitted.
+///
+/// `open` and its variants are variadic. On the supported architectures, an integer argument
+/// is passed in the same register either way.
+macro_rules! wrap {
+    ($name:ident($($argument:ident: $type:ty),*) -> $result:ty, $failure:expr, $access:expr) => {
+        wrap!($name($($argument: $type),*) -> $result, $failure, $access, {
+            static NEXT: AtomicPtr<c_void> = AtomicPtr::new(null_mut());
+            &NEXT
+        });
+    };
+    (
+        $name:ident($($argument:ident: $type:ty),*) -> $result:ty,
+        $failure:expr, $access:expr, $next:expr
+    ) => {
+        /// # Safety
+        ///
+        /// The arguments must be valid for the C library's function of this name.
+        #[unsafe(no_mangle)]
+        unsafe extern "C" fn $name($($argument: $type),*) -> $result {
+            // SAFETY: the caller passes valid strings and addresses, which outlive the call.
+            let access: Option<Access<'_>> = unsafe { $access };
+            if access.is_some_and(|access| !permits(stringify!($name), access)) {
+                Errno::EPERM.set();
+                return $failure;
+            }
+            let next = next($next, concat!(stringify!($name), "\0"));
+            if next.is_null() {
+                Errno::ENOSYS.set();
+                return $failure;
+            }
+            type Next = unsafe extern "C" fn($($type),*) -> $result;
+            // SAFETY: `next` has this function's signature and contract.
+            unsafe { std::mem::transmute::<*mut c_void, Next>(next)($($argument),*) }
+        }
+    };
+}
+
+wrap!(open(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
+wrap!(open64(path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
+wrap!(openat(at: c_int, path: Text, flags: c_int, mode: mode_t) -> c_int, -1, opened(path, flags));
+wrap!(opendir(path: Text) -> *mut c_void, null_mut(), path_of(path).map(Access::Read));
+wrap!(
+    statx(at: c_int, path: Text, flags: c_int, mask: c_uint, status: *mut c_void) -> c_int,
+    -1,
+    path_of(path).map(Access::Read)
+);
+wrap!(mkdir(path: Text, mode: mode_t) -> c_int, -1, path_of(path).map(Access::Write));
+wrap!(rmdir(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
+wrap!(unlink(path: Text) -> c_int, -1, path_of(path).map(Access::Write));
+wrap!(rename(from: Text, to: Text) -> c_int, -1, path_of(to).map(Access::Write));
+wrap!(bind(socket: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, network(to));
+wrap!(connect(socket: c_int, to: *const sockaddr, len: socklen_t) -> c_int, -1, network(to));
+wrap!(
+    getaddrinfo(name: Text, port: Text, hints: *const addrinfo, found: *mut *mut addrinfo) -> c_int,
+    libc::EAI_SYSTEM,
+    path_of(name).map(|_| Access::Network),
+    &GETADDRINFO
+);
+
+/// Returns the C library's definition of a function, or null if it has none. `name` ends in
+/// a null byte.
+fn next(cache: &AtomicPtr<c_void>, name: &str) -> *mut c_void {
+    if cache.load(Ordering::Relaxed).is_null() {
+        // SAFETY: `name` is a C string.
+        let found = unsafe { libc::dlsym(libc::RTLD_NEXT, name.as_ptr().cast()) };
+        cache.store(found, Ordering::Relaxed);
+    }
+    cache.load(Ordering::Relaxed)
+}
+
+/// Returns a path unless it is null or empty, which refers to an open file.
+///
+/// # Safety
+///
+/// `text` must be null or a C string that outlives `'a`.
+unsafe fn path_of<'a>(text: Text) -> Option<&'a Path> {
+    // SAFETY: the pointer is not null, so it is a C string.
+    let bytes = (!text.is_null()).then(|| unsafe { CStr::from_ptr(text) }.to_bytes())?;
+    (!bytes.is_empty()).then(|| Path::new(OsStr::from_bytes(bytes)))
+}
+
+/// # Safety
+///
+/// See [`path_of`].
+unsafe fn opened<'a>(path: Text, flags: c_int) -> Option<Access<'a>> {
+    // SAFETY: the caller's contract is the same.
+    let path = unsafe { path_of(path) }?;
+    Some(match flags & (libc::O_ACCMODE | libc::O_CREAT) {
+        libc::O_RDONLY => Access::Read(path),
+        _ => Access::Write(path),
+    })
+}
+
+/// # Safety
+///
+/// `address` must be null or point to a socket address.
+unsafe fn network<'a>(address: *const sockaddr) -> Option<Access<'a>> {
+    // SAFETY: every socket address starts with its family.
+    let family = unsafe { address.cast::<libc::sa_family_t>().as_ref() }?;
+    matches!(
+        c_int::from(*family),
+        libc::AF_INET | libc::AF_INET6 | libc::AF_UNIX
+    )
+    .then_some(Access::Network)
+}

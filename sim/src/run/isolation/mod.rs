@@ -1,0 +1,39 @@
+//! Isolation of each run in its own operating-system process.
+//!
+//! A process has state that a simulator cannot seed: process-wide counters in dependencies,
+//! thread-local random generators and hash map keys. Each run therefore executes in a
+//! forked child of a parent that has done nothing but fork, on a thread with fresh state.
+//! The child spawns that thread or, in a sweep, inherits a copy of the one from which its
+//! worker forks all children.
+//!
+//! A run thus starts from the same memory whether it is the first or the thousandth, alone
+//! or in a batch. In addition, a hung run is killed at a wall-clock timeout, a crash
+//! affects only its own run, and leaked memory is reclaimed when the run ends.
+//!
+//! Two things can still differ between runs of one executable: the results of system calls
+//! that bypass the interposed functions, such as a raw `getrandom`, and memory addresses.
+
+mod call_site;
+mod child;
+mod isolate;
+mod libc_io;
+mod real_io;
+mod relay;
+mod shared_file;
+#[cfg(test)]
+mod tests;
+
+pub use call_site::call_site;
+pub use child::ForkError;
+pub(crate) use child::{Child, fork, on_lone_thread};
+pub use isolate::{Ending, IsolationError, is_single_threaded, isolate, on_fresh_thread};
+pub(crate) use isolate::{STACK_BYTES, isolate_watched};
+#[cfg(all(target_os = "linux", target_env = "gnu"))]
+pub use libc_io::replace_getaddrinfo;
+pub use real_io::warn_once;
+pub(crate) use real_io::{Monitor, RealIo};
+pub use relay::{OTHER_ENVIRONMENT, RelayError, Separation, relay};
+pub(crate) use relay::{relay_asked, test_name, with_environment};
+pub(crate) use shared_file::shared_file;
+
+pub use super::os::Stopwatch;

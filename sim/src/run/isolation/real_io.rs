@@ -1,0 +1,184 @@
+//! Reports code on simulated nodes that uses the real network or the real disk.
+//!
+//! [`libc_io`](super::libc_io) passes each such call to [`permits`]. A warning must not
+//! change the trace, so it reaches the test through a file that all runs share.
+
+#![cfg_attr(
+    not(all(target_os = "linux", target_env = "gnu")),
+    expect(dead_code, reason = "calls are intercepted only with glibc")
+)]
+
+use std::backtrace::Backtrace;
+use std::cell::Cell;
+use std::fs::File;
+use std::io::Write as _;
+use std::os::unix::fs::FileExt as _;
+use std::path::Path;
+use std::sync::Arc;
+
+use crate::run::isolation::call_site::call_site;
+use crate::run::isolation::shared_file::shared_file;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::host_support::violate;
+
+/// The directories that hold the machine's interfaces rather than data.
+const INTERFACES: [&str; 3] = ["/dev", "/proc", "/sys"];
+
+/// The paths that are read for backtraces and time zones.
+const SYSTEM_FILES: [&str; 6] = [
+    "/etc/localtime",
+    "/lib",
+    "/lib64",
+    "/usr/lib",
+    "/usr/lib64",
+    "/usr/share/zoneinfo",
+];
+
+/// The maximum number of bytes of warnings that are read back.
+const WARNINGS_MAX: usize = 64 * 1024;
+
+const REMEDY: &str = "use `steadfast-tokio` for it, run the program on a process host \
+                      (`steadfast-host`), or accept it with `.allow_real_io()`";
+
+thread_local! {
+    /// The monitor of the run on this thread. It is taken out while a call is reported,
+    /// because reporting reads files too.
+    static MONITOR: Cell<Option<Arc<Monitor>>> = const { Cell::new(None) };
+}
+
+/// The handling of real I/O by simulated nodes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) enum RealIo {
+    Allow,
+    #[default]
+    Warn,
+    Deny,
+}
+
+/// A call that reaches the real machine.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Access<'a> {
+    Read(&'a Path),
+    Write(&'a Path),
+    Network,
+}
+
+/// The policy and the warnings of one test, shared by the processes of its runs.
+pub(crate) struct Monitor {
+    policy: RealIo,
+    /// Records of the form `topic\ntext\0`.
+    warnings: Option<File>,
+}
+
+impl Monitor {
+    pub(crate) fn new(policy: RealIo) -> Arc<Self> {
+        let warnings = shared_file();
+        Arc::new(Self { policy, warnings })
+    }
+
+    /// Monitors the run on the calling thread.
+    pub(crate) fn install(self: &Arc<Self>) {
+        MONITOR.set(Some(self.clone()));
+    }
+
+    /// Returns the first warning on each topic.
+    pub(crate) fn warnings(&self) -> Vec<String> {
+        self.records().into_iter().map(|(_, text)| text).collect()
+    }
+
+    fn records(&self) -> Vec<(String, String)> {
+        let Some(file) = &self.warnings else {
+            return Vec::new();
+        };
+        let mut bytes = vec![0; WARNINGS_MAX];
+        let len = file.read_at(&mut bytes, 0).unwrap_or(0);
+        let text = String::from_utf8_lossy(&bytes[..len]);
+        let records = text.split('\0').filter_map(|it| it.split_once('\n'));
+        let mut records: Vec<_> = records.map(|(a, b)| (a.to_owned(), b.to_owned())).collect();
+        // Parallel runs may warn at the same time.
+        records.sort_by(|one, other| one.0.cmp(&other.0));
+        records.dedup_by(|one, other| one.0 == other.0);
+        records
+    }
+
+    fn warn_once(&self, topic: &str, text: impl FnOnce() -> String) {
+        if let Some(mut file) = self.warnings.as_ref()
+            && self.records().iter().all(|(known, _)| known != topic)
+        {
+            // A failed write only loses the warning.
+            drop(file.write_all(format!("{topic}\n{}\0", text()).as_bytes()));
+        }
+    }
+
+    fn permits(&self, function: &str, access: Access<'_>) -> bool {
+        let Some(runtime) = SimRuntime::current() else {
+            return true;
+        };
+        let node = runtime.0.node;
+        // Code under test never runs under the lock.
+        let Some(workload) = runtime.0.shared.try_lock().map(|it| it.workload_host()) else {
+            return true;
+        };
+        let (resource, call) = match access {
+            Access::Network => ("network", format!("`{function}`")),
+            // No fault affects the workload's disk.
+            Access::Read(_) | Access::Write(_) if node == workload => return true,
+            Access::Read(path) if is_system_file(path) => return true,
+            Access::Read(path) | Access::Write(path) => {
+                if INTERFACES.iter().any(|folder| path.starts_with(folder)) {
+                    return true;
+                }
+                ("disk", format!("`{function}` of {path:?}"))
+            }
+        };
+        let describe = || {
+            let caller = match node == workload {
+                true => "the workload".to_owned(),
+                false => node.to_string(),
+            };
+            let site = call_site(&Backtrace::force_capture().to_string());
+            format!(
+                "{caller} used the real {resource}, which no fault affects: {call}\n{site}\n{REMEDY}"
+            )
+        };
+        if self.policy == RealIo::Deny {
+            let invariant = "no node uses the real network or disk";
+            violate(&runtime, invariant, describe());
+            return false;
+        }
+        self.warn_once(resource, describe);
+        true
+    }
+}
+
+/// Returns whether a path is read for a backtrace or a time zone. The debug information of an
+/// executable may be next to it, under a longer name.
+fn is_system_file(path: &Path) -> bool {
+    let is_executable = |executable: std::path::PathBuf| {
+        let path = path.as_os_str().as_encoded_bytes();
+        path.starts_with(executable.as_os_str().as_encoded_bytes())
+    };
+    SYSTEM_FILES.iter().any(|known| path.starts_with(known))
+        || std::env::current_exe().is_ok_and(is_executable)
+}
+
+fn with_monitor<T>(work: impl FnOnce(&Monitor) -> T) -> Option<T> {
+    // Destructors of other thread-locals may get here after `MONITOR` is destroyed.
+    let monitor = MONITOR.try_with(Cell::take).ok()??;
+    let result = work(&monitor);
+    MONITOR.set(Some(monitor));
+    Some(result)
+}
+
+/// Reports a call of the C library's `function` if a node makes it. Returns whether the call
+/// may proceed.
+pub(super) fn permits(function: &str, access: Access<'_>) -> bool {
+    with_monitor(|monitor| monitor.policy == RealIo::Allow || monitor.permits(function, access))
+        .unwrap_or(true)
+}
+
+/// Adds a warning to the summary of the running test, unless one of its runs has already
+/// warned about `topic`.
+pub fn warn_once(topic: &str, text: impl FnOnce() -> String) {
+    with_monitor(|monitor| monitor.warn_once(topic, text));
+}

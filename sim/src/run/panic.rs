@@ -1,0 +1,150 @@
+//! Captures panics of the code under test and turns them into outcomes.
+
+use std::any::Any;
+use std::cell::{Cell, RefCell};
+use std::collections::VecDeque;
+use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
+use std::sync::Once;
+
+use crate::run::os::panic_message::keep_panic_message;
+use crate::record::outcome::Outcome;
+use crate::run::runtime::task::portable_path;
+
+// The panic hook is process-wide and takes no context, so whether a thread is inside a run,
+// and its last panic, must be thread-local.
+thread_local! {
+    static QUIET: Cell<bool> = const { Cell::new(false) };
+    static LAST: RefCell<Option<Caught>> = const { RefCell::new(None) };
+    // Code that catches a panic reports only its message, so the location is looked up
+    // here.
+    static RECENT: RefCell<VecDeque<Caught>> = const { RefCell::new(VecDeque::new()) };
+}
+
+/// The number of recent panics kept for looking up their locations.
+const RECENT_MAX: usize = 100;
+
+const THREAD_REFUSED: &str = "the code spawns a thread, which the simulator does not support
+use a task instead, or replace this work in the test; MADSIM_ALLOW_SYSTEM_THREAD has no effect
+libraries spawn threads too: to resolve host names, and for `spawn_blocking` or `fs` of the real tokio";
+
+/// A caught panic.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Caught {
+    pub(crate) text: String,
+    /// The location as `file:line:column`, with a machine-independent path.
+    pub(crate) place: Option<String>,
+}
+
+impl From<Caught> for Outcome {
+    fn from(caught: Caught) -> Self {
+        Self::Panicked {
+            text: reason(&caught.text, caught.place.as_deref()).to_owned(),
+            place: caught.place,
+        }
+    }
+}
+
+/// Returns the message of a panic. madsim refuses a thread by failing a call that the
+/// standard library asserts on, so that assertion is replaced by its reason.
+fn reason<'a>(text: &'a str, place: Option<&str>) -> &'a str {
+    let is_in_std = |place: &str| place.contains("/sys/thread/");
+    if place.is_some_and(is_in_std) && text.contains("left: -1") {
+        return THREAD_REFUSED;
+    }
+    text
+}
+
+/// A guard that makes this thread's panics be recorded instead of printed.
+pub(crate) struct Quiet {
+    outer: bool,
+}
+
+impl Quiet {
+    pub(crate) fn new() -> Self {
+        static INSTALLED: Once = Once::new();
+        INSTALLED.call_once(|| {
+            let others = std::panic::take_hook();
+            std::panic::set_hook(Box::new(move |info| {
+                if QUIET.get() {
+                    keep(info);
+                } else {
+                    others(info);
+                }
+            }));
+        });
+        Self {
+            outer: QUIET.replace(true),
+        }
+    }
+}
+
+impl Drop for Quiet {
+    fn drop(&mut self) {
+        QUIET.set(self.outer);
+    }
+}
+
+/// Runs `work` and catches its panic. The panic's location is only known while a [`Quiet`]
+/// guard is alive.
+pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
+    catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
+        let last = LAST.take();
+        last.unwrap_or_else(|| Caught {
+            text: text_of(&*payload),
+            place: None,
+        })
+    })
+}
+
+/// Runs `work` and returns the last panic that was caught inside it, for example by a tokio
+/// runtime.
+pub(crate) fn contained(work: impl FnOnce()) -> Option<Caught> {
+    LAST.take();
+    work();
+    LAST.take()
+}
+
+fn keep(info: &PanicHookInfo<'_>) {
+    let place = info.location().map(|place| {
+        let file = portable_path(place.file());
+        format!("{file}:{}:{}", place.line(), place.column())
+    });
+    let text = text_of(info.payload());
+    keep_panic_message(&match &place {
+        Some(place) => format!("{text} at {place}"),
+        None => text.clone(),
+    });
+    let caught = Caught { text, place };
+    RECENT.with_borrow_mut(|recent| {
+        if recent.len() == RECENT_MAX {
+            recent.pop_front();
+        }
+        recent.push_back(caught.clone());
+    });
+    LAST.set(Some(caught));
+}
+
+/// Returns the outcome for an unobserved panic with message `text` in the task described by
+/// `whose`.
+pub(crate) fn unseen_panic(text: &str, whose: &str) -> Outcome {
+    let place = RECENT.with_borrow(|recent| {
+        let panic = recent.iter().rev().find(|panic| panic.text == text)?;
+        panic.place.clone()
+    });
+    let text = reason(text, place.as_deref());
+    Outcome::Panicked {
+        text: format!("{text}\nin {whose}"),
+        place,
+    }
+}
+
+/// Returns the message of a panic payload, or a placeholder if it is not a string.
+pub(crate) fn text_of(payload: &(dyn Any + Send)) -> String {
+    if let Some(text) = payload.downcast_ref::<&str>() {
+        (*text).to_owned()
+    } else if let Some(text) = payload.downcast_ref::<String>() {
+        text.clone()
+    } else {
+        "a panic without text".to_owned()
+    }
+}

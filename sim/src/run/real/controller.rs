@@ -1,0 +1,497 @@
+//! The controller: drives a run on operating-system processes through its phases.
+
+use crate::diagnose::explain::explain;
+use std::collections::BTreeSet;
+use std::io;
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::mpsc::{Receiver, sync_channel};
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::run::real::figures::Figures;
+use crate::run::real::machine_time;
+use crate::run::real::merge::Event;
+use crate::run::real::merge::Merge;
+use crate::run::real::nodes::Leaving;
+use crate::run::real::nodes::Nodes;
+use crate::run::real::process::Told;
+use crate::run::real::protocol::Order;
+use crate::run::real::protocol::Report;
+use crate::run::real::proxy::Proxy;
+use crate::check::real_time::REAL_TIME;
+use crate::run::injector::Change;
+use crate::run::injector::Injector;
+use crate::record::outcome::Outcome;
+use crate::plan::definition::Plan;
+use crate::plan::definition::PlanError;
+use crate::record::run_report::Run;
+use crate::record::run_report::RunReport;
+use crate::run::runtime::journal::Journal;
+use crate::run::runtime::state::nanoseconds;
+use crate::run::scenario::Scenario;
+use crate::run::watchdog::PlannedRun;
+use crate::record::trace::recorder::Capture;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Phase;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TaskEvent;
+use crate::plan::event::TraceEvent;
+
+/// The maximum time for the processes to boot.
+const BOOT_MAX: Duration = Duration::from_secs(60);
+
+/// The factor by which simulated timeouts are extended, because the machine is shared.
+const PATIENCE: u32 = 4;
+
+/// The grace period after the safety phase for a workload that must complete.
+const LAST_STEPS_MAX: Duration = Duration::from_secs(20);
+
+/// The polling interval while no reports arrive.
+const LOOK: Duration = Duration::from_millis(20);
+
+/// The interval between resource usage samples.
+const SAMPLE: Duration = Duration::from_secs(1);
+
+/// The capacity of the report queue.
+const TOLD_MAX: usize = 4_096;
+
+/// The number of records kept of a run. The checkers see all records.
+const RECORDS_KEPT: usize = 400_000;
+
+/// The maximum number of explanation lines in a report.
+const TAIL_MAX: usize = 30;
+
+/// An error that prevented a run on real processes. All started processes have been
+/// terminated.
+#[derive(Debug, thiserror::Error)]
+#[non_exhaustive]
+pub enum RealError {
+    /// An operating-system call failed. A retry may succeed.
+    #[error("an operating-system call failed during a run on real processes")]
+    System(#[from] io::Error),
+    /// The plan is invalid.
+    #[error(transparent)]
+    Plan(#[from] PlanError),
+    /// The node's executable does not have the requested scenario.
+    #[error("unknown scenario {name:?}")]
+    UnknownScenario {
+        /// The name of the scenario.
+        name: String,
+    },
+}
+
+/// The result of a run on real processes.
+#[derive(Debug, Clone, PartialEq)]
+pub struct Played {
+    /// The plan as executed, and the run as the checkers saw it.
+    pub planned: PlannedRun,
+    /// The client operation counts and resource usage.
+    pub figures: Figures,
+}
+
+/// Runs a plan on operating-system processes, in real time. Each node is the current
+/// executable started with `arguments`, which must lead to [`run_node`](super::run_node).
+/// Faults that real processes do not support are omitted. Returns `None` if `stop` was set
+/// during the run.
+///
+/// # Errors
+///
+/// Returns a [`RealError`] if the plan is invalid or an operating-system call fails. A
+/// failure inside a node is not an error, and is reported as an [`Outcome`].
+pub fn play(
+    scenario: &dyn Scenario,
+    mut plan: Plan,
+    arguments: &[&str],
+    stop: &AtomicBool,
+) -> Result<Option<Played>, RealError> {
+    plan.validate()?;
+    let proxy = Proxy::start(&plan)?;
+    let left_out = super::faults::leave_out(&mut plan, proxy.loses_packets());
+    let (sender, told) = sync_channel(TOLD_MAX);
+    let start = machine_time();
+    let arguments = arguments.iter().map(|&argument| argument.to_owned());
+    let capture = Capture::Tail(RECORDS_KEPT);
+    let mut play = Play {
+        scenario,
+        start,
+        nodes: Nodes::new(plan.topology.ids(), arguments.collect(), start, sender)?,
+        told,
+        proxy,
+        injector: Injector::new(&plan),
+        journal: Journal::new(capture, plan.limits.records_max, scenario.checkers()),
+        merge: Merge::default(),
+        due: BTreeSet::new(),
+        figures: Figures {
+            left_out,
+            ..Figures::default()
+        },
+        tasks: 0,
+        next_sample: 0,
+        phase: Phase::Boot,
+        trouble: None,
+        stop,
+        plan,
+    };
+    let ended = play.run();
+    if let Some(error) = play.trouble.take() {
+        return Err(error.into());
+    }
+    Ok((ended != Err(Over::Interrupted)).then(|| play.finish()))
+}
+
+/// The reason why a run ended early.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Over {
+    /// The cause is in the journal or in `trouble`.
+    Ended,
+    /// The stop flag was set.
+    Interrupted,
+}
+
+/// A scheduled episode start or end.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Due {
+    Begin(u32),
+    End(u32),
+}
+
+/// A run in progress. Fault injection is in `faults.rs`.
+pub(super) struct Play<'a> {
+    scenario: &'a dyn Scenario,
+    pub(super) plan: Plan,
+    /// The machine time at the start of the run.
+    pub(super) start: u64,
+    pub(super) nodes: Nodes,
+    told: Receiver<Told>,
+    pub(super) proxy: Proxy,
+    pub(super) injector: Injector,
+    journal: Journal,
+    merge: Merge,
+    pub(super) due: BTreeSet<(u64, Due)>,
+    figures: Figures,
+    tasks: u64,
+    next_sample: u64,
+    phase: Phase,
+    /// The operating-system error that ends the run, if any.
+    pub(super) trouble: Option<io::Error>,
+    stop: &'a AtomicBool,
+}
+
+impl Play<'_> {
+    /// Returns the time since the start of the run, in nanoseconds.
+    pub(super) fn now(&self) -> u64 {
+        machine_time().saturating_sub(self.start)
+    }
+
+    fn run(&mut self) -> Result<(), Over> {
+        let note = RunEvent::Note {
+            text: REAL_TIME.into(),
+        };
+        self.record(None, TraceEvent::Run(note));
+        self.begin(Phase::Boot);
+        self.arm();
+        for node in self.plan.topology.ids() {
+            self.start(node);
+        }
+        self.wait(BOOT_MAX, |play| play.nodes.all(|node| node.is_booted))?;
+        self.safety()?;
+        self.begin(Phase::Liveness);
+        self.heal();
+        self.nodes.order(&Order::Settle, |node| node.is_booted);
+        let limit = self.plan.limits.liveness * PATIENCE;
+        let settled = |play: &Self| {
+            let mut nodes = play.nodes.states.values();
+            nodes.all(|node| node.is_up() && node.is_settled)
+        };
+        if !self.wait(limit, settled)? {
+            return Err(self.stall("liveness"));
+        }
+        self.begin(Phase::Stop);
+        let limit = self.plan.limits.stop;
+        self.nodes.order(&Order::Stop { limit }, |_| true);
+        for state in self.nodes.states.values_mut() {
+            state.leaving = Some(Leaving::Stopping);
+        }
+        let gone = |play: &Self| {
+            let mut nodes = play.nodes.states.values();
+            nodes.all(|node| node.process.is_none())
+        };
+        if self.wait(limit * PATIENCE, gone)? {
+            return Ok(());
+        }
+        Err(self.stall("stop"))
+    }
+
+    fn safety(&mut self) -> Result<(), Over> {
+        self.begin(Phase::Safety);
+        let end = self.plan.limits.safety;
+        let left = end.saturating_sub(Duration::from_nanos(self.now()));
+        let ends_with_drive = self.scenario.ends_with_drive();
+        self.wait(left, |play| {
+            ends_with_drive && play.nodes.all(|node| node.is_driven)
+        })?;
+        let must_end = self.scenario.drive_must_end();
+        if !must_end || self.wait(LAST_STEPS_MAX, |play| play.nodes.all(|node| node.is_driven))? {
+            return Ok(());
+        }
+        Err(self.stall("safety"))
+    }
+
+    fn begin(&mut self, phase: Phase) {
+        self.phase = phase;
+        self.record(None, TraceEvent::Run(RunEvent::PhaseStarted { phase }));
+    }
+
+    /// Waits until `holds` is true or `limit` has elapsed, and returns whether it held.
+    fn wait(&mut self, limit: Duration, holds: impl Fn(&Self) -> bool) -> Result<bool, Over> {
+        let deadline = self.now().saturating_add(nanoseconds(limit));
+        loop {
+            self.turn()?;
+            if holds(self) {
+                return Ok(true);
+            }
+            if self.now() >= deadline {
+                return Ok(false);
+            }
+        }
+    }
+
+    /// Applies the due episode changes and processes incoming reports.
+    fn turn(&mut self) -> Result<(), Over> {
+        if self.stop.load(Ordering::Relaxed) {
+            return Err(Over::Interrupted);
+        }
+        while self.due.first().is_some_and(|(at, _)| *at <= self.now())
+            && let Some((_, due)) = self.due.pop_first()
+        {
+            self.change(due);
+        }
+        let next = self.due.first().map_or(u64::MAX, |(at, _)| *at);
+        let pause = Duration::from_nanos(next.saturating_sub(self.now())).min(LOOK);
+        if let Ok(told) = self.told.recv_timeout(pause) {
+            self.take(told);
+            for _ in 0..TOLD_MAX {
+                let Ok(told) = self.told.try_recv() else {
+                    break;
+                };
+                self.take(told);
+            }
+        }
+        self.look_at_paths();
+        self.sample();
+        self.merge.hear(None, self.now());
+        self.flush();
+        if self.merge.is_full() {
+            return Err(self.stall("events that wait for a node"));
+        }
+        if self.journal.is_full() {
+            return Err(self.stall("records_max"));
+        }
+        if self.journal.is_closed() || self.trouble.is_some() {
+            return Err(Over::Ended);
+        }
+        Ok(())
+    }
+
+    /// Records the events whose order is determined.
+    fn flush(&mut self) {
+        while let Some(Event { time, node, event }) = self.merge.next() {
+            self.journal.record(time, node, event);
+        }
+    }
+
+    /// Ends the run after recording all events received so far.
+    fn end(&mut self, outcome: Outcome) {
+        self.flush_all();
+        self.journal.end(outcome);
+    }
+
+    /// Records all buffered events, even though older ones may still arrive.
+    fn flush_all(&mut self) {
+        for node in self.plan.topology.ids() {
+            self.merge.end(Some(node));
+        }
+        self.merge.end(None);
+        self.flush();
+    }
+
+    fn stall(&mut self, bound: &str) -> Over {
+        let nodes = self.nodes.states.iter();
+        let live = nodes.map(|(node, state)| {
+            let (booted, settled) = (state.is_booted, state.is_settled);
+            let up = state.is_up();
+            let incarnation = state.incarnation;
+            format!("{node}.{incarnation}: up {up}, booted {booted}, settled {settled}")
+        });
+        let live = live.collect();
+        let bound = bound.to_owned();
+        self.end(Outcome::Stalled { bound, live });
+        Over::Ended
+    }
+
+    /// Records an event caused by the controller.
+    pub(super) fn record(&mut self, node: Option<NodeId>, event: TraceEvent) {
+        let time = self.now();
+        self.trigger(node, &event);
+        self.merge.take(None, Event { time, node, event });
+    }
+
+    /// Schedules the episode starts and ends that an event triggers.
+    pub(super) fn trigger(&mut self, node: Option<NodeId>, event: &TraceEvent) {
+        let now = self.now();
+        for change in self.injector.triggered(node, event) {
+            self.due.insert(match change {
+                Change::Begins(episode) => (now, Due::Begin(episode)),
+                Change::Ends(episode) => (now, Due::End(episode)),
+            });
+        }
+    }
+
+    fn take(&mut self, told: Told) {
+        let node = told.node;
+        let state = self.nodes.get(node);
+        if state.incarnation != told.incarnation.0 {
+            return;
+        }
+        let Some(report) = told.report else {
+            self.gone(node);
+            return;
+        };
+        match report {
+            Report::Event {
+                time,
+                on_node,
+                event,
+            } => {
+                let begins = matches!(*event, TraceEvent::Node(NodeEvent::Started { .. }));
+                state.has_started |= begins;
+                self.tasks += u64::from(matches!(
+                    *event,
+                    TraceEvent::Task(TaskEvent::Spawned { .. })
+                ));
+                self.figures.operations.take(&event);
+                let of = on_node.then_some(node);
+                self.trigger(of, &event);
+                let (node, source, event) = (of, Some(node), *event);
+                self.merge.take(source, Event { time, node, event });
+                if begins {
+                    self.update_paths();
+                }
+            }
+            Report::Alive { time } => self.merge.hear(Some(node), time),
+            Report::Booted => {
+                state.is_booted = true;
+                if self.phase == Phase::Liveness
+                    && let Some(process) = &mut state.process
+                {
+                    process.order(&Order::Settle);
+                }
+            }
+            Report::Driven(answer) => {
+                state.is_driven = true;
+                self.judge(answer, "workload", "the workload sees what it must");
+            }
+            Report::Settled(answer) => {
+                state.is_settled = true;
+                self.judge(answer, "liveness", "the healed core converges");
+            }
+            Report::DiskStruck(fault) => self.disk_struck(node, fault),
+            Report::Ended(outcome) => self.end(outcome),
+        }
+    }
+
+    /// Starts expecting events from a node.
+    pub(super) fn begin_source(&mut self, node: NodeId, now: u64) {
+        self.merge.begin(Some(node), now);
+    }
+
+    fn judge(&mut self, answer: Result<(), String>, checker: &str, invariant: &str) {
+        if let Err(text) = answer {
+            let now = self.now();
+            self.flush_all();
+            self.journal.violate(now, checker, invariant, text);
+        }
+    }
+
+    /// Handles the exit of a node process.
+    fn gone(&mut self, node: NodeId) {
+        self.merge.end(Some(node));
+        let ended = self.nodes.gone(node);
+        let state = self.nodes.get(node);
+        let (incarnation, leaving) = (state.incarnation, state.leaving.take());
+        match (leaving, ended) {
+            (_, Err(error)) => self.trouble = Some(error),
+            (_, Ok(None)) | (Some(Leaving::Stopping), Ok(_)) => {}
+            (Some(Leaving::Killed { wiped }), Ok(Some(_))) => self.crashed(node, wiped),
+            (None, Ok(Some((status, words)))) => self.end(Outcome::Panicked {
+                text: format!(
+                    "the process of {node}.{incarnation} exited unexpectedly: {status}\n{words}"
+                ),
+                place: None,
+            }),
+        }
+    }
+
+    fn sample(&mut self) {
+        let now = self.now();
+        if now < self.next_sample {
+            return;
+        }
+        self.next_sample = now + nanoseconds(SAMPLE);
+        let length = self.plan.limits.safety;
+        for sample in self.nodes.samples() {
+            self.figures
+                .sample(sample, Duration::from_nanos(now), length);
+        }
+    }
+
+    /// Kills the remaining processes and builds the report.
+    fn finish(mut self) -> Played {
+        for state in self.nodes.states.values_mut() {
+            state.process = None;
+        }
+        let now = self.now();
+        self.merge.hear(None, now);
+        self.flush();
+        self.journal.conclude(now);
+        (self.figures.processes, self.figures.left) = self.nodes.count();
+        self.figures.time = Duration::from_nanos(now);
+        let (recorder, mut violations, ending) = self.journal.into_parts();
+        let outcome = ending.unwrap_or(Outcome::Passed);
+        if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
+            violations.push(violation.clone());
+        }
+        let (digest, records) = (recorder.digest(), recorder.records());
+        let prefix_digests = recorder.prefix_digests().to_vec();
+        let trace = recorder.into_trace();
+        let tail = if outcome == Outcome::Passed {
+            Vec::new()
+        } else {
+            explain(&trace, &outcome).lines(TAIL_MAX)
+        };
+        let report = RunReport {
+            outcome,
+            digest,
+            records,
+            simulated: self.figures.time,
+            messages: 0,
+            tasks: self.tasks,
+            episodes: self.injector.reports(),
+            violations,
+            tail,
+        };
+        let run = Run {
+            report,
+            trace,
+            prefix_digests,
+        };
+        Played {
+            planned: PlannedRun {
+                plan: self.plan,
+                run,
+            },
+            figures: self.figures,
+        }
+    }
+}

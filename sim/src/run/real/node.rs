@@ -1,0 +1,329 @@
+//! The process of one node.
+#![expect(clippy::disallowed_methods, reason = "this code runs in real time")]
+
+use std::fs::File;
+use std::future::Future;
+use std::io;
+use std::os::fd::AsFd as _;
+use std::pin::{Pin, pin};
+use std::sync::Arc;
+use std::task::{Context, Poll};
+use std::thread;
+use std::time::Duration;
+
+use nix::sys::resource::{Resource, getrlimit, setrlimit};
+use steadfast::runtime::tokio::{TcpNetwork, TokioRuntime};
+use tokio::runtime::Builder;
+use tokio::signal::unix::{SignalKind, signal};
+use tokio::sync::mpsc;
+use tokio::task::AbortHandle;
+use tokio::time::{Instant, sleep_until};
+
+use crate::run::runtime::real_node::reporter::Announcer;
+use crate::run::real::controller::RealError;
+use crate::run::real::protocol::Begin;
+use crate::run::real::protocol::DiskCondition;
+use crate::run::real::protocol::Order;
+use crate::run::real::protocol::Report;
+use crate::run::runtime::real_node::RealNode;
+use crate::run::real::world::RealWorld;
+use crate::run::os::frame::read_frame;
+use crate::record::outcome::Outcome;
+use crate::record::outcome::Violation;
+use crate::plan::definition::Plan;
+use crate::run::panic::catch;
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::task::current::run_on;
+use crate::run::scenario::BoxFuture;
+use crate::run::scenario::Scenario;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::TraceEvent;
+use crate::run::world::World;
+
+/// The number of worker threads of a node, in addition to the one for its system tasks.
+const THREADS: usize = 2;
+
+/// The heartbeat interval.
+const ALIVE: Duration = Duration::from_millis(50);
+
+/// The capacity of the command queue.
+const ORDERS_MAX: usize = 64;
+
+/// Runs one node of a plan, following the commands that the controller sends
+/// on standard input, until the controller exits. `find` looks up a scenario by name.
+///
+/// # Errors
+///
+/// Returns a [`RealError`] if the node cannot start. Later failures are reported to the
+/// controller, and the process exits without returning.
+pub fn run_node(find: impl FnOnce(&str) -> Option<Arc<dyn Scenario>>) -> Result<(), RealError> {
+    // Bypass the standard library's buffer, which would swallow the next frame.
+    let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
+    let begin = read_frame(&mut input, None).map_err(io::Error::other)?;
+    let begin: Begin = postcard::from_bytes(&begin).map_err(io::Error::other)?;
+    end_with_parent(begin.parent);
+    let scenario = find(&begin.plan.scenario).ok_or_else(|| RealError::UnknownScenario {
+        name: begin.plan.scenario.to_string(),
+    })?;
+    let announcer = Announcer::open(begin.start)?;
+    let mut executor = if scenario.single_threaded() {
+        Builder::new_current_thread()
+    } else {
+        Builder::new_multi_thread()
+    };
+    let executor = executor.worker_threads(THREADS).enable_all().build()?;
+    let (sender, orders) = mpsc::channel(ORDERS_MAX);
+    thread::Builder::new()
+        .name("orders".to_owned())
+        .spawn(move || listen(&mut input, &sender))?;
+    let live = async {
+        // Without a handler, a write to a full disk would terminate the process.
+        let _too_large = signal(SignalKind::from_raw(nix::libc::SIGXFSZ))?;
+        let node = LiveNode::start(&begin, scenario, announcer).await?;
+        node.run(begin.plan, orders).await;
+        io::Result::Ok(())
+    };
+    executor.block_on(live)?;
+    // Exit without joining the threads that are blocked on the disk or on commands.
+    std::process::exit(0);
+}
+
+/// Ensures that this process does not outlive the controller.
+fn end_with_parent(parent: i32) {
+    #[cfg(target_os = "linux")]
+    let asked = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).is_ok();
+    #[cfg(not(target_os = "linux"))]
+    let asked = true;
+    // The controller may have exited before the death signal was set.
+    if !asked || nix::unistd::getppid().as_raw() != parent {
+        std::process::exit(1);
+    }
+}
+
+/// Forwards commands until the controller closes the pipe, then exits.
+fn listen(input: &mut File, orders: &mpsc::Sender<Order>) {
+    while let Ok(frame) = read_frame(input, None) {
+        let order = postcard::from_bytes(&frame);
+        if !order.is_ok_and(|order| orders.blocking_send(order).is_ok()) {
+            break;
+        }
+    }
+    std::process::exit(1);
+}
+
+/// A running node.
+struct LiveNode {
+    scenario: Arc<dyn Scenario>,
+    announcer: Arc<Announcer>,
+    world: RealWorld,
+}
+
+impl LiveNode {
+    async fn start(
+        begin: &Begin,
+        scenario: Arc<dyn Scenario>,
+        announcer: Arc<Announcer>,
+    ) -> io::Result<Self> {
+        let mut network = TcpNetwork::bind(begin.address).await?;
+        for (node, address) in &begin.peers {
+            network = network.peer(*node, *address);
+        }
+        let runtime = TokioRuntime::builder(begin.node)
+            .incarnation(begin.incarnation)
+            .storage(&begin.folder)
+            .tcp_network(network)
+            .build()
+            .map_err(io::Error::other)?;
+        limit_files(&begin.disk);
+        let shared = begin.shared.clone();
+        let disk = begin.disk.clone();
+        let real = RealNode::new(runtime, shared, announcer.clone(), begin.start, disk);
+        let world = RealWorld::new(begin, real, announcer.clone());
+        let world = world
+            .ok_or_else(|| io::Error::other("cannot spawn the thread that creates the world"))?;
+        Ok(Self {
+            scenario,
+            announcer,
+            world,
+        })
+    }
+
+    /// Runs the phases as commanded by the controller.
+    async fn run(self, plan: Plan, mut orders: mpsc::Receiver<Order>) {
+        let mut phase = self.boot_and_drive(Arc::new(plan));
+        loop {
+            match self.alive_during(orders.recv()).await {
+                Some(Order::Disk(condition)) => self.change_disk(condition),
+                Some(Order::Settle) => {
+                    phase.abort();
+                    phase = self.settle();
+                }
+                Some(Order::Stop { limit }) => {
+                    phase.abort();
+                    self.stop(limit).await;
+                    return;
+                }
+                None => return,
+            }
+        }
+    }
+
+    /// Awaits `work` while sending heartbeats.
+    async fn alive_during<T>(&self, work: impl Future<Output = T>) -> T {
+        let mut work = pin!(work);
+        let mut next = Box::pin(sleep_until(Instant::now()));
+        std::future::poll_fn(|context| {
+            while next.as_mut().poll(context).is_ready() {
+                self.look();
+                next.set(sleep_until(Instant::now() + ALIVE));
+            }
+            work.as_mut().poll(context)
+        })
+        .await
+    }
+
+    /// Sends a heartbeat, or the outcome if the node's run has ended.
+    fn look(&self) {
+        let ending = {
+            let mut state = self.world.shared.lock();
+            let is_over = state.journal.is_closed();
+            is_over
+                .then(|| state.take_journal().into_parts().2)
+                .flatten()
+        };
+        match ending {
+            Some(outcome) => self.announcer.tell(&Report::Ended(outcome)),
+            None => self.announcer.tell_time(),
+        }
+    }
+
+    fn change_disk(&self, condition: DiskCondition) {
+        limit_files(&condition);
+        if let Some(real) = self.world.shared.real() {
+            *real.disk() = condition;
+        }
+    }
+
+    fn world(&self) -> World {
+        World::new(self.world.shared.clone())
+    }
+
+    fn boot_and_drive(&self, plan: Arc<Plan>) -> AbortHandle {
+        let (scenario, world) = (self.scenario.clone(), self.world());
+        let processes = self.world.processes.clone();
+        let (announcer, id) = (self.announcer.clone(), self.world.instance.node);
+        self.spawn(move |hosted| async move {
+            let booted = hosted.run(|| scenario.boot(processes, plan)).await;
+            if let Err(text) = booted {
+                let violation = Violation {
+                    checker: "boot".to_owned(),
+                    invariant: "every node boots".to_owned(),
+                    detail: format!("{id}: {text}"),
+                    index: 0,
+                    time: 0,
+                };
+                announcer.tell(&Report::Ended(Outcome::Violated(violation)));
+                return;
+            }
+            announcer.tell(&Report::Booted);
+            let driven = hosted.run(|| scenario.drive(world)).await;
+            announcer.tell(&Report::Driven(driven));
+        })
+    }
+
+    fn settle(&self) -> AbortHandle {
+        let (scenario, world) = (self.scenario.clone(), self.world());
+        let announcer = self.announcer.clone();
+        {
+            let now = self.world.shared.now();
+            let core = [self.world.instance.node];
+            self.world.shared.lock().injector.heal_core(now, &core);
+        }
+        self.spawn(move |hosted| async move {
+            let settled = hosted.run(|| scenario.settle(world)).await;
+            announcer.tell(&Report::Settled(settled));
+        })
+    }
+
+    /// Stops all processes of the node. No events are reported afterwards.
+    async fn stop(&self, limit: Duration) {
+        let (instance, shared) = (&self.world.instance, &self.world.shared);
+        let (node, incarnation) = (Some(instance.node), instance.incarnation);
+        let record = |event| {
+            let now = shared.now();
+            shared.lock().record(now, node, TraceEvent::Node(event));
+        };
+        record(NodeEvent::Stopping { incarnation });
+        let orderly = self.alive_during(self.world.processes.stop(limit)).await;
+        record(NodeEvent::Stopped {
+            incarnation,
+            orderly,
+        });
+        shared.lock().journal.close();
+    }
+
+    /// Spawns a part of the scenario that does not belong to any process of the node.
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the scenario's workload is not supervised"
+    )]
+    fn spawn<F>(&self, work: impl FnOnce(Hosted) -> F) -> AbortHandle
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let hosted = Hosted {
+            instance: self.world.instance.clone(),
+            announcer: self.announcer.clone(),
+        };
+        tokio::spawn(work(hosted)).abort_handle()
+    }
+}
+
+/// Runs futures of the scenario. A panic ends the run.
+struct Hosted {
+    instance: Arc<NodeInstance>,
+    announcer: Arc<Announcer>,
+}
+
+impl Hosted {
+    async fn run(
+        &self,
+        make: impl FnOnce() -> BoxFuture<'static, Result<(), String>> + Send,
+    ) -> Result<(), String> {
+        let mut future = match run_on(&self.instance, || catch(make)) {
+            Ok(future) => future,
+            Err(caught) => return self.panicked(caught.into()).await,
+        };
+        let polled = std::future::poll_fn(|context: &mut Context<'_>| {
+            let future: Pin<&mut _> = future.as_mut();
+            match run_on(&self.instance, || catch(|| future.poll(context))) {
+                Ok(Poll::Pending) => Poll::Pending,
+                Ok(Poll::Ready(answer)) => Poll::Ready(Ok(answer)),
+                Err(caught) => Poll::Ready(Err(caught)),
+            }
+        });
+        match polled.await {
+            Ok(answer) => answer,
+            Err(caught) => self.panicked(caught.into()).await,
+        }
+    }
+
+    /// Reports a panic and waits for the controller to kill the process.
+    async fn panicked(&self, outcome: Outcome) -> Result<(), String> {
+        self.announcer.tell(&Report::Ended(outcome));
+        std::future::pending().await
+    }
+}
+
+/// Emulates a full disk with a file size limit of zero.
+fn limit_files(disk: &DiskCondition) {
+    let limited = getrlimit(Resource::RLIMIT_FSIZE).and_then(|(_, hard)| {
+        let soft = if disk.full { 0 } else { hard };
+        setrlimit(Resource::RLIMIT_FSIZE, soft, hard)
+    });
+    match limited {
+        // This cannot fail: a process may set its soft limit to any value up to the hard
+        // limit.
+        Ok(()) | Err(_) => {}
+    }
+}

@@ -1,0 +1,188 @@
+//! The controller's view of the nodes of a run.
+
+use std::collections::BTreeMap;
+use std::fs;
+use std::io;
+use std::path::{Path, PathBuf};
+use std::process::ExitStatus;
+use std::sync::mpsc::SyncSender;
+
+use steadfast::runtime::{Incarnation, NodeId};
+
+use crate::run::real::figures::Resources;
+use crate::run::real::process::Process;
+use crate::run::real::process::Told;
+use crate::run::real::protocol::Begin;
+use crate::run::real::protocol::Order;
+use crate::run::injector::node_faults::Condition;
+
+/// The reason why a process is about to exit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Leaving {
+    /// It was killed.
+    Killed {
+        /// Whether its files are deleted too.
+        wiped: bool,
+    },
+    /// It was commanded to stop.
+    Stopping,
+}
+
+/// The state of one node.
+#[derive(Default)]
+pub(super) struct NodeState {
+    pub(super) process: Option<Process>,
+    /// The most recently started incarnation, or 0 before the first start.
+    pub(super) incarnation: u32,
+    pub(super) leaving: Option<Leaving>,
+    /// Whether to restart the node once its process has exited.
+    pub(super) starts_again: bool,
+    /// Whether the incarnation has reported its start.
+    pub(super) has_started: bool,
+    pub(super) is_booted: bool,
+    pub(super) is_driven: bool,
+    pub(super) is_settled: bool,
+    /// The active faults.
+    pub(super) condition: Condition,
+}
+
+impl NodeState {
+    /// Returns whether the process is running and not about to exit.
+    pub(super) const fn is_up(&self) -> bool {
+        self.process.is_some() && self.leaving.is_none()
+    }
+}
+
+/// All nodes, their processes and their files.
+pub(super) struct Nodes {
+    pub(super) states: BTreeMap<NodeId, NodeState>,
+    /// The arguments that start this program as a node.
+    arguments: Vec<String>,
+    folder: Folder,
+    told: SyncSender<Told>,
+    /// The ids of all processes started so far.
+    started: Vec<u32>,
+}
+
+/// A temporary directory that is removed on drop.
+struct Folder(PathBuf);
+
+impl Folder {
+    fn new(start: u64) -> io::Result<Self> {
+        let name = format!("steadfast-{}-{start}", std::process::id());
+        let path = std::env::temp_dir().join(name);
+        fs::create_dir(&path)?;
+        Ok(Self(path))
+    }
+}
+
+impl Drop for Folder {
+    fn drop(&mut self) {
+        // Anything that cannot be removed is left in the temporary directory.
+        drop(fs::remove_dir_all(&self.0));
+    }
+}
+
+impl Nodes {
+    pub(super) fn new(
+        ids: impl Iterator<Item = NodeId>,
+        arguments: Vec<String>,
+        start: u64,
+        told: SyncSender<Told>,
+    ) -> io::Result<Self> {
+        let folder = Folder::new(start)?;
+        fs::create_dir(folder.0.join("shared"))?;
+        Ok(Self {
+            states: ids.map(|id| (id, NodeState::default())).collect(),
+            arguments,
+            folder,
+            told,
+            started: Vec::new(),
+        })
+    }
+
+    /// Returns the storage directory of a node.
+    pub(super) fn files(&self, node: NodeId) -> PathBuf {
+        self.folder.0.join(node.to_string())
+    }
+
+    /// Returns the directory shared by all nodes.
+    pub(super) fn shared(&self) -> PathBuf {
+        self.folder.0.join("shared")
+    }
+
+    pub(super) fn get(&mut self, node: NodeId) -> &mut NodeState {
+        self.states.entry(node).or_default()
+    }
+
+    /// Returns a node's next incarnation.
+    pub(super) fn next(&mut self, node: NodeId) -> Incarnation {
+        Incarnation(self.get(node).incarnation + 1)
+    }
+
+    /// Starts a process for the next incarnation of a node.
+    pub(super) fn start(&mut self, begin: &Begin) -> io::Result<()> {
+        let name = format!("{}.{}.log", begin.node, begin.incarnation);
+        let log = self.folder.0.join(name);
+        let process = Process::start(&self.arguments, begin, log, self.told.clone())?;
+        self.started.push(process.id());
+        let state = self.get(begin.node);
+        *state = NodeState {
+            process: Some(process),
+            incarnation: begin.incarnation.0,
+            condition: state.condition.clone(),
+            ..NodeState::default()
+        };
+        Ok(())
+    }
+
+    /// Reaps a node process that has closed its output. Returns its exit status and the end
+    /// of its log.
+    pub(super) fn gone(&mut self, node: NodeId) -> io::Result<Option<(ExitStatus, String)>> {
+        let Some(mut process) = self.get(node).process.take() else {
+            return Ok(None);
+        };
+        let status = process.wait()?;
+        Ok(Some((status, process.last_words())))
+    }
+
+    /// Sends a command to all running nodes that satisfy `holds`.
+    pub(super) fn order(&mut self, order: &Order, holds: impl Fn(&NodeState) -> bool) {
+        let up = self.states.values_mut();
+        let up = up.filter(|state| state.is_up() && holds(state));
+        for process in up.filter_map(|state| state.process.as_mut()) {
+            process.order(order);
+        }
+    }
+
+    /// Returns whether all running nodes satisfy `holds`.
+    pub(super) fn all(&self, holds: impl Fn(&NodeState) -> bool) -> bool {
+        let mut up = self.states.values().filter(|state| state.is_up());
+        up.all(holds)
+    }
+
+    pub(super) fn samples(&self) -> Vec<Resources> {
+        let processes = self
+            .states
+            .values()
+            .filter_map(|state| state.process.as_ref());
+        processes.filter_map(Process::sample).collect()
+    }
+
+    /// Returns the number of processes started, and the number that still exist.
+    pub(super) fn count(&self) -> (u64, u64) {
+        let left = self.started.iter().filter(|id| is_own_child(**id));
+        (self.started.len() as u64, left.count() as u64)
+    }
+}
+
+/// Returns whether a process id still belongs to a child of this process.
+fn is_own_child(id: u32) -> bool {
+    let stat = fs::read_to_string(Path::new("/proc").join(id.to_string()).join("stat"));
+    let stat = stat.unwrap_or_default();
+    // The state and the parent id follow the name, which may contain any character.
+    let parent = stat
+        .rsplit_once(") ")
+        .and_then(|(_, rest)| rest.split(' ').nth(1));
+    parent.is_some_and(|parent| parent == std::process::id().to_string())
+}

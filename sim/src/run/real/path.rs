@@ -1,0 +1,166 @@
+//! A directed network path between two nodes, and its faults.
+
+use std::net::SocketAddr;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Mutex, MutexGuard, PoisonError};
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+use tokio::sync::Notify;
+
+use crate::plan::fault::kind::Delay;
+use crate::plan::fault::kind::Fault;
+use crate::run::injector::LinkFault;
+use crate::plan::key::Key;
+use crate::run::runtime::network::message_faults::delay_time;
+
+/// The current state of a path.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(super) struct PathCondition {
+    /// Whether the destination node is listening.
+    pub(super) leads_on: bool,
+    /// Whether traffic is blocked and data in flight is lost.
+    pub(super) cut: bool,
+    /// Whether traffic is blocked and delivered later.
+    pub(super) held: bool,
+    pub(super) delays: Vec<Delay>,
+    /// The packet loss probability, where packet loss is supported.
+    pub(super) loss: f64,
+}
+
+impl PathCondition {
+    /// Creates the condition for these faults.
+    pub(super) fn new(leads_on: bool, faults: &[LinkFault]) -> Self {
+        let mut condition = Self {
+            leads_on,
+            ..Self::default()
+        };
+        for link_fault in faults {
+            match link_fault.fault {
+                Fault::Cut { .. } => condition.cut = true,
+                Fault::Hold => condition.held = true,
+                Fault::Delay(delay) => condition.delays.push(delay),
+                Fault::Drop { probability } => condition.loss = condition.loss.max(probability),
+                Fault::Duplicate { .. }
+                | Fault::Reorder { .. }
+                | Fault::Crash { .. }
+                | Fault::Pause
+                | Fault::Slow { .. }
+                | Fault::ClockOffset { .. }
+                | Fault::ClockDrift { .. }
+                | Fault::TornTail
+                | Fault::DiskError { .. }
+                | Fault::DiskFull => {}
+            }
+        }
+        condition
+    }
+
+    const fn is_blocked(&self) -> bool {
+        self.cut || self.held
+    }
+}
+
+/// A directed path from one node to another.
+pub(super) struct Path {
+    /// The proxy address that the sender connects to.
+    pub(super) entrance: SocketAddr,
+    /// The address on which the destination node listens.
+    pub(super) end: SocketAddr,
+    /// The fault-free delay.
+    healthy: Delay,
+    key: Key,
+    pieces: AtomicU64,
+    condition: Mutex<PathCondition>,
+    changed: Notify,
+    struck: AtomicBool,
+}
+
+impl Path {
+    pub(super) fn new(
+        (from, entrance): (NodeId, SocketAddr),
+        (to, end): (NodeId, SocketAddr),
+        healthy: Delay,
+        seed: u64,
+    ) -> Self {
+        let key = Key::new(seed, "path");
+        Self {
+            entrance,
+            end,
+            healthy,
+            key: key.with(u64::from(from.0)).with(u64::from(to.0)),
+            pieces: AtomicU64::new(0),
+            condition: Mutex::default(),
+            changed: Notify::new(),
+            struck: AtomicBool::new(false),
+        }
+    }
+
+    fn lock(&self) -> MutexGuard<'_, PathCondition> {
+        // Nothing that can panic runs under this lock.
+        self.condition
+            .lock()
+            .unwrap_or_else(PoisonError::into_inner)
+    }
+
+    pub(super) fn set(&self, condition: PathCondition) {
+        *self.lock() = condition;
+        self.changed.notify_waiters();
+    }
+
+    /// Returns whether a fault has affected the path since the last call.
+    pub(super) fn take_struck(&self) -> bool {
+        self.struck.swap(false, Ordering::Relaxed)
+    }
+
+    pub(super) fn is_blocked(&self) -> bool {
+        let blocked = self.lock().is_blocked();
+        if blocked {
+            self.struck.store(true, Ordering::Relaxed);
+        }
+        blocked
+    }
+
+    /// Samples the delay of the next chunk.
+    pub(super) fn delay(&self) -> Duration {
+        let piece = self.pieces.fetch_add(1, Ordering::Relaxed);
+        let faults = self.lock().delays.clone();
+        if !faults.is_empty() {
+            self.struck.store(true, Ordering::Relaxed);
+        }
+        let key = self.key.with(piece);
+        let delays = (0..).zip([self.healthy].into_iter().chain(faults));
+        let delays = delays.map(|(index, delay)| delay_time(key.with(index), delay));
+        Duration::from_nanos(delays.fold(0, u64::saturating_add))
+    }
+
+    /// Waits until the destination's listening state equals `wanted`.
+    pub(super) async fn until_it_leads_on(&self, wanted: bool) {
+        self.until(|condition| condition.leads_on == wanted).await;
+    }
+
+    /// Waits until the path is not blocked. Returns `false` if it was cut in the meantime,
+    /// which discards the waiting data.
+    pub(super) async fn until_open(&self) -> bool {
+        let mut was_cut = false;
+        if self.is_blocked() {
+            self.until(|condition| {
+                was_cut |= condition.cut;
+                !condition.is_blocked()
+            })
+            .await;
+        }
+        !was_cut
+    }
+
+    async fn until(&self, mut holds: impl FnMut(&PathCondition) -> bool) {
+        loop {
+            // Create the future before checking, so that no change is missed.
+            let changed = self.changed.notified();
+            if holds(&self.lock()) {
+                return;
+            }
+            changed.await;
+        }
+    }
+}

@@ -1,0 +1,153 @@
+//! The controller's handle to the process of one node incarnation.
+
+use std::fs::{self, File};
+use std::io;
+use std::os::unix::process::CommandExt as _;
+use std::path::{Path, PathBuf};
+use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
+use std::sync::mpsc::SyncSender;
+use std::thread;
+
+use nix::sys::signal::{Signal, kill};
+use nix::unistd::Pid;
+use steadfast::runtime::{Incarnation, NodeId};
+
+use crate::run::real::figures::Resources;
+use crate::run::real::protocol::Begin;
+use crate::run::real::protocol::Order;
+use crate::run::real::protocol::Report;
+use crate::record::build::Build;
+use crate::run::os::frame::read_frame;
+use crate::run::os::frame::write_frame;
+
+/// A message from a node process.
+pub(super) struct Told {
+    pub(super) node: NodeId,
+    pub(super) incarnation: Incarnation,
+    /// The report, or `None` once the process has exited.
+    pub(super) report: Option<Report>,
+}
+
+/// A running process. Dropping the handle kills it.
+pub(super) struct Process {
+    child: std::process::Child,
+    orders: ChildStdin,
+    log: PathBuf,
+}
+
+impl Process {
+    /// Starts the current executable as a node.
+    pub(super) fn start(
+        arguments: &[String],
+        begin: &Begin,
+        log: PathBuf,
+        told: SyncSender<Told>,
+    ) -> io::Result<Self> {
+        let mut child = Command::new(Build::executable_file()?)
+            .arg0(format!("{}.{}", begin.node, begin.incarnation))
+            .args(arguments)
+            .env("RUST_BACKTRACE", "0")
+            .stdin(Stdio::piped())
+            .stdout(Stdio::piped())
+            .stderr(File::create(&log)?)
+            // Use a separate process group, so that interrupting the controller does not
+            // signal the nodes.
+            .process_group(0)
+            .spawn()?;
+        let pipes = (child.stdin.take(), child.stdout.take());
+        let (Some(orders), Some(output)) = pipes else {
+            return Err(io::ErrorKind::BrokenPipe.into());
+        };
+        let mut process = Self { child, orders, log };
+        process.send(begin)?;
+        let (node, incarnation) = (begin.node, begin.incarnation);
+        thread::Builder::new()
+            .name(format!("reports of {node}"))
+            .spawn(move || hand_on(output, node, incarnation, &told))?;
+        Ok(process)
+    }
+
+    pub(super) fn id(&self) -> u32 {
+        self.child.id()
+    }
+
+    fn send(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
+        let frame = postcard::to_stdvec(message).map_err(io::Error::other)?;
+        write_frame(&mut self.orders, &frame)
+    }
+
+    /// Sends a command. Errors are ignored, because an exit is detected on the process's
+    /// output.
+    pub(super) fn order(&mut self, order: &Order) {
+        drop(self.send(order));
+    }
+
+    /// Sends a signal.
+    pub(super) fn signal(&self, signal: Signal) {
+        let process = i32::try_from(self.child.id()).map(Pid::from_raw);
+        match process.map(|process| kill(process, signal)) {
+            // The process id stays valid until the process is reaped.
+            Ok(Ok(()) | Err(_)) | Err(_) => {}
+        }
+    }
+
+    /// Waits for the process, which is about to exit.
+    pub(super) fn wait(&mut self) -> io::Result<ExitStatus> {
+        self.child.wait()
+    }
+
+    /// Returns the last lines of the process's standard error.
+    pub(super) fn last_words(&self) -> String {
+        const LINES: usize = 8;
+        let text = fs::read(&self.log).unwrap_or_default();
+        let text = String::from_utf8_lossy(&text);
+        let lines: Vec<_> = text.lines().collect();
+        lines[lines.len().saturating_sub(LINES)..].join("\n")
+    }
+
+    /// Samples the current resource usage.
+    pub(super) fn sample(&self) -> Option<Resources> {
+        const PAGE: u64 = 4_096;
+        let folder = PathBuf::from(format!("/proc/{}", self.child.id()));
+        let pages = fs::read_to_string(folder.join("statm")).ok()?;
+        let pages: u64 = pages.split(' ').nth(1)?.parse().ok()?;
+        Some(Resources {
+            memory: pages * PAGE,
+            descriptors: count(&folder.join("fd"))?,
+        })
+    }
+}
+
+fn count(folder: &Path) -> Option<u64> {
+    Some(fs::read_dir(folder).ok()?.count() as u64)
+}
+
+impl Drop for Process {
+    fn drop(&mut self) {
+        self.signal(Signal::SIGKILL);
+        // A killed process always exits.
+        drop(self.child.wait());
+    }
+}
+
+/// Forwards a process's reports until it exits.
+fn hand_on(
+    mut output: ChildStdout,
+    node: NodeId,
+    incarnation: Incarnation,
+    told: &SyncSender<Told>,
+) {
+    loop {
+        let frame = read_frame(&mut output, None).ok();
+        let report = frame.and_then(|frame| postcard::from_bytes(&frame).ok());
+        let is_last = report.is_none();
+        let report = Told {
+            node,
+            incarnation,
+            report,
+        };
+        if told.send(report).is_err() || is_last {
+            return;
+        }
+    }
+}

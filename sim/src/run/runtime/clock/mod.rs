@@ -1,0 +1,11 @@
+//! Time on a simulated node.
+//!
+//! `node_clock` converts simulated time to a node's drifting clocks, and `sleep` implements the
+//! `Clock` capability. `std_clocks` and `libc_clocks` make `std::time` read the same clocks.
+
+mod libc_clocks;
+mod node_clock;
+mod sleep;
+mod std_clocks;
+
+pub(crate) use std_clocks::check_std_clocks;

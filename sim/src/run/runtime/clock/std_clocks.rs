@@ -1,0 +1,192 @@
+//! The values of `SystemTime` and `std::time::Instant` inside a simulation.
+//!
+//! Code on a node reads the node's clocks. The simulator's own code, and all code under model
+//! V1, reads madsim's clocks, which no fault affects.
+
+#![expect(
+    clippy::disallowed_types,
+    clippy::disallowed_methods,
+    reason = "implements the standard clocks"
+)]
+#![cfg_attr(
+    not(target_os = "linux"),
+    expect(dead_code, reason = "the clock functions are replaced only on Linux")
+)]
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant, SystemTime};
+
+use madsim::time::TimeHandle;
+
+use crate::run::runtime::task::current::current;
+use crate::plan::fault::kind::Fault;
+use crate::plan::definition::Plan;
+use crate::plan::definition::SimulationModel;
+
+/// Set when a read of the machine's clock passes through [`libc_clocks`](super::libc_clocks).
+pub(super) static IS_LINKED: AtomicBool = AtomicBool::new(false);
+
+/// A clock of the standard library.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(super) enum StdClock {
+    Wall,
+    Monotonic,
+}
+
+/// Returns the reading of a clock, or `None` outside a simulation.
+///
+/// Allocators and loggers read clocks at times that the seed does not determine, so this
+/// function neither allocates nor records an event.
+pub(super) fn read(clock: StdClock) -> Option<Duration> {
+    let time = TimeHandle::try_current()?;
+    Some(read_on_node(clock).unwrap_or_else(|| match clock {
+        StdClock::Wall => {
+            let since_epoch = time.now_time().duration_since(SystemTime::UNIX_EPOCH);
+            since_epoch.unwrap_or_default()
+        }
+        StdClock::Monotonic => time.elapsed(),
+    }))
+}
+
+fn read_on_node(clock: StdClock) -> Option<Duration> {
+    let instance = current()?.0;
+    let now = instance.shared.now();
+    if clock == StdClock::Monotonic && instance.plain_clock(now).is_some() {
+        return Some(Duration::from_nanos(now));
+    }
+    // Code under test never runs under the lock, so a locked world is reading the time itself.
+    let state = &mut *instance.shared.try_lock()?;
+    if state.model == SimulationModel::V1 {
+        return None;
+    }
+    let node = &state.nodes[instance.node.0 as usize - 1];
+    let (reading, offsets) = match clock {
+        StdClock::Wall => (node.clock.wall(now), &node.condition.offset[..]),
+        StdClock::Monotonic => (Duration::from_nanos(node.clock.run_time(now)), &[][..]),
+    };
+    for episode in node.condition.drift.iter().chain(offsets) {
+        state.injector.mark_effective_untraced(*episode);
+    }
+    Some(reading)
+}
+
+/// Fails if a plan has a clock fault that cannot reach the standard clocks in this build. Call
+/// it outside a simulation.
+pub(crate) fn check_std_clocks(plans: impl Iterator<Item = Plan>) -> Result<(), String> {
+    std::hint::black_box(Instant::now());
+    let is_waived = option_env!("STEADFAST_STD_CLOCKS") == Some("off");
+    if is_waived || IS_LINKED.load(Ordering::Relaxed) {
+        return Ok(());
+    }
+    refuse_clock_faults(plans)
+}
+
+fn refuse_clock_faults(mut plans: impl Iterator<Item = Plan>) -> Result<(), String> {
+    let has_clock_fault = |plan: &Plan| {
+        let mut faults = plan.episodes.iter().map(|episode| episode.fault);
+        faults.any(|fault| matches!(fault, Fault::ClockOffset { .. } | Fault::ClockDrift { .. }))
+    };
+    plans.find(has_clock_fault).map_or(Ok(()), |plan| {
+        Err(format!(
+            "seed {} has a clock fault, which cannot affect `SystemTime` and \
+             `std::time::Instant` in this build: that needs Linux and a linker that applies \
+             linker scripts. If the code under test reads neither, build with \
+             STEADFAST_STD_CLOCKS=off",
+            plan.seed
+        ))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use steadfast::runtime::Clock;
+
+    use super::*;
+    use crate::plan::fault::episode::Episode;
+    use crate::plan::fault::episode::Target;
+    use crate::record::outcome::Outcome;
+    use crate::run::driver::run_plan_reseeded;
+    use crate::run::script::script;
+    use crate::record::run_report::Run;
+    use crate::run::scenario::ScenarioBuilder;
+    use crate::record::trace::recorder::Capture;
+
+    const SECOND: Duration = Duration::from_secs(1);
+    const OFFSET: Fault = Fault::ClockOffset { offset_ms: 60_000 };
+    const DRIFT: Fault = Fault::ClockDrift { rate_ppm: 500_000 };
+
+    fn plan(faults: &[Fault]) -> Plan {
+        let mut plan = Plan::new("script", 1, 1);
+        let during = |fault: &Fault| Episode::during(*fault, Target::All, SECOND..9 * SECOND);
+        plan.episodes = faults.iter().map(during).collect();
+        plan
+    }
+
+    fn run(script: ScenarioBuilder, faults: &[Fault], model: SimulationModel) -> Run {
+        let (scenario, plan) = (script.build(), plan(faults));
+        let run = move || run_plan_reseeded(&*scenario, &plan, Capture::All, model, None);
+        let run = std::thread::scope(|scope| scope.spawn(run).join().unwrap());
+        assert_eq!(run.report.outcome, Outcome::Passed);
+        run
+    }
+
+    /// Returns a script that checks how many milliseconds pass on the wall clock and on the
+    /// monotonic clock during a sleep of 4 seconds.
+    fn measuring(expected: (u128, u128)) -> ScenarioBuilder {
+        script().process(move |context| async move {
+            let (wall, monotonic) = (SystemTime::now(), Instant::now());
+            context.sleep(4 * SECOND).await;
+            let elapsed = (wall.elapsed().unwrap(), monotonic.elapsed());
+            assert_eq!((elapsed.0.as_millis(), elapsed.1.as_millis()), expected);
+        })
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn all_clocks_of_a_node_agree_under_clock_faults() {
+        let script = script().process(|context| async move {
+            let runtime = context.runtime();
+            let (start, instant) = (runtime.now(), Instant::now());
+            for _ in 0..10 {
+                context.sleep(SECOND).await;
+                assert_eq!(
+                    SystemTime::now(),
+                    SystemTime::UNIX_EPOCH + runtime.unix_time()
+                );
+                assert_eq!(instant.elapsed(), runtime.now().since(start));
+                assert_eq!(Instant::now(), runtime.instant());
+                assert_eq!(tokio::time::Instant::now().into_std(), runtime.instant());
+            }
+        });
+        run(script, &[OFFSET, DRIFT], SimulationModel::V2);
+    }
+
+    #[test]
+    #[cfg(target_os = "linux")]
+    fn reading_the_standard_clocks_makes_an_offset_effective_without_changing_the_trace() {
+        let read = run(measuring((64_000, 4_000)), &[OFFSET], SimulationModel::V2);
+        let sleeper = script().process(|context| async move { context.sleep(4 * SECOND).await });
+        let unread = run(sleeper, &[OFFSET], SimulationModel::V2);
+        assert!(read.report.episodes[0].effective && !unread.report.episodes[0].effective);
+        assert_eq!(read.report.digest, unread.report.digest);
+    }
+
+    #[test]
+    fn model_v1_keeps_clock_faults_from_the_standard_clocks() {
+        // The sleep takes 1 second, and then 3 seconds at one and a half times the rate.
+        run(
+            measuring((3_000, 3_000)),
+            &[OFFSET, DRIFT],
+            SimulationModel::V1,
+        );
+    }
+
+    #[test]
+    fn clock_faults_are_refused_only_without_the_linker_script() {
+        let plans = || [plan(&[Fault::Pause]), plan(&[DRIFT])].into_iter();
+        assert_eq!(check_std_clocks(plans()).is_ok(), cfg!(target_os = "linux"));
+        assert_eq!(refuse_clock_faults(plans().take(1)), Ok(()));
+        let error = refuse_clock_faults(plans()).unwrap_err();
+        assert!(error.contains("STEADFAST_STD_CLOCKS=off"), "{error}");
+    }
+}

@@ -1,0 +1,341 @@
+//! The current and durable contents of one file.
+
+use std::ops::Range;
+
+use crate::run::runtime::disk::sync_history::SyncHistory;
+use crate::plan::key::Key;
+
+/// The unit in which the page cache writes data back, in bytes.
+pub(super) const PAGE: usize = 4096;
+
+/// The unsynced changes that survive a crash.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Survivors {
+    Nothing,
+    /// A pseudorandom prefix, whose last write may be partial.
+    Prefix(Key),
+    /// A pseudorandom subset, as after writeback in arbitrary order.
+    Subset(Key),
+}
+
+/// A change to a file that is not yet durable.
+#[derive(Debug, Clone, PartialEq, Eq)]
+enum Change {
+    Append(Vec<u8>),
+    /// A write at an offset, which may be past the end of the file.
+    Write {
+        at: usize,
+        data: Vec<u8>,
+    },
+    Resize(usize),
+    Replace(Vec<u8>),
+    Remove,
+}
+
+impl Change {
+    /// Returns the range that the change writes in a file of `len` bytes.
+    fn written(&self, len: usize) -> Option<Range<usize>> {
+        match self {
+            Self::Append(data) => Some(len..len + data.len()),
+            Self::Write { at, data } => Some(*at..at + data.len()),
+            Self::Replace(data) => Some(0..data.len()),
+            Self::Resize(_) | Self::Remove => None,
+        }
+    }
+}
+
+/// The durability state of a change.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Hope {
+    /// The next sync makes it durable.
+    Unsynced,
+    /// A sync that covered it failed, so no later sync makes it durable.
+    Lost,
+}
+
+/// The position in a file's changes up to which a sync applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct SyncPoint(u64);
+
+/// The contents of one file. `None` contents mean that the file does not exist.
+#[derive(Debug, Default)]
+pub(super) struct FileContent {
+    /// The contents visible to operations.
+    content: Option<Vec<u8>>,
+    /// The contents that survive a crash.
+    durable: Option<Vec<u8>>,
+    /// The changes since `durable`, in order.
+    changes: Vec<(Change, Hope)>,
+    /// The number of changes that are no longer pending.
+    settled: u64,
+    pub(super) syncs: SyncHistory,
+}
+
+impl FileContent {
+    /// Creates an empty file that survives a crash.
+    pub(super) const fn empty() -> Self {
+        Self {
+            content: Some(Vec::new()),
+            durable: Some(Vec::new()),
+            changes: Vec::new(),
+            settled: 0,
+            syncs: SyncHistory::new(),
+        }
+    }
+
+    pub(super) const fn exists(&self) -> bool {
+        self.content.is_some()
+    }
+
+    pub(super) fn read(&self) -> Option<&[u8]> {
+        self.content.as_deref()
+    }
+
+    /// Returns the contents that survive a crash.
+    pub(super) fn durable(&self) -> Option<&[u8]> {
+        self.durable.as_deref()
+    }
+
+    /// Returns the number of bytes written since the last sync.
+    pub(super) fn unsynced_len(&self) -> u64 {
+        let written = self.changes.iter().filter_map(|it| it.0.written(0));
+        written.map(|range| range.len() as u64).sum()
+    }
+
+    /// Returns whether there are unsynced changes and all of them are appends.
+    pub(super) fn has_only_appends(&self) -> bool {
+        let is_append = |(change, _): &(Change, Hope)| matches!(change, Change::Append(_));
+        !self.changes.is_empty() && self.changes.iter().all(is_append)
+    }
+
+    /// Changes the durable contents. Operations see the result, with the unsynced changes
+    /// applied to it.
+    pub(super) fn damage<T>(&mut self, damage: impl FnOnce(&mut Option<Vec<u8>>) -> T) -> T {
+        let result = damage(&mut self.durable);
+        self.content.clone_from(&self.durable);
+        for (change, _) in &self.changes {
+            settle(&mut self.content, change.clone(), Hope::Unsynced);
+        }
+        result
+    }
+
+    pub(super) fn append(&mut self, data: &[u8]) {
+        self.content.get_or_insert_default().extend_from_slice(data);
+        self.change(Change::Append(data.to_vec()));
+    }
+
+    /// Writes at an offset, or appends if there is none.
+    pub(super) fn write(&mut self, at: Option<usize>, data: &[u8]) {
+        let content = self.content.get_or_insert_default();
+        let Some(at) = at.filter(|at| *at != content.len()) else {
+            return self.append(data);
+        };
+        write(content, at, data);
+        let data = data.to_vec();
+        self.change(Change::Write { at, data });
+    }
+
+    pub(super) fn resize(&mut self, len: usize) {
+        self.content.get_or_insert_default().resize(len, 0);
+        self.change(Change::Resize(len));
+    }
+
+    pub(super) fn replace(&mut self, data: &[u8]) {
+        self.content = Some(data.to_vec());
+        self.change(Change::Replace(data.to_vec()));
+    }
+
+    pub(super) fn remove(&mut self) {
+        if self.content.take().is_some() {
+            self.change(Change::Remove);
+        }
+    }
+
+    /// Starts a sync that covers all changes so far.
+    pub(super) const fn begin_sync(&self) -> SyncPoint {
+        SyncPoint(self.settled + self.changes.len() as u64)
+    }
+
+    /// Completes a sync, making the changes that it covers durable, except those of an
+    /// earlier failed sync. Returns the number of bytes made durable.
+    pub(super) fn finish_sync(&mut self, point: SyncPoint) -> u64 {
+        let count = self.covered(point);
+        self.settled += count as u64;
+        let mut len = 0;
+        let mut synced: Option<Range<usize>> = None;
+        for (change, hope) in self.changes.drain(..count) {
+            if let Some(next) = change.written(self.durable.as_ref().map_or(0, Vec::len)) {
+                let all = synced.get_or_insert(next.clone());
+                *all = all.start.min(next.start)..all.end.max(next.end);
+            }
+            len += match (hope, &change) {
+                (
+                    Hope::Unsynced,
+                    Change::Append(data) | Change::Replace(data) | Change::Write { data, .. },
+                ) => data.len() as u64,
+                (Hope::Unsynced, Change::Remove | Change::Resize(_)) | (Hope::Lost, _) => 0,
+            };
+            settle(&mut self.durable, change, hope);
+        }
+        if let Some(synced) = synced {
+            self.syncs.record(synced);
+        }
+        len
+    }
+
+    /// Fails a sync. The changes that it covers are lost in the next crash unless
+    /// rewritten.
+    pub(super) fn fail_sync(&mut self, point: SyncPoint) {
+        let count = self.covered(point);
+        for (_, hope) in self.changes.iter_mut().take(count) {
+            *hope = Hope::Lost;
+        }
+    }
+
+    /// Discards unsynced changes, as in a crash, except for `survivors`. Returns the number
+    /// of bytes lost and whether a part survived, or `None` if everything was durable.
+    pub(super) fn crash(&mut self, survivors: Survivors) -> Option<(u64, bool)> {
+        if self.changes.is_empty() && self.content == self.durable {
+            return None;
+        }
+        let is_torn = match survivors {
+            Survivors::Nothing => false,
+            Survivors::Prefix(key) => self.tear(key) > 0,
+            Survivors::Subset(key) => self.write_back(key),
+        };
+        self.settled += self.changes.len() as u64;
+        self.changes.clear();
+        let before = self.content.take().unwrap_or_default();
+        self.content.clone_from(&self.durable);
+        let after = self.content.as_deref().unwrap_or_default();
+        Some((lost_bytes(&before, after), is_torn))
+    }
+
+    /// Deletes the file, synced or not. Returns whether it existed.
+    pub(super) fn wipe(&mut self) -> bool {
+        self.settled += self.changes.len() as u64;
+        self.changes.clear();
+        let (content, durable) = (self.content.take(), self.durable.take());
+        content.is_some() || durable.is_some()
+    }
+
+    fn change(&mut self, change: Change) {
+        self.changes.push((change, Hope::Unsynced));
+    }
+
+    fn covered(&self, point: SyncPoint) -> usize {
+        let count = point.0.saturating_sub(self.settled) as usize;
+        count.min(self.changes.len())
+    }
+
+    /// Makes a pseudorandom prefix of the changes durable. Returns the number of changes
+    /// that survived in whole or in part.
+    fn tear(&mut self, key: Key) -> usize {
+        let mut survivors = 0;
+        let whole = key.below(self.changes.len() as u64 + 1) as usize;
+        let mut changes = self
+            .changes
+            .iter()
+            .filter(|(_, hope)| *hope == Hope::Unsynced);
+        for (change, hope) in changes.by_ref().take(whole) {
+            settle(&mut self.durable, change.clone(), *hope);
+            survivors += 1;
+        }
+        // Only appends and writes can be torn; other changes are atomic.
+        let (torn, at) = match changes.next() {
+            Some((Change::Append(data), _)) => (data, None),
+            Some((Change::Write { at, data }, _)) => (data, Some(*at)),
+            _ => return survivors,
+        };
+        let kept = key.with(1).below(torn.len() as u64 + 1) as usize;
+        if kept > 0 {
+            let data = torn[..kept].to_vec();
+            let part = match at {
+                Some(at) => Change::Write { at, data },
+                None => Change::Append(data),
+            };
+            settle(&mut self.durable, part, Hope::Unsynced);
+            survivors += 1;
+        }
+        survivors
+    }
+
+    /// Makes each page, and the file's length, durable as of an independently chosen point
+    /// in the changes. Returns whether the durable contents changed.
+    fn write_back(&mut self, key: Key) -> bool {
+        let count = self.changes.len() as u64;
+        // Favor the extremes, so that early changes are often lost and late ones often kept.
+        let point = |key: Key| match key.below(3) {
+            0 => 0,
+            1 => count,
+            _ => key.with(0).below(count + 1),
+        };
+        let length_point = point(key.with_text("length"));
+        let durable = self.durable.get_or_insert_default();
+        let (before, mut len) = (durable.clone(), durable.len());
+        for (index, (change, hope)) in (0..).zip(&self.changes) {
+            let (at, data) = match change {
+                Change::Append(data) => (len, data),
+                Change::Write { at, data } => (*at, data),
+                Change::Resize(new) if index < length_point => {
+                    len = *new;
+                    durable.resize(len, 0);
+                    continue;
+                }
+                // Later data is in blocks that the surviving metadata may not refer to.
+                Change::Resize(_) | Change::Replace(_) | Change::Remove => break,
+            };
+            len = len.max(at + data.len());
+            if index < length_point {
+                durable.resize(len, 0);
+            }
+            let end = durable.len().min(at + data.len());
+            for page in at / PAGE..end.div_ceil(PAGE) {
+                let (from, to) = (at.max(page * PAGE), end.min((page + 1) * PAGE));
+                if from < to && *hope == Hope::Unsynced && index < point(key.with(page as u64)) {
+                    durable[from..to].copy_from_slice(&data[from - at..to - at]);
+                }
+            }
+        }
+        *durable != before
+    }
+}
+
+/// Returns the number of bytes of `before` that were lost, counted from the first
+/// difference.
+pub(super) fn lost_bytes(before: &[u8], after: &[u8]) -> u64 {
+    let kept = before.iter().zip(after).take_while(|(b, a)| b == a);
+    (before.len() - kept.count()) as u64
+}
+
+fn write(content: &mut Vec<u8>, at: usize, data: &[u8]) {
+    let end = at + data.len();
+    if content.len() < end {
+        content.resize(end, 0);
+    }
+    content[at..end].copy_from_slice(data);
+}
+
+/// Makes one change durable.
+fn settle(durable: &mut Option<Vec<u8>>, change: Change, hope: Hope) {
+    match (change, hope) {
+        (Change::Append(data), Hope::Unsynced) => durable.get_or_insert_default().extend(data),
+        // The file length reached the disk, but the data did not.
+        (Change::Append(data), Hope::Lost) => {
+            let content = durable.get_or_insert_default();
+            content.resize(content.len() + data.len(), 0);
+        }
+        (Change::Write { at, data }, Hope::Unsynced) => {
+            write(durable.get_or_insert_default(), at, &data);
+        }
+        (Change::Write { at, data }, Hope::Lost) => {
+            let content = durable.get_or_insert_default();
+            let end = at + data.len();
+            content.resize(content.len().max(end), 0);
+        }
+        (Change::Resize(len), Hope::Unsynced) => durable.get_or_insert_default().resize(len, 0),
+        (Change::Replace(data), Hope::Unsynced) => *durable = Some(data),
+        (Change::Remove, Hope::Unsynced) => *durable = None,
+        (Change::Replace(_) | Change::Remove | Change::Resize(_), Hope::Lost) => {}
+    }
+}

@@ -1,0 +1,165 @@
+//! The durable directory entries of a disk, and the changes that are not yet durable.
+//!
+//! Unsynced changes may persist in any subset that leaves the file system consistent. A
+//! change is atomic, and persists only together with the earlier changes that it depends on:
+//!
+//! - Changes to one name persist in order.
+//! - A directory is removed only after it became empty.
+//! - An entry moves to another directory only after that directory became reachable.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::path::{Path, PathBuf};
+
+use crate::run::runtime::disk::file_tree::Entry;
+use crate::run::runtime::disk::file_tree::FolderId;
+use crate::run::runtime::disk::file_tree::Names;
+use crate::run::runtime::disk::file_tree::ROOT;
+
+/// A name in a directory. Unlike a path, it is unaffected by renames of the directory.
+pub(super) type Link = (FolderId, OsString);
+
+/// A creation, removal or rename.
+#[derive(Debug)]
+pub(super) struct Change {
+    pub(super) entry: Entry,
+    /// The name that the entry loses, and its path at the time of the change.
+    pub(super) from: Option<(Link, PathBuf)>,
+    /// The name that the entry gains, and its path at the time of the change.
+    pub(super) to: Option<(Link, PathBuf)>,
+    /// For a move to another directory, the names that lead to that directory.
+    pub(super) route: Vec<Link>,
+    /// The empty directory that the change removes or replaces.
+    pub(super) emptied: Option<FolderId>,
+}
+
+impl Change {
+    fn links(&self) -> impl Iterator<Item = &Link> {
+        self.from.iter().chain(&self.to).map(|(link, _)| link)
+    }
+
+    fn apply(self, links: &mut BTreeMap<Link, Entry>) {
+        if let Some((link, _)) = self.from {
+            links.remove(&link);
+        }
+        if let Some((link, _)) = self.to {
+            links.insert(link, self.entry);
+        }
+    }
+}
+
+/// The directory entries that survive a crash, and the changes since.
+#[derive(Debug)]
+pub(super) struct EntryLog {
+    durable: BTreeMap<Link, Entry>,
+    /// The unsynced changes by position.
+    pending: BTreeMap<u64, Change>,
+    end: u64,
+}
+
+impl EntryLog {
+    pub(super) const fn new() -> Self {
+        Self {
+            durable: BTreeMap::new(),
+            pending: BTreeMap::new(),
+            end: 0,
+        }
+    }
+
+    pub(super) fn push(&mut self, change: Change) {
+        self.pending.insert(self.end, change);
+        self.end += 1;
+    }
+
+    /// Returns the position after the last change.
+    pub(super) const fn end(&self) -> u64 {
+        self.end
+    }
+
+    /// Returns the number of unsynced changes.
+    pub(super) fn unsynced(&self) -> u64 {
+        self.pending.len() as u64
+    }
+
+    /// Returns the position after the last change to a file's name, or to the entries of
+    /// the directory at `path`.
+    pub(super) fn end_of(&self, path: &Path, entry: &Entry) -> u64 {
+        let concerned = |change: &Change| match entry {
+            Entry::Folder(_) => {
+                let mut paths = change.from.iter().chain(&change.to);
+                paths.any(|(_, changed)| changed.parent() == Some(path))
+            }
+            Entry::File(..) => change.to.is_some() && entry.is(&change.entry),
+        };
+        let last = self.pending.iter().rfind(|(_, change)| concerned(change));
+        last.map_or(0, |(position, _)| position + 1)
+    }
+
+    /// Makes all changes before `end` durable.
+    pub(super) fn sync_all(&mut self, end: u64) {
+        for (_, change) in self.pending.extract_if(..end, |_, _| true) {
+            change.apply(&mut self.durable);
+        }
+    }
+
+    /// Makes the changes to one directory before `end` durable, with their dependencies.
+    pub(super) fn sync_folder(&mut self, folder: FolderId, end: u64) {
+        let (mut folders, mut links) = (BTreeSet::from([folder]), BTreeSet::new());
+        let mut covered = BTreeSet::new();
+        for (position, change) in self.pending.range(..end).rev() {
+            let is_needed = |link: &Link| folders.contains(&link.0) || links.contains(link);
+            if change.links().any(is_needed) {
+                links.extend(change.links().chain(&change.route).cloned());
+                folders.extend(change.emptied);
+                covered.insert(*position);
+            }
+        }
+        let is_covered = |position: &u64, _: &mut Change| covered.contains(position);
+        for (_, change) in self.pending.extract_if(..end, is_covered) {
+            change.apply(&mut self.durable);
+        }
+    }
+
+    /// Applies a crash. The unsynced change with index `i` survives if `persists(i)` and all
+    /// of its dependencies survive. Returns all remaining entries, and the paths that
+    /// surviving changes created.
+    pub(super) fn crash(&mut self, persists: impl Fn(u64) -> bool) -> (Names, BTreeSet<PathBuf>) {
+        let mut created = BTreeSet::new();
+        let (mut folders, mut links) = (BTreeSet::new(), BTreeSet::new());
+        for (index, change) in (0..).zip(std::mem::take(&mut self.pending).into_values()) {
+            let is_lost = |link: &Link| links.contains(link);
+            let is_blocked = change.links().chain(&change.route).any(is_lost)
+                || change.emptied.is_some_and(|id| folders.contains(&id));
+            if is_blocked || !persists(index) {
+                folders.extend(change.links().map(|link| link.0));
+                links.extend(change.links().cloned());
+            } else {
+                created.extend(change.to.iter().map(|(_, path)| path.clone()));
+                change.apply(&mut self.durable);
+            }
+        }
+        (self.keep_reachable(), created)
+    }
+
+    /// Deletes all entries, synced or not. Returns whether any was durable.
+    pub(super) fn wipe(&mut self) -> bool {
+        self.pending.clear();
+        !std::mem::take(&mut self.durable).is_empty()
+    }
+
+    /// Discards the entries of directories that have no name, and returns all other paths.
+    fn keep_reachable(&mut self) -> Names {
+        let mut unvisited = std::mem::take(&mut self.durable);
+        let (mut names, mut folders) = (Names::new(), vec![(ROOT, PathBuf::from("/"))]);
+        while let Some((id, folder)) = folders.pop() {
+            let inside = (id, OsString::new())..(id + 1, OsString::new());
+            for (link, entry) in unvisited.extract_if(inside, |_, _| true) {
+                let path = folder.join(&link.1);
+                folders.extend(entry.folder().map(|id| (id, path.clone())));
+                names.insert(path, entry.clone());
+                self.durable.insert(link, entry);
+            }
+        }
+        names
+    }
+}

@@ -1,0 +1,494 @@
+//! A path-based file system that tracks which directory entries are durable.
+
+mod background;
+mod entry_log;
+#[cfg(test)]
+mod tests;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ffi::OsString;
+use std::ops::Bound;
+use std::path::{Component, Path, PathBuf};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+
+use nix::errno::Errno;
+use steadfast::runtime::FileName;
+
+use crate::run::runtime::disk::file_tree::background::Background;
+pub(super) use self::background::Write;
+use crate::run::runtime::disk::file_tree::entry_log::Change;
+use crate::run::runtime::disk::file_tree::entry_log::EntryLog;
+use crate::run::runtime::disk::file_tree::entry_log::Link;
+use crate::run::runtime::disk::Loss;
+use crate::run::runtime::disk::file_content::FileContent;
+use crate::run::runtime::disk::file_content::Survivors;
+use crate::run::runtime::disk::file_content::SyncPoint;
+use crate::run::runtime::disk::file_content::lost_bytes;
+use crate::run::runtime::disk::files::OpenFlags;
+use crate::plan::key::Key;
+use crate::plan::definition::SimulationModel;
+
+type Names = BTreeMap<PathBuf, Entry>;
+
+/// The identity of a directory, like an inode number.
+type FolderId = u64;
+
+const ROOT: FolderId = 0;
+
+/// A file or directory. An open file keeps its contents even if it is renamed or removed.
+#[derive(Debug, Clone)]
+pub(super) enum Entry {
+    Folder(FolderId),
+    /// The number of the file, in the order of creation, and its contents.
+    File(u64, Arc<Mutex<FileContent>>),
+}
+
+impl Entry {
+    fn is(&self, other: &Self) -> bool {
+        match (self, other) {
+            (Self::File(_, one), Self::File(_, other)) => Arc::ptr_eq(one, other),
+            _ => false,
+        }
+    }
+
+    /// Locks and returns the contents of a file.
+    pub(super) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
+        match self {
+            Self::Folder(_) => Err(Errno::EISDIR),
+            Self::File(_, content) => Ok(lock(content)),
+        }
+    }
+
+    pub(super) const fn is_folder(&self) -> bool {
+        self.folder().is_some()
+    }
+
+    const fn folder(&self) -> Option<FolderId> {
+        match self {
+            Self::Folder(id) => Some(*id),
+            Self::File(..) => None,
+        }
+    }
+
+    /// Returns a number that no other entry of the disk has had.
+    pub(super) const fn inode(&self) -> u64 {
+        match self {
+            Self::Folder(id) => 2 * *id + 2,
+            Self::File(number, _) => 2 * *number + 1,
+        }
+    }
+
+    /// Returns the size in bytes.
+    pub(super) fn len(&self) -> u64 {
+        let content = self.content();
+        content.map_or(0, |content| content.read().map_or(0, <[u8]>::len) as u64)
+    }
+}
+
+/// The extent of a sync: a position in the directory changes and one in the file's changes.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct TreePoint {
+    names: u64,
+    content: Option<SyncPoint>,
+}
+
+/// The file system of one node, as seen by programs. The root directory `/` always exists.
+///
+/// Syncing a file makes its contents durable, and syncing a directory makes its entries
+/// durable. Under [`SimulationModel::V1`], either sync also covers the file's name and all
+/// earlier changes to any directory.
+#[derive(Debug)]
+pub(crate) struct FileTree {
+    /// The entries visible to operations.
+    names: Names,
+    log: EntryLog,
+    pub(super) background: Background,
+    /// The paths that disappeared in a crash and have not been created since.
+    undone: BTreeSet<PathBuf>,
+    /// The last ID of a directory or an open file.
+    last_id: u64,
+    /// The number of files created.
+    files: u64,
+    model: SimulationModel,
+}
+
+impl FileTree {
+    pub(super) const fn new() -> Self {
+        Self {
+            names: BTreeMap::new(),
+            log: EntryLog::new(),
+            background: Background::new(),
+            undone: BTreeSet::new(),
+            last_id: ROOT,
+            files: 0,
+            model: SimulationModel::V1,
+        }
+    }
+
+    /// Prepares the tree for an operation at time `now` of a run under `model`.
+    pub(super) fn at(&mut self, now: u64, model: SimulationModel) -> &mut Self {
+        self.model = model;
+        self.background.advance(now);
+        self
+    }
+
+    /// Allocates an ID for a directory or an open file.
+    pub(super) const fn next_id(&mut self) -> u64 {
+        self.last_id += 1;
+        self.last_id
+    }
+
+    /// Returns whether `path` disappeared in a crash because a directory was not synced.
+    pub(super) fn is_undone(&self, path: &Path) -> bool {
+        self.model >= SimulationModel::V2 && self.undone.contains(path)
+    }
+
+    pub(super) fn find(&self, path: &Path) -> Result<Entry, Errno> {
+        if is_root(path) {
+            return Ok(Entry::Folder(ROOT));
+        }
+        if let Some(entry) = self.names.get(path) {
+            return Ok(entry.clone());
+        }
+        self.check_parent(path)?;
+        Err(Errno::ENOENT)
+    }
+
+    pub(super) fn open(&mut self, path: &Path, flags: OpenFlags) -> Result<Entry, Errno> {
+        flags.check()?;
+        let entry = match self.find(path) {
+            Ok(_) if flags.create_new => return Err(Errno::EEXIST),
+            Ok(Entry::Folder(_)) if flags.write || flags.append => return Err(Errno::EISDIR),
+            Ok(entry) => entry,
+            Err(Errno::ENOENT) if flags.create || flags.create_new => {
+                self.check_parent(path)?;
+                self.files += 1;
+                let entry = Entry::File(self.files, Arc::new(Mutex::new(FileContent::empty())));
+                self.change(entry.clone(), None, Some(path));
+                entry
+            }
+            Err(error) => return Err(error),
+        };
+        if flags.truncate && entry.len() > 0 {
+            entry.content()?.resize(0);
+        }
+        Ok(entry)
+    }
+
+    pub(super) fn create_folder(&mut self, path: &Path) -> Result<(), Errno> {
+        match self.find(path) {
+            Ok(_) => Err(Errno::EEXIST),
+            Err(Errno::ENOENT) => {
+                self.check_parent(path)?;
+                self.add_folder(path);
+                Ok(())
+            }
+            Err(error) => Err(error),
+        }
+    }
+
+    /// Creates a directory and its missing parents. Succeeds if it already exists.
+    pub(super) fn create_folders(&mut self, path: &Path) -> Result<(), Errno> {
+        let mut missing = Vec::new();
+        for folder in path.ancestors() {
+            match self.names.get(folder) {
+                Some(Entry::File(..)) if folder == path => return Err(Errno::EEXIST),
+                Some(Entry::File(..)) => return Err(Errno::ENOTDIR),
+                Some(Entry::Folder(_)) => break,
+                None if is_root(folder) => break,
+                None => missing.push(folder),
+            }
+        }
+        for folder in missing.into_iter().rev() {
+            self.add_folder(folder);
+        }
+        Ok(())
+    }
+
+    /// Creates a durable file with its parents, or a directory if `data` is `None`. Does
+    /// nothing if the path exists.
+    pub(super) fn install(&mut self, path: &Path, data: Option<&[u8]>) -> Result<(), Errno> {
+        if self.find(path).is_ok() {
+            return Ok(());
+        }
+        let missing = path.ancestors().take_while(|path| self.find(path).is_err());
+        let changed: Vec<&Path> = missing.filter_map(Path::parent).collect();
+        self.create_folders(data.and(path.parent()).unwrap_or(path))?;
+        if let Some(data) = data {
+            let flags = OpenFlags {
+                write: true,
+                create: true,
+                ..OpenFlags::default()
+            };
+            self.open(path, flags)?.content()?.write(None, data);
+        }
+        for path in changed.into_iter().chain([path]) {
+            let entry = self.find(path)?;
+            self.finish_sync(&entry, self.begin_sync(path, &entry));
+        }
+        Ok(())
+    }
+
+    pub(super) fn remove_file(&mut self, path: &Path) -> Result<(), Errno> {
+        if self.find(path)?.is_folder() {
+            return Err(Errno::EISDIR);
+        }
+        self.remove(path);
+        Ok(())
+    }
+
+    /// Removes a directory. It must be empty unless `all` is set.
+    pub(super) fn remove_folder(&mut self, path: &Path, all: bool) -> Result<(), Errno> {
+        if !self.find(path)?.is_folder() {
+            return Err(Errno::ENOTDIR);
+        }
+        if is_root(path) {
+            return Err(Errno::EBUSY);
+        }
+        let below: Vec<_> = below(&self.names, path).cloned().collect();
+        if !below.is_empty() && !all {
+            return Err(Errno::ENOTEMPTY);
+        }
+        for path in below.into_iter().rev() {
+            self.remove(&path);
+        }
+        self.remove(path);
+        Ok(())
+    }
+
+    pub(super) fn rename(&mut self, from: &Path, to: &Path) -> Result<(), Errno> {
+        let moved = self.find(from)?;
+        if from == to {
+            return Ok(());
+        }
+        if is_root(from) || is_root(to) {
+            return Err(Errno::EBUSY);
+        }
+        if to.starts_with(from) {
+            return Err(Errno::EINVAL);
+        }
+        match (self.find(to), moved.is_folder()) {
+            (Ok(Entry::Folder(_)), false) => return Err(Errno::EISDIR),
+            (Ok(Entry::File(..)), true) => return Err(Errno::ENOTDIR),
+            (Ok(Entry::Folder(_)), true) if below(&self.names, to).next().is_some() => {
+                return Err(Errno::ENOTEMPTY);
+            }
+            (Ok(_), _) => {}
+            (Err(Errno::ENOENT), _) => self.check_parent(to)?,
+            (Err(error), _) => return Err(error),
+        }
+        self.change(moved, Some(from), Some(to));
+        Ok(())
+    }
+
+    /// Returns the entries of a directory in ascending order.
+    pub(super) fn list(&self, path: &Path) -> Result<Vec<(OsString, Entry)>, Errno> {
+        if !self.find(path)?.is_folder() {
+            return Err(Errno::ENOTDIR);
+        }
+        let entries = below(&self.names, path).filter(|entry| entry.parent() == Some(path));
+        let named = entries.filter_map(|path| {
+            let name = path.file_name()?.to_owned();
+            Some((name, self.names.get(path)?.clone()))
+        });
+        Ok(named.collect())
+    }
+
+    /// Starts a sync that covers the changes so far.
+    pub(super) fn begin_sync(&self, path: &Path, entry: &Entry) -> TreePoint {
+        TreePoint {
+            names: match self.model {
+                SimulationModel::V1 => self.log.end_of(path, entry),
+                SimulationModel::V2 => self.log.end(),
+            },
+            content: entry.content().ok().map(|content| content.begin_sync()),
+        }
+    }
+
+    /// Completes a sync and returns the number of bytes made durable.
+    pub(super) fn finish_sync(&mut self, entry: &Entry, point: TreePoint) -> u64 {
+        match (self.model, entry.folder()) {
+            (SimulationModel::V1, _) => self.log.sync_all(point.names),
+            (SimulationModel::V2, Some(folder)) => self.log.sync_folder(folder, point.names),
+            (SimulationModel::V2, None) => {}
+        }
+        match (entry.content(), point.content) {
+            (Ok(mut content), Some(point)) => content.finish_sync(point),
+            _ => 0,
+        }
+    }
+
+    /// Fails a sync. The data that it covers is lost in the next crash unless rewritten.
+    pub(super) fn fail_sync(entry: &Entry, point: TreePoint) {
+        if let (Ok(mut content), Some(point)) = (entry.content(), point.content) {
+            content.fail_sync(point);
+        }
+    }
+
+    /// Discards unsynced changes, as in a crash. A `torn` key selects changes that survive.
+    pub(super) fn crash(&mut self, torn: Option<Key>) -> Vec<Loss> {
+        self.background.advance(u64::MAX);
+        let before = self.bytes();
+        let reorders = self.model >= SimulationModel::V2;
+        let survivors = |name: &str| match torn.map(|key| key.with_text(name)) {
+            None => Survivors::Nothing,
+            // Prefixes are rare among all subsets, but are the most common outcome on Linux.
+            Some(key) if reorders && key.with_text("order").chance(0.6) => Survivors::Subset(key),
+            Some(key) => Survivors::Prefix(key),
+        };
+        let (entries, unsynced) = (survivors("/"), self.log.unsynced());
+        let (names, created) = self.log.crash(|index| match entries {
+            Survivors::Nothing => false,
+            Survivors::Prefix(key) => index < key.below(unsynced + 1),
+            Survivors::Subset(key) => key.with(index).chance(0.5),
+        });
+        let paths = std::mem::replace(&mut self.names, names).into_keys();
+        self.undone.extend(paths);
+        self.undone.retain(|path| !self.names.contains_key(path));
+        // A new name that survives without its data also counts as torn.
+        let mut in_part = if reorders { created } else { BTreeSet::new() };
+        for (path, entry) in &self.names {
+            let survivors = survivors(&path.to_string_lossy());
+            let lost = entry.content().map(|mut content| content.crash(survivors));
+            if matches!(lost, Ok(Some((_, true)))) {
+                in_part.insert(path.clone());
+            }
+        }
+        let after = self.bytes();
+        let mut losses = Vec::new();
+        for (path, before) in before {
+            let left = after.get(&path);
+            let len = lost_bytes(&before, left.map_or(&[], Vec::as_slice));
+            if len > 0 || left.is_none() {
+                let (file, torn) = (traced(&path), in_part.contains(&path));
+                losses.push(Loss { file, len, torn });
+            }
+        }
+        losses
+    }
+
+    /// Deletes all files, synced or not. Returns whether there were any.
+    pub(super) fn wipe(&mut self) -> bool {
+        let any = self.log.wipe() || !self.names.is_empty();
+        self.background = Background::new();
+        self.names.clear();
+        self.undone.clear();
+        any
+    }
+
+    fn check_parent(&self, path: &Path) -> Result<(), Errno> {
+        let Some(parent) = path.parent() else {
+            return Ok(());
+        };
+        if self.find(parent)?.is_folder() {
+            Ok(())
+        } else {
+            Err(Errno::ENOTDIR)
+        }
+    }
+
+    fn add_folder(&mut self, path: &Path) {
+        let folder = Entry::Folder(self.next_id());
+        self.change(folder, None, Some(path));
+    }
+
+    fn remove(&mut self, path: &Path) {
+        if let Ok(entry) = self.find(path) {
+            self.change(entry, Some(path), None);
+        }
+    }
+
+    /// Creates, removes or renames an entry. The caller has validated the paths.
+    fn change(&mut self, entry: Entry, from: Option<&Path>, to: Option<&Path>) {
+        let place = |path: &Path| Some((self.link(path)?, path.to_owned()));
+        let route = match (from.and_then(Path::parent), to.and_then(Path::parent)) {
+            (Some(old), Some(new)) if old != new => {
+                new.ancestors().filter_map(|path| self.link(path)).collect()
+            }
+            _ => Vec::new(),
+        };
+        let removed = to.or(from).and_then(|path| self.names.get(path));
+        let change = Change {
+            entry: entry.clone(),
+            from: from.and_then(place),
+            to: to.and_then(place),
+            route,
+            emptied: removed.and_then(Entry::folder),
+        };
+        self.log.push(change);
+        if let Some(from) = from {
+            self.names.remove(from);
+        }
+        let Some(to) = to else { return };
+        self.undone.remove(to);
+        self.names.insert(to.to_owned(), entry);
+        let Some(from) = from else { return };
+        for old in below(&self.names, from).cloned().collect::<Vec<_>>() {
+            if let (Some(entry), Ok(rest)) = (self.names.remove(&old), old.strip_prefix(from)) {
+                self.names.insert(to.join(rest), entry);
+            }
+        }
+    }
+
+    /// Returns the directory and the name of a path other than the root.
+    fn link(&self, path: &Path) -> Option<Link> {
+        let folder = self.find(path.parent()?).ok()?.folder()?;
+        Some((folder, path.file_name()?.to_owned()))
+    }
+
+    fn bytes(&self) -> BTreeMap<PathBuf, Vec<u8>> {
+        let mut all = BTreeMap::new();
+        for (path, entry) in &self.names {
+            if let Ok(content) = entry.content() {
+                all.insert(path.clone(), content.read().unwrap_or_default().to_vec());
+            }
+        }
+        all
+    }
+}
+
+/// Returns the absolute path with `.` and `..` resolved. Relative paths start at the root.
+pub(super) fn absolute(path: &Path) -> PathBuf {
+    let mut whole = PathBuf::from("/");
+    for part in path.components() {
+        match part {
+            Component::Normal(name) => whole.push(name),
+            Component::ParentDir => {
+                whole.pop();
+            }
+            Component::Prefix(_) | Component::RootDir | Component::CurDir => {}
+        }
+    }
+    whole
+}
+
+fn is_root(path: &Path) -> bool {
+    path.parent().is_none()
+}
+
+/// Returns the paths below a directory in ascending order.
+fn below<'a>(names: &'a Names, folder: &'a Path) -> impl Iterator<Item = &'a PathBuf> {
+    let behind = (Bound::Excluded(folder), Bound::Unbounded);
+    let paths = names.range::<Path, _>(behind).map(|(path, _)| path);
+    paths.take_while(move |path| path.starts_with(folder))
+}
+
+/// Converts a path to a file name for the trace, which allows only letters, digits, `.`,
+/// `_`, `-` and `/`.
+fn traced(path: &Path) -> FileName {
+    let plain = |c: char| {
+        if c.is_ascii_alphanumeric() || "._-/".contains(c) {
+            c
+        } else {
+            '_'
+        }
+    };
+    let text: String = path.to_string_lossy().chars().map(plain).collect();
+    let start = text.len().saturating_sub(FileName::LEN_MAX);
+    let name = FileName::new(text[start..].trim_start_matches('/'));
+    name.unwrap_or_else(|_| FileName::new("unnamed").expect("the name is valid"))
+}
+
+fn lock(content: &Mutex<FileContent>) -> MutexGuard<'_, FileContent> {
+    content.lock().unwrap_or_else(PoisonError::into_inner)
+}

@@ -1,0 +1,301 @@
+//! The disk of one node: its current and its durable contents.
+//!
+//! A disk has two interfaces: `storage` implements the `Storage` capability on flat file names,
+//! and `files` is a path-based API on the directories of `file_tree`. Both keep their data in
+//! `file_content`, which decides what survives a crash. `corruption` damages synced data.
+
+mod corruption;
+mod disk_throughput;
+mod file_content;
+mod file_tree;
+mod files;
+mod storage;
+mod sync_history;
+
+use std::collections::BTreeMap;
+
+use steadfast::runtime::FileName;
+
+use crate::run::runtime::disk::file_content::FileContent;
+use crate::run::runtime::disk::file_content::Survivors;
+use crate::run::runtime::disk::file_content::SyncPoint;
+use crate::run::runtime::disk::file_tree::FileTree;
+use crate::plan::key::Key;
+use crate::plan::definition::SimulationModel;
+
+pub use files::{FileStatus, OpenFlags, SimFile, SimFiles};
+
+#[derive(Debug, Default)]
+struct File {
+    content: FileContent,
+    /// The number of operations so far, including failed ones; see
+    /// [`Disk::next_operation`].
+    operations: u64,
+}
+
+/// The data that one file lost in a crash.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Loss {
+    pub(crate) file: FileName,
+    /// The number of bytes lost, counted from the first byte that differs.
+    pub(crate) len: u64,
+    /// Whether part of the unsynced data survived.
+    pub(crate) torn: bool,
+}
+
+/// The disk of one node. Only synced data is guaranteed to survive a crash.
+///
+/// Removed files keep an empty entry, so that operations on a name are counted across the
+/// whole run. A run uses few names.
+#[derive(Debug)]
+pub(crate) struct Disk {
+    files: BTreeMap<FileName, File>,
+    /// Operation counts for listings, by prefix, and for paths.
+    lists: BTreeMap<String, u64>,
+    /// The path-based file system.
+    pub(super) tree: FileTree,
+    /// The time until which a limited throughput is reserved, in nanoseconds.
+    pub(super) busy_until: u64,
+}
+
+impl Disk {
+    pub(crate) const fn new() -> Self {
+        Self {
+            files: BTreeMap::new(),
+            lists: BTreeMap::new(),
+            tree: FileTree::new(),
+            busy_until: 0,
+        }
+    }
+
+    /// Returns the ordinal of the next operation on a file, starting at 1.
+    pub(crate) fn next_operation(&mut self, file: &FileName) -> u64 {
+        let file = self.file(file);
+        file.operations += 1;
+        file.operations
+    }
+
+    /// Returns the ordinal of the next listing of a prefix, starting at 1.
+    pub(crate) fn next_list(&mut self, prefix: &str) -> u64 {
+        let lists = self.lists.entry(prefix.to_owned()).or_default();
+        *lists += 1;
+        *lists
+    }
+
+    /// Returns the number of operations on a file, or listings of a prefix, so far.
+    pub(crate) fn operations(&self, text: &str, file: Option<&FileName>) -> u64 {
+        let count = match file {
+            Some(file) => self.files.get(file).map(|file| file.operations),
+            None => self.lists.get(text).copied(),
+        };
+        count.unwrap_or(0)
+    }
+
+    pub(crate) fn read(&self, file: &FileName) -> Option<&[u8]> {
+        self.files.get(file)?.content.read()
+    }
+
+    pub(crate) fn append(&mut self, file: &FileName, data: &[u8]) {
+        self.file(file).content.append(data);
+    }
+
+    pub(crate) fn replace(&mut self, file: &FileName, data: &[u8]) {
+        self.file(file).content.replace(data);
+    }
+
+    pub(crate) fn remove(&mut self, file: &FileName) {
+        self.file(file).content.remove();
+    }
+
+    pub(super) fn content(&mut self, file: &FileName) -> &mut FileContent {
+        &mut self.file(file).content
+    }
+
+    /// Starts a sync that covers all changes so far.
+    pub(crate) fn begin_sync(&mut self, file: &FileName) -> SyncPoint {
+        self.file(file).content.begin_sync()
+    }
+
+    /// Completes a sync; see [`FileContent::finish_sync`].
+    pub(crate) fn finish_sync(&mut self, file: &FileName, point: SyncPoint) -> u64 {
+        self.file(file).content.finish_sync(point)
+    }
+
+    /// Fails a sync. The changes that it covers are lost in the next crash unless
+    /// rewritten.
+    pub(crate) fn fail_sync(&mut self, file: &FileName, point: SyncPoint) {
+        self.file(file).content.fail_sync(point);
+    }
+
+    /// Returns the names that start with `prefix`, in ascending order.
+    pub(crate) fn list(&self, prefix: &str) -> Vec<FileName> {
+        let present = self
+            .files
+            .iter()
+            .filter(|(name, file)| file.content.exists() && name.as_str().starts_with(prefix));
+        present.map(|(name, _)| name.clone()).collect()
+    }
+
+    /// Discards unsynced changes, as in a crash. With a `torn` key, a pseudorandom prefix
+    /// of the changes survives, and its last append may be partial. From
+    /// [`SimulationModel::V2`] on, any subset of appended pages may survive instead. The
+    /// path-based file system has more outcomes; see [`FileTree::crash`].
+    pub(crate) fn crash(&mut self, torn: Option<Key>, model: SimulationModel) -> Vec<Loss> {
+        let mut losses = Vec::new();
+        for (name, file) in &mut self.files {
+            // A replacement or removal is atomic, and ordered with the appends around it.
+            let reorders = model >= SimulationModel::V2 && file.content.has_only_appends();
+            let survivors = match torn.map(|key| key.with_text(name.as_str())) {
+                None => Survivors::Nothing,
+                Some(key) if reorders && key.with_text("order").chance(0.6) => {
+                    Survivors::Subset(key)
+                }
+                Some(key) => Survivors::Prefix(key),
+            };
+            if let Some((len, torn)) = file.content.crash(survivors) {
+                let file = name.clone();
+                losses.push(Loss { file, len, torn });
+            }
+        }
+        losses.extend(self.tree.crash(torn));
+        losses
+    }
+
+    /// Deletes all files, synced or not. Returns whether there were any.
+    pub(crate) fn wipe(&mut self) -> bool {
+        let mut any = self.tree.wipe();
+        for file in self.files.values_mut() {
+            any |= file.content.wipe();
+        }
+        any
+    }
+
+    fn file(&mut self, name: &FileName) -> &mut File {
+        if !self.files.contains_key(name) {
+            self.files.insert(name.clone(), File::default());
+        }
+        self.files
+            .get_mut(name)
+            .expect("the file was inserted just now")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn name(text: &str) -> FileName {
+        FileName::new(text).unwrap()
+    }
+
+    fn sync(disk: &mut Disk, file: &FileName) {
+        let point = disk.begin_sync(file);
+        disk.finish_sync(file, point);
+    }
+
+    #[test]
+    fn a_crash_keeps_what_is_synced_and_loses_the_rest() {
+        let (mut disk, file) = (Disk::new(), name("log"));
+        disk.append(&file, b"kept ");
+        sync(&mut disk, &file);
+        disk.append(&file, b"lost");
+        assert_eq!(disk.read(&file), Some(&b"kept lost"[..]));
+        let losses = disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), Some(&b"kept "[..]));
+        let expected = Loss {
+            file,
+            len: 4,
+            torn: false,
+        };
+        assert_eq!(losses, [expected]);
+        assert!(disk.crash(None, SimulationModel::V2).is_empty());
+    }
+
+    #[test]
+    fn a_file_that_was_never_synced_is_gone_after_a_crash() {
+        let (mut disk, file) = (Disk::new(), name("a"));
+        disk.replace(&file, b"x");
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), None);
+        assert!(disk.list("").is_empty());
+    }
+
+    #[test]
+    fn a_crash_undoes_a_replace_or_a_removal_that_is_not_synced() {
+        let (mut disk, file) = (Disk::new(), name("a"));
+        disk.replace(&file, b"old");
+        sync(&mut disk, &file);
+        disk.replace(&file, b"new");
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), Some(&b"old"[..]));
+        disk.remove(&file);
+        assert_eq!(disk.read(&file), None);
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), Some(&b"old"[..]));
+        disk.remove(&file);
+        sync(&mut disk, &file);
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), None);
+    }
+
+    #[test]
+    fn a_sync_covers_what_was_done_before_it_began() {
+        let (mut disk, file) = (Disk::new(), name("a"));
+        disk.append(&file, b"1");
+        let point = disk.begin_sync(&file);
+        disk.append(&file, b"2");
+        assert_eq!(disk.finish_sync(&file, point), 1);
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), Some(&b"1"[..]));
+    }
+
+    #[test]
+    fn a_sync_after_a_failed_one_covers_only_what_came_after_it() {
+        let (mut disk, file) = (Disk::new(), name("a"));
+        disk.append(&file, b"12");
+        let point = disk.begin_sync(&file);
+        disk.fail_sync(&file, point);
+        disk.append(&file, b"3");
+        sync(&mut disk, &file);
+        assert_eq!(disk.read(&file), Some(&b"123"[..]));
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), Some(&b"\0\x003"[..]));
+        disk.replace(&file, b"again");
+        sync(&mut disk, &file);
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), Some(&b"again"[..]));
+    }
+
+    #[test]
+    fn a_torn_tail_is_a_prefix_of_what_was_done_and_never_a_mixture() {
+        let mut seen = std::collections::BTreeSet::new();
+        for seed in 0..400 {
+            let (mut disk, file) = (Disk::new(), name("a"));
+            disk.replace(&file, b"old");
+            sync(&mut disk, &file);
+            disk.append(&file, b"abc");
+            disk.replace(&file, b"new");
+            disk.append(&file, b"xyz");
+            disk.crash(Some(Key::new(seed, "crash")), SimulationModel::V2);
+            let content = disk.read(&file).unwrap().to_vec();
+            seen.insert(String::from_utf8(content).unwrap());
+        }
+        let allowed = [
+            "new", "newx", "newxy", "newxyz", "old", "olda", "oldab", "oldabc",
+        ];
+        assert_eq!(seen.iter().map(String::as_str).collect::<Vec<_>>(), allowed);
+    }
+
+    #[test]
+    fn a_wiped_disk_is_empty_but_goes_on_counting() {
+        let (mut disk, file) = (Disk::new(), name("a"));
+        assert!(!disk.wipe());
+        assert_eq!(disk.next_operation(&file), 1);
+        disk.append(&file, b"1");
+        sync(&mut disk, &file);
+        assert!(disk.wipe());
+        disk.crash(None, SimulationModel::V2);
+        assert_eq!(disk.read(&file), None);
+        assert_eq!(disk.next_operation(&file), 2);
+    }
+}

@@ -1,0 +1,480 @@
+//! The storage of a simulated node.
+
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use steadfast::Label;
+use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::run::runtime::disk::disk_throughput::take_turn;
+use crate::run::runtime::disk::file_content::SyncPoint;
+use crate::run::runtime::disk::file_tree::FileTree;
+use crate::run::runtime::network::message_faults::delay_time;
+use crate::run::runtime::network::NOTES_PAYLOADS;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::state::State;
+use crate::plan::key::Key;
+use crate::run::runtime::real_node::disk::tell;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::TraceEvent;
+
+/// The latency of an operation on a healthy disk.
+pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);
+
+/// The latency of a sync on a healthy disk.
+pub(super) const SYNC_TIME: Duration = Duration::from_micros(500);
+
+/// The reason in the trace for a path that is missing because of a crash.
+const UNDONE: &str = "lost in a crash, because a directory on its path was not synced";
+
+impl Storage for SimRuntime {
+    async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
+        let operation = StorageOperation::Read;
+        if let Some(real) = self.0.shared.real() {
+            let work = real.runtime.read(file);
+            let len = |content: &Vec<u8>| content.len() as u64;
+            return tell(
+                self,
+                real,
+                (operation, file.as_str(), Some(file)),
+                work,
+                len,
+            )
+            .await;
+        }
+        let answer = self.on_disk(operation, file, |disk| match disk.sabotage() {
+            Some(error) => Err(error),
+            None => {
+                let content = disk.state.node(disk.runtime.0.node).disk.read(file);
+                let missing = || StorageError::NotFound { file: file.clone() };
+                let content = content.map(<[u8]>::to_vec).ok_or_else(missing);
+                content.map(|content| (content.len() as u64, content))
+            }
+        });
+        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        self.disk_transfers(answer.as_ref().map_or(0, |content| content.len() as u64))
+            .await;
+        answer
+    }
+
+    async fn append(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
+        let operation = StorageOperation::Append;
+        if let Some(real) = self.0.shared.real() {
+            let (work, len) = (real.runtime.append(file, data), data.len() as u64);
+            return tell(
+                self,
+                real,
+                (operation, file.as_str(), Some(file)),
+                work,
+                |()| len,
+            )
+            .await;
+        }
+        self.note_write(file.as_str(), data);
+        let answer = self.on_disk(operation, file, |disk| {
+            let error = disk.sabotage().or_else(|| disk.full());
+            let taken = match error {
+                // A prefix may have been written.
+                Some(_) => disk.key.with(1).below(data.len() as u64 + 1) as usize,
+                None => data.len(),
+            };
+            if taken > 0 || error.is_none() {
+                disk.state
+                    .node_mut(disk.runtime.0.node)
+                    .disk
+                    .append(file, &data[..taken]);
+            }
+            error.map_or(Ok((data.len() as u64, ())), Err)
+        });
+        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        self.disk_transfers(data.len() as u64).await;
+        answer
+    }
+
+    async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
+        let operation = StorageOperation::Replace;
+        if let Some(real) = self.0.shared.real() {
+            let (work, len) = (real.runtime.replace(file, data), data.len() as u64);
+            return tell(
+                self,
+                real,
+                (operation, file.as_str(), Some(file)),
+                work,
+                |()| len,
+            )
+            .await;
+        }
+        self.note_write(file.as_str(), data);
+        let answer = self.on_disk(operation, file, |disk| {
+            if let Some(error) = disk.sabotage().or_else(|| disk.full()) {
+                return Err(error);
+            }
+            disk.state
+                .node_mut(disk.runtime.0.node)
+                .disk
+                .replace(file, data);
+            Ok((data.len() as u64, ()))
+        });
+        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        self.disk_transfers(data.len() as u64).await;
+        answer
+    }
+
+    async fn append_synced(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
+        if let Some(real) = self.0.shared.real() {
+            let operation = StorageOperation::Append;
+            let (work, len) = (real.runtime.append_synced(file, data), data.len() as u64);
+            return tell(
+                self,
+                real,
+                (operation, file.as_str(), Some(file)),
+                work,
+                |()| len,
+            )
+            .await;
+        }
+        self.append(file, data).await?;
+        self.sync(file).await
+    }
+
+    async fn sync(&self, file: &FileName) -> Result<(), StorageError> {
+        if let Some(real) = self.0.shared.real() {
+            let (operation, work) = (StorageOperation::Sync, real.runtime.sync(file));
+            return tell(
+                self,
+                real,
+                (operation, file.as_str(), Some(file)),
+                work,
+                |()| 0,
+            )
+            .await;
+        }
+        let (point, len) = self.begin_sync(file)?;
+        // The sync takes effect when it completes, so a crash in the meantime may lose all
+        // of the data.
+        self.disk_transfers(len).await;
+        self.disk_takes(SYNC_TIME, file.as_str(), Some(file)).await;
+        let operation = StorageOperation::Sync;
+        self.on_disk(operation, file, |disk| {
+            let error = disk.sabotage();
+            let files = &mut disk.state.node_mut(disk.runtime.0.node).disk;
+            match error {
+                Some(error) => {
+                    files.fail_sync(file, point);
+                    Err(error)
+                }
+                None => Ok((files.finish_sync(file, point), ())),
+            }
+        })
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
+        if let Some(real) = self.0.shared.real() {
+            let (operation, work) = (StorageOperation::List, real.runtime.list(prefix));
+            let len = |files: &Vec<FileName>| files.len() as u64;
+            return tell(self, real, (operation, prefix, None), work, len).await;
+        }
+        let answer = self.list_now(prefix);
+        self.disk_takes(OPERATION_TIME, prefix, None).await;
+        answer
+    }
+
+    async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
+        let operation = StorageOperation::Remove;
+        if let Some(real) = self.0.shared.real() {
+            let work = real.runtime.remove(file);
+            return tell(
+                self,
+                real,
+                (operation, file.as_str(), Some(file)),
+                work,
+                |()| 0,
+            )
+            .await;
+        }
+        let answer = self.on_disk(operation, file, |disk| {
+            let error = disk.sabotage();
+            // After an error, the file may or may not have been removed.
+            if error.is_none() || disk.key.with(1).chance(0.5) {
+                disk.state.node_mut(disk.runtime.0.node).disk.remove(file);
+            }
+            error.map_or(Ok((0, ())), Err)
+        });
+        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        answer
+    }
+}
+
+/// Returns a node's path-based file system at time `now`.
+fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
+    let model = state.model;
+    state.node_mut(node).disk.tree.at(now, model)
+}
+
+/// A disk operation in progress.
+struct Operation<'a> {
+    runtime: &'a SimRuntime,
+    state: &'a mut State,
+    now: u64,
+    /// The key for fault decisions about this operation.
+    key: Key,
+    what: StorageOperation,
+    file: &'a str,
+    name: Option<&'a FileName>,
+}
+
+impl Operation<'_> {
+    /// Returns an I/O error if a disk fault fails this operation.
+    fn sabotage(&mut self) -> Option<StorageError> {
+        let errors = self
+            .state
+            .node(self.runtime.0.node)
+            .condition
+            .disk_error
+            .clone();
+        let mut failed = false;
+        for fault in errors {
+            if self.key.with(fault.key).chance(fault.probability) {
+                failed = true;
+                self.state.mark_effective(self.now, fault.episode);
+            }
+        }
+        failed.then(|| self.io("the disk failed"))
+    }
+
+    /// Returns whether the disk is full.
+    fn is_full(&mut self) -> bool {
+        let full = self
+            .state
+            .node(self.runtime.0.node)
+            .condition
+            .disk_full
+            .clone();
+        for episode in &full {
+            self.state.mark_effective(self.now, *episode);
+        }
+        !full.is_empty()
+    }
+
+    /// Returns an error if the disk is full.
+    fn full(&mut self) -> Option<StorageError> {
+        let file = self.name?.clone();
+        let operation = self.what;
+        self.is_full()
+            .then_some(StorageError::Full { operation, file })
+    }
+
+    fn io(&self, reason: &str) -> StorageError {
+        StorageError::Io {
+            operation: self.what,
+            file: self.file.to_owned(),
+            reason: reason.to_owned(),
+        }
+    }
+
+    /// Records the result of the operation.
+    fn account<T>(&mut self, answer: Result<(u64, T), StorageError>) -> Result<T, StorageError> {
+        let (operation, file) = (self.what, Label::from(self.file));
+        let (event, answer) = match answer {
+            Ok((len, answer)) => {
+                let event = DiskEvent::Done {
+                    operation,
+                    file,
+                    len,
+                };
+                (event, Ok(answer))
+            }
+            Err(error) => {
+                let reason = error.to_string().into();
+                let event = DiskEvent::Failed {
+                    operation,
+                    file,
+                    reason,
+                };
+                (event, Err(error))
+            }
+        };
+        let node = Some(self.runtime.0.node);
+        self.state.record(self.now, node, TraceEvent::Disk(event));
+        answer
+    }
+}
+
+impl SimRuntime {
+    /// Waits for the latency of an operation that takes `usual` on a healthy disk.
+    pub(super) async fn disk_takes(&self, usual: Duration, file: &str, name: Option<&FileName>) {
+        self.sleep(usual + self.disk_delay(file, name)).await;
+        let instance = &self.0;
+        std::future::poll_fn(|task| {
+            let now = instance.shared.now();
+            let mut state = instance.shared.lock();
+            // An operation of a dead incarnation never completes.
+            if !instance.is_alive() || state.is_stalled(now, instance.node, task.waker()) {
+                return Poll::Pending;
+            }
+            Poll::Ready(())
+        })
+        .await;
+    }
+
+    /// Waits until the disk has transferred `len` bytes. Completes immediately while its
+    /// throughput is unlimited.
+    pub(super) async fn disk_transfers(&self, mut len: u64) {
+        while let Some((transferred, time)) = take_turn(&self.0, len) {
+            len -= transferred;
+            self.sleep(time).await;
+        }
+    }
+
+    /// Returns the additional latency of a slow disk for the last operation on a file, or
+    /// for the next one if that is a sync.
+    fn disk_delay(&self, file: &str, name: Option<&FileName>) -> Duration {
+        let instance = &self.0;
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        let delays = state.node(instance.node).condition.disk_delay.clone();
+        if delays.is_empty() || !instance.is_alive() {
+            return Duration::ZERO;
+        }
+        let ordinal = state.node(instance.node).disk.operations(file, name);
+        let key = Key::new(state.seed, "disk delay")
+            .with(u64::from(instance.node.0))
+            .with_text(file)
+            .with(ordinal);
+        let mut extra: u64 = 0;
+        for fault in delays {
+            let longer = delay_time(key.with(fault.key), fault.delay);
+            if longer > 0 {
+                state.mark_effective(now, fault.episode);
+            }
+            extra = extra.saturating_add(longer);
+        }
+        Duration::from_nanos(extra)
+    }
+
+    /// Performs and records an operation on a file.
+    fn on_disk<T>(
+        &self,
+        what: StorageOperation,
+        file: &FileName,
+        work: impl FnOnce(&mut Operation<'_>) -> Result<(u64, T), StorageError>,
+    ) -> Result<T, StorageError> {
+        self.with_disk(what, file.as_str(), Some(file), work)
+    }
+
+    fn list_now(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
+        self.with_disk(StorageOperation::List, prefix, None, |disk| {
+            if let Some(error) = disk.sabotage() {
+                return Err(error);
+            }
+            let files = disk.state.node(disk.runtime.0.node).disk.list(prefix);
+            Ok((files.len() as u64, files))
+        })
+    }
+
+    /// Starts a sync, and returns its extent and the number of bytes that it covers.
+    fn begin_sync(&self, file: &FileName) -> Result<(SyncPoint, u64), StorageError> {
+        let instance = &self.0;
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Err(self.dead(StorageOperation::Sync, file.as_str()));
+        }
+        let disk = &mut state.node_mut(instance.node).disk;
+        Ok((disk.begin_sync(file), disk.content(file).unsynced_len()))
+    }
+
+    /// Performs and records an operation on the path-based file system.
+    pub(super) fn on_tree<T>(
+        &self,
+        what: StorageOperation,
+        path: &str,
+        work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
+    ) -> Result<T, Errno> {
+        let needs_room = matches!(what, StorageOperation::Append | StorageOperation::Replace);
+        let mut problem = Errno::EIO;
+        let answer = self.with_disk(what, path, None, |disk| {
+            if let Some(error) = disk.sabotage() {
+                return Err(error);
+            }
+            let is_full = needs_room && disk.is_full();
+            let tree = tree_at(disk.state, self.0.node, disk.now);
+            let answer = if is_full {
+                Err(Errno::ENOSPC)
+            } else {
+                work(tree)
+            };
+            let is_undone = matches!(answer, Err(Errno::ENOENT)) && tree.is_undone(Path::new(path));
+            answer.map_err(|error| {
+                problem = error;
+                disk.io(if is_undone { UNDONE } else { error.desc() })
+            })
+        });
+        answer.map_err(|_| problem)
+    }
+
+    /// Records the hash of written data during a determinism check. Disk events hold only
+    /// its length.
+    pub(super) fn note_write(&self, file: &str, data: &[u8]) {
+        if NOTES_PAYLOADS.load(Ordering::Relaxed) {
+            let (len, hash) = (data.len(), xxh3_64(data));
+            self.note(format!("write of {len} bytes to {file}, hash {hash:016x}"));
+        }
+    }
+
+    /// Accesses the path-based file system without faults, latency or a trace record.
+    pub(super) fn with_tree<T>(&self, work: impl FnOnce(&mut FileTree) -> T) -> T {
+        let now = self.0.shared.now();
+        work(tree_at(&mut self.0.shared.lock(), self.0.node, now))
+    }
+
+    fn with_disk<T>(
+        &self,
+        what: StorageOperation,
+        file: &str,
+        name: Option<&FileName>,
+        work: impl FnOnce(&mut Operation<'_>) -> Result<(u64, T), StorageError>,
+    ) -> Result<T, StorageError> {
+        let instance = &self.0;
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Err(self.dead(what, file));
+        }
+        let disk = &mut state.node_mut(instance.node).disk;
+        let ordinal = match name {
+            Some(name) => disk.next_operation(name),
+            None => disk.next_list(file),
+        };
+        let key = Key::new(state.seed, "disk")
+            .with(u64::from(instance.node.0))
+            .with_text(file)
+            .with(ordinal);
+        let mut operation = Operation {
+            runtime: self,
+            state: &mut state,
+            now,
+            key,
+            what,
+            file,
+            name,
+        };
+        let answer = work(&mut operation);
+        operation.account(answer)
+    }
+
+    fn dead(&self, operation: StorageOperation, file: &str) -> StorageError {
+        StorageError::Io {
+            operation,
+            file: file.to_owned(),
+            reason: format!("{}.{} is dead", self.0.node, self.0.incarnation),
+        }
+    }
+}

@@ -1,0 +1,419 @@
+//! Faults on disks.
+
+use std::sync::{Arc, Mutex};
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
+
+use crate::run::runtime::faults::tests::MILLISECOND;
+use crate::run::runtime::faults::tests::episode;
+use crate::run::runtime::faults::tests::ms;
+use crate::run::runtime::faults::tests::node;
+use crate::run::runtime::faults::tests::plan;
+use crate::plan::fault::kind::Delay;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Target;
+use crate::record::outcome::Outcome;
+use crate::diagnose::report::plan::describe_episode;
+use crate::run::script::script;
+use crate::record::run_report::Run;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::TraceEvent;
+use crate::run::world::World;
+
+fn file(name: &str) -> FileName {
+    FileName::new(name).unwrap()
+}
+
+fn disk(world: &World, id: u32) -> SimRuntime {
+    let node = world.node(NodeId(id)).expect("the node is up");
+    node.runtime().clone()
+}
+
+/// Runs a test of disks, as the workload.
+fn run<F>(
+    episodes: impl IntoIterator<Item = Episode>,
+    story: impl Fn(World) -> F + Send + Sync + 'static,
+) -> Run
+where
+    F: Future<Output = Result<(), StorageError>> + Send + 'static,
+{
+    let story = Arc::new(story);
+    let script = script().drive(move |world| {
+        let story = story.clone();
+        async move { Ok(story(world).await?) }
+    });
+    let run = script.run(&plan(episodes));
+    assert_eq!(run.report.outcome, Outcome::Passed);
+    run
+}
+
+fn crash(wipe_disk: bool) -> Episode {
+    episode(Fault::Crash { wipe_disk }, node(1), 500, 600)
+}
+
+/// Writes a synced and an unsynced part before the crash, and returns the file's contents
+/// after it.
+fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
+    let left = Arc::new(Mutex::new(None));
+    let found = left.clone();
+    let script = script().drive(move |world| {
+        let found = found.clone();
+        async move {
+            let story = async {
+                let log = file("log");
+                disk(&world, 1).append(&log, b"synced ").await?;
+                disk(&world, 1).sync(&log).await?;
+                disk(&world, 1).append(&log, b"not synced").await?;
+                world.sleep_until(ms(700)).await;
+                match disk(&world, 1).read(&log).await {
+                    Ok(content) => *found.lock().unwrap() = String::from_utf8(content).ok(),
+                    Err(StorageError::NotFound { .. }) => {}
+                    Err(error) => return Err(error),
+                }
+                Ok::<(), StorageError>(())
+            };
+            Ok(story.await?)
+        }
+    });
+    let mut plan = plan(episodes);
+    plan.seed = seed;
+    let run = script.run(&plan);
+    assert_eq!(run.report.outcome, Outcome::Passed);
+    let left = left.lock().unwrap().clone();
+    (run, left)
+}
+
+fn losses(run: &Run) -> Vec<(u64, bool)> {
+    let losses = run.trace.iter().filter_map(|record| match &record.event {
+        TraceEvent::Disk(DiskEvent::Lost { len, torn, .. }) => Some((*len, *torn)),
+        TraceEvent::Disk(_)
+        | TraceEvent::Run(_)
+        | TraceEvent::Core(_)
+        | TraceEvent::Node(_)
+        | TraceEvent::Task(_)
+        | TraceEvent::Net(_)
+        | TraceEvent::Fault(_) => None,
+    });
+    losses.collect()
+}
+
+#[test]
+fn a_crash_loses_what_is_not_synced_and_keeps_what_is() {
+    let (run, left) = survivors(vec![crash(false)], 1);
+    assert_eq!(left.as_deref(), Some("synced "));
+    assert_eq!(losses(&run), [(10, false)]);
+}
+
+#[test]
+fn a_crash_that_wipes_the_disk_leaves_nothing() {
+    let (_, left) = survivors(vec![crash(true)], 1);
+    assert_eq!(left, None);
+}
+
+#[test]
+fn torn_tail_leaves_a_prefix_or_zeros_that_the_seed_decides() {
+    let torn = || episode(Fault::TornTail, node(1), 100, 900);
+    let mut seen = std::collections::BTreeSet::new();
+    for seed in 0..40 {
+        let (run, left) = survivors(vec![torn(), crash(false)], seed);
+        let left = left.expect("the synced part is there");
+        let kept = left.trim_end_matches('\0');
+        assert!(
+            "synced not synced".starts_with(kept) && kept.len() >= 7,
+            "{left}"
+        );
+        assert_eq!(run.report.episodes[0].effective, left.len() > 7);
+        assert_eq!(losses(&run), [(17 - kept.len() as u64, left.len() > 7)]);
+        let (_, again) = survivors(vec![torn(), crash(false)], seed);
+        assert_eq!(again.as_deref(), Some(left.as_str()));
+        seen.insert(left);
+    }
+    assert!(seen.len() > 5, "{seen:?}");
+    assert!(
+        seen.contains(&format!("synced {}", "\0".repeat(10))),
+        "{seen:?}"
+    );
+}
+
+#[test]
+fn a_disk_without_a_crash_has_no_torn_tail() {
+    let (run, left) = survivors(vec![episode(Fault::TornTail, node(1), 100, 900)], 1);
+    assert_eq!(left.as_deref(), Some("synced not synced"));
+    assert!(!run.report.episodes[0].effective);
+}
+
+#[test]
+fn disk_errors_strike_their_share_of_the_operations_of_their_node() {
+    let errors = Fault::DiskError { probability: 0.5 };
+    let run = run([episode(errors, node(1), 200, 800)], |world| async move {
+        let mut failed = 0;
+        for round in 0..10 {
+            world.sleep_until(ms(20 * round)).await;
+            disk(&world, 1).replace(&file("a"), b"1").await?;
+        }
+        world.sleep_until(ms(201)).await;
+        for _ in 0..100 {
+            match disk(&world, 1).replace(&file("a"), b"2").await {
+                Ok(()) => {}
+                Err(StorageError::Io { .. }) => failed += 1,
+                Err(error) => return Err(error),
+            }
+            disk(&world, 2).replace(&file("a"), b"2").await?;
+        }
+        assert!((30..70).contains(&failed), "{failed}");
+        world.sleep_until(ms(801)).await;
+        disk(&world, 1).replace(&file("a"), b"3").await
+    });
+    assert!(run.report.episodes[0].effective);
+}
+
+#[test]
+fn a_failed_replace_leaves_the_old_content() {
+    let errors = Fault::DiskError { probability: 1.0 };
+    run([episode(errors, node(1), 200, 400)], |world| async move {
+        disk(&world, 1).replace(&file("a"), b"old").await?;
+        world.sleep_until(ms(201)).await;
+        let failed = disk(&world, 1).replace(&file("a"), b"new").await;
+        assert!(matches!(failed, Err(StorageError::Io { .. })));
+        assert!(disk(&world, 1).list("").await.is_err());
+        world.sleep_until(ms(401)).await;
+        assert_eq!(disk(&world, 1).read(&file("a")).await?, b"old");
+        Ok(())
+    });
+}
+
+#[test]
+fn a_full_disk_takes_nothing_more_and_can_still_be_read() {
+    let run = run(
+        [episode(Fault::DiskFull, node(1), 200, 400)],
+        |world| async move {
+            disk(&world, 1).append(&file("a"), b"old").await?;
+            world.sleep_until(ms(201)).await;
+            let full = |error| matches!(error, Err(StorageError::Full { .. }));
+            assert!(full(disk(&world, 1).replace(&file("a"), b"new").await));
+            assert!(full(disk(&world, 1).append(&file("b"), b"new").await));
+            assert_eq!(disk(&world, 1).read(&file("a")).await?, b"old");
+            disk(&world, 1).sync(&file("a")).await?;
+            disk(&world, 2).append(&file("a"), b"new").await?;
+            disk(&world, 1).remove(&file("a")).await?;
+            world.sleep_until(ms(401)).await;
+            disk(&world, 1).append(&file("a"), b"new").await
+        },
+    );
+    assert!(run.report.episodes[0].effective);
+}
+
+#[test]
+fn a_sync_that_a_crash_interrupts_makes_nothing_durable() {
+    run([crash(false)], |world| async move {
+        let before = disk(&world, 1);
+        before.append(&file("a"), b"x").await?;
+        // A sync takes half a millisecond; the crash comes in the middle of it.
+        let begin = ms(500) - Duration::from_micros(250);
+        world.sleep_until(begin).await;
+        let (file_a, interrupted) = (file("a"), world.sleep(ms(200)));
+        let mut sync = std::pin::pin!(before.sync(&file_a));
+        let mut interrupted = std::pin::pin!(interrupted);
+        let synced = std::future::poll_fn(|context| {
+            if sync.as_mut().poll(context).is_ready() {
+                return Poll::Ready(true);
+            }
+            interrupted.as_mut().poll(context).map(|()| false)
+        });
+        assert!(!synced.await, "the sync ended although its node was dead");
+        let left = disk(&world, 1).read(&file("a")).await;
+        assert!(
+            matches!(left, Err(StorageError::NotFound { .. })),
+            "{left:?}"
+        );
+        Ok(())
+    });
+}
+
+/// Runs one operation of each kind on an existing file and returns their durations.
+async fn one_of_each(world: &World, id: u32) -> Result<[Duration; 6], StorageError> {
+    let (disk, name) = (disk(world, id), file("a"));
+    let mut times = [Duration::ZERO; 6];
+    for (operation, time) in times.iter_mut().enumerate() {
+        let began = world.time();
+        match operation {
+            0 => disk.replace(&name, b"1").await?,
+            1 => disk.append(&name, b"2").await?,
+            2 => disk.sync(&name).await?,
+            3 => assert_eq!(disk.read(&name).await?, b"12"),
+            4 => assert_eq!(disk.list("").await?, std::slice::from_ref(&name)),
+            _ => disk.remove(&name).await?,
+        }
+        *time = world.time() - began;
+    }
+    Ok(times)
+}
+
+fn stall(node: u32, from: u64, to: u64) -> Episode {
+    episode(Fault::Hold, Target::disk(NodeId(node)), from, to)
+}
+
+#[test]
+fn a_stalled_disk_answers_nothing_until_the_episode_ends() {
+    let run = run([stall(1, 200, 500)], |world| async move {
+        let healthy = one_of_each(&world, 1).await?;
+        assert!(healthy.iter().all(|time| *time < ms(1)), "{healthy:?}");
+        world.sleep_until(ms(199)).await;
+        let elsewhere = one_of_each(&world, 2).await?;
+        world.sleep_until(ms(300)).await;
+        assert_eq!(one_of_each(&world, 2).await?, elsewhere);
+        // The node itself keeps running.
+        disk(&world, 1).sleep(ms(50)).await;
+        assert!(world.time() < ms(351));
+        let [first, rest @ ..] = one_of_each(&world, 1).await?;
+        assert!((ms(149)..ms(151)).contains(&first), "{first:?}");
+        assert!(rest.iter().all(|time| *time < ms(1)), "{rest:?}");
+        Ok(())
+    });
+    assert!(run.report.episodes[0].effective);
+    assert_eq!(run.report.episodes[0].fault, "disk_stall");
+}
+
+#[test]
+fn a_sync_that_waits_for_a_stalled_disk_makes_nothing_durable() {
+    run([stall(1, 200, 900), crash(false)], |world| async move {
+        disk(&world, 1).append(&file("a"), b"x").await?;
+        world.sleep_until(ms(201)).await;
+        let (before, name) = (disk(&world, 1), file("a"));
+        let mut sync = std::pin::pin!(before.sync(&name));
+        let mut crashed = std::pin::pin!(world.sleep_until(ms(700)));
+        std::future::poll_fn(|context| {
+            assert!(sync.as_mut().poll(context).is_pending());
+            crashed.as_mut().poll(context)
+        })
+        .await;
+        world.sleep_until(ms(901)).await;
+        let left = disk(&world, 1).read(&name).await;
+        assert!(
+            matches!(left, Err(StorageError::NotFound { .. })),
+            "{left:?}"
+        );
+        Ok(())
+    });
+}
+
+#[test]
+fn a_slow_disk_takes_a_time_more_for_each_operation_that_the_seed_decides() {
+    let (min, max) = (ms(2), ms(9));
+    let slow = || {
+        let delay = Fault::Delay(Delay::Uniform { min, max });
+        episode(delay, Target::disk(NodeId(1)), 200, 800)
+    };
+    let times = |episodes: Vec<Episode>| {
+        let seen = Arc::new(Mutex::new(Vec::new()));
+        let found = seen.clone();
+        let run = run(episodes, move |world| {
+            let found = found.clone();
+            async move {
+                let healthy = one_of_each(&world, 1).await?;
+                world.sleep_until(ms(300)).await;
+                let late = one_of_each(&world, 1).await?;
+                let more = late.iter().zip(healthy).map(|(late, usual)| *late - usual);
+                *found.lock().unwrap() = more.collect();
+                let elsewhere = one_of_each(&world, 2).await?;
+                assert!(elsewhere.iter().all(|time| *time < ms(1)));
+                Ok(())
+            }
+        });
+        assert_eq!(run.report.episodes.last().unwrap().fault, "disk_delay");
+        assert!(run.report.episodes.last().unwrap().effective);
+        seen.lock().unwrap().clone()
+    };
+    let alone: Vec<Duration> = times(vec![slow()]);
+    // Timers fire at whole ticks.
+    let tick = Duration::from_micros(100);
+    let bounds = min - tick..max + tick;
+    assert!(alone.iter().all(|more| bounds.contains(more)), "{alone:?}");
+    assert!(alone.windows(2).any(|pair| pair[0] != pair[1]), "{alone:?}");
+    // Another fault does not change the timings.
+    assert_eq!(times(vec![stall(2, 350, 900), slow()]), alone);
+}
+
+#[test]
+fn only_what_a_disk_can_do_is_put_on_it() {
+    let refused = |fault, target| {
+        let plan = plan([episode(fault, target, 200, 300)]);
+        plan.validate().unwrap_err().to_string()
+    };
+    assert_eq!(
+        refused(Fault::Pause, Target::disk(NodeId(1))),
+        "episode 0: the fault on a disk is pause, but must be Hold or Delay; other faults must \
+         target the node"
+    );
+    assert_eq!(
+        refused(Fault::Hold, Target::disk(NodeId(4))),
+        "episode 0 refers to n4, but the plan has n1 to n3"
+    );
+    let disks = Target::Between {
+        left: vec![NodeId(1)],
+        right: vec![Target::DISK],
+    };
+    assert_eq!(
+        refused(Fault::Hold, disks),
+        "episode 0 refers to n0, but the plan has n1 to n3"
+    );
+}
+
+#[test]
+fn a_stalled_disk_is_told_as_such() {
+    let told = |target| describe_episode(&episode(Fault::Hold, target, 200, 300));
+    assert_eq!(
+        told(Target::disk(NodeId(2))),
+        "disk_stall on n2 at 200ms for 100ms"
+    );
+    assert_eq!(
+        told(Target::disk(Target::LEADER)),
+        "disk_stall on the leader at 200ms for 100ms"
+    );
+}
+
+/// Runs nodes whose boot has a 100 ms disk timeout, with n1's disk stalled until `until`.
+fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
+    let script = script().boot(move |node, _| async move {
+        let runtime = node.runtime();
+        runtime.sleep(ms(10)).await;
+        timeout(runtime, ms(100), runtime.list("")).await??;
+        match always_fails && runtime.node() == NodeId(1) {
+            true => Err("broken".into()),
+            false => Ok(()),
+        }
+    });
+    let script = script.drive(|world| async move {
+        world.sleep_until(ms(900)).await;
+        Ok(())
+    });
+    script.run(&plan([stall(1, 0, until)]))
+}
+
+#[test]
+fn a_boot_that_times_out_on_a_stalled_disk_is_repeated_when_the_disk_answers() {
+    let run = boot_on_stalled_disk(500, false);
+    assert_eq!(run.report.outcome, Outcome::Passed);
+    let starts = run.trace.iter().filter(|record| {
+        let starts = matches!(record.event, TraceEvent::Node(NodeEvent::Started { .. }));
+        starts && record.node == Some(NodeId(1))
+    });
+    let times: Vec<_> = starts.map(|record| record.time / MILLISECOND).collect();
+    assert_eq!(times, [0, 500]);
+}
+
+#[test]
+fn a_stalled_disk_does_not_excuse_a_boot_that_fails_without_it() {
+    for until in [50, 500] {
+        let outcome = boot_on_stalled_disk(until, true).report.outcome;
+        let Outcome::Violated(violation) = outcome else {
+            panic!("{outcome:?}");
+        };
+        assert_eq!(violation.detail, "n1.2: broken");
+    }
+}

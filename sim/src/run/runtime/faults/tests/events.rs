@@ -1,0 +1,175 @@
+//! Episodes that begin and end with events.
+
+use steadfast::runtime::{FileName, NodeId, Storage};
+
+use crate::run::runtime::faults::tests::observed::chatter;
+use crate::run::runtime::faults::tests::ms;
+use crate::run::runtime::faults::tests::plan;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::fault::episode::Trigger;
+use crate::record::outcome::Outcome;
+use crate::plan::definition::PlanError;
+use crate::run::script::script;
+use crate::record::run_report::Run;
+use crate::plan::event::kind::EventKind;
+use crate::plan::event::FaultEvent;
+use crate::plan::event::TraceEvent;
+
+fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
+    Episode {
+        fault,
+        target,
+        start: Start::On { event, count },
+        duration: Some(ms(100)),
+    }
+}
+
+/// Returns an episode's target and its start and end times in milliseconds.
+fn course(run: &Run) -> (Option<Target>, Vec<u64>) {
+    let mut place = None;
+    let mut times = Vec::new();
+    for record in &run.trace {
+        if let TraceEvent::Fault(FaultEvent::Fired { target, .. }) = &record.event {
+            place = Some(target.clone());
+            times.push(record.time / 1_000_000);
+        }
+        if let TraceEvent::Fault(FaultEvent::Healed { .. }) = &record.event {
+            times.push(record.time / 1_000_000);
+        }
+    }
+    (place, times)
+}
+
+/// Node 2 writes three files, one every 100 ms, and syncs each.
+fn writes(episode: Episode) -> Run {
+    let script = script().drive(|world| async move {
+        for (name, at) in [("log", 100), ("copy/1", 200), ("copy/2", 300)] {
+            world.sleep_until(ms(at)).await;
+            let Some(node) = world.node(NodeId(2)) else {
+                return Ok(());
+            };
+            let file = FileName::new(name)?;
+            node.runtime().replace(&file, b"text").await?;
+            node.runtime().sync(&file).await?;
+        }
+        Ok(())
+    });
+    script.run(&plan([episode]))
+}
+
+#[test]
+fn a_crash_comes_between_a_write_and_its_sync() {
+    let crash = Fault::Crash { wipe_disk: false };
+    let event = Trigger::event("disk.replace copy/");
+    let run = writes(on(event, 2, crash, Target::Node(Target::EVENT_NODE)));
+    assert_eq!(
+        course(&run),
+        (Some(Target::Node(NodeId(2))), vec![300, 400])
+    );
+    let kinds = run.trace.iter().map(|record| EventKind::of(&record.event));
+    let count = |name| kinds.clone().filter(|kind| kind.name() == name).count();
+    assert_eq!(
+        (
+            count("disk.replace"),
+            count("disk.sync"),
+            count("disk.lost")
+        ),
+        (3, 2, 1)
+    );
+}
+
+#[test]
+fn a_domain_stands_for_all_its_events() {
+    // A replace and a sync for each file.
+    let event = Trigger::event("disk.");
+    let run = writes(on(event, 5, Fault::Pause, Target::Node(Target::EVENT_NODE)));
+    assert_eq!(course(&run).1, [300, 400]);
+}
+
+#[test]
+fn an_event_that_does_not_come_often_enough_begins_nothing() {
+    let event = Trigger::event("disk.replace copy/");
+    let run = writes(on(event, 3, Fault::Pause, Target::Node(Target::EVENT_NODE)));
+    assert_eq!(course(&run), (None, vec![]));
+    assert_eq!(run.report.outcome, Outcome::Passed);
+}
+
+#[test]
+fn an_event_ends_what_another_one_began() {
+    let event = Trigger::between("disk.replace log", "disk.sync copy/1");
+    let hold = on(event, 1, Fault::Pause, Target::Node(NodeId(3)));
+    let (_, times) = course(&writes(Episode {
+        duration: None,
+        ..hold.clone()
+    }));
+    assert_eq!(times, [100, 200]);
+    // The episode's duration also applies.
+    let short = Some(ms(30));
+    let (_, times) = course(&writes(Episode {
+        duration: short,
+        ..hold
+    }));
+    assert_eq!(times, [100, 130]);
+}
+
+#[test]
+fn the_peer_is_whom_the_event_names_or_any_other_node() {
+    let link = Target::Link {
+        from: Target::EVENT_NODE,
+        to: Target::EVENT_PEER,
+    };
+    let cut = Fault::Cut { in_flight: true };
+    let event = Trigger::MessageSent {
+        from: NodeId(3),
+        to: NodeId(1),
+    };
+    let run = chatter().run(&plan([on(event, 4, cut, link.clone())]));
+    let expected = Target::Link {
+        from: NodeId(3),
+        to: NodeId(1),
+    };
+    assert_eq!(course(&run).0, Some(expected));
+    let mut peers = std::collections::BTreeSet::new();
+    for seed in 0..20 {
+        let mut plan = plan([on(Trigger::NodeStarted(NodeId(2)), 1, cut, link.clone())]);
+        plan.seed = seed;
+        let Some(Target::Link { from, to }) = course(&chatter().run(&plan)).0 else {
+            panic!("no link was cut");
+        };
+        assert_eq!(from, NodeId(2));
+        peers.insert(to);
+    }
+    assert_eq!(Vec::from_iter(peers), [NodeId(1), NodeId(3)]);
+}
+
+#[test]
+fn a_plan_with_an_event_that_does_not_exist_is_refused() {
+    let refused = |episode| plan([episode]).validate().unwrap_err();
+    for event in [
+        Trigger::event("disk.replaced"),
+        Trigger::between("disk.sync", "disk.replaced x"),
+    ] {
+        let error = refused(on(event, 1, Fault::Pause, Target::All));
+        let PlanError::UnknownEvent { episode: 0, name } = &error else {
+            panic!("{error:?}");
+        };
+        assert_eq!(name, "disk.replaced");
+        assert!(
+            error.to_string().contains("there are disk.read, "),
+            "{error}"
+        );
+    }
+    let error = refused(Episode {
+        start: Start::At(ms(5)),
+        ..on(
+            Trigger::Led,
+            1,
+            Fault::Pause,
+            Target::Node(Target::EVENT_NODE),
+        )
+    });
+    assert!(matches!(error, PlanError::OutOfRange { .. }), "{error:?}");
+}

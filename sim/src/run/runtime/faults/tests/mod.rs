@@ -1,0 +1,57 @@
+//! Each fault has its documented effect and no other.
+
+mod clocks;
+mod composition;
+mod corruption;
+mod disks;
+mod events;
+mod extended;
+mod messages;
+mod nodes;
+mod observed;
+mod rates;
+
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::definition::Plan;
+
+const MILLISECOND: u64 = 1_000_000;
+
+const fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// Three nodes, one second of faults.
+fn plan(episodes: impl IntoIterator<Item = Episode>) -> Plan {
+    let mut plan = Plan::new("script", 23, 3);
+    plan.limits.safety = ms(1_000);
+    plan.episodes.extend(episodes);
+    plan
+}
+
+/// A fault from one time to another, in milliseconds.
+fn episode(fault: Fault, target: Target, from: u64, to: u64) -> Episode {
+    Episode {
+        fault,
+        target,
+        start: Start::At(ms(from)),
+        duration: Some(ms(to - from)),
+    }
+}
+
+const fn link(from: u32, to: u32) -> Target {
+    Target::Link {
+        from: NodeId(from),
+        to: NodeId(to),
+    }
+}
+
+const fn node(node: u32) -> Target {
+    Target::Node(NodeId(node))
+}

@@ -1,0 +1,109 @@
+//! The observed outcome of each message in a run.
+
+use std::collections::BTreeMap;
+
+use steadfast::failure::Severity;
+use steadfast::runtime::{Clock, Identity, Network, NodeId, Port};
+
+use crate::run::runtime::faults::tests::ms;
+use crate::run::script::script;
+use crate::record::run_report::Run;
+use crate::run::scenario::ScenarioBuilder;
+use crate::plan::event::DropCause;
+use crate::plan::event::MessageId;
+use crate::plan::event::NetEvent;
+use crate::plan::event::TraceEvent;
+
+/// The outcome of one message or duplicate, and its time since sending.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(super) enum Effect {
+    Delivered { copy: u8, after: u64 },
+    Dropped(DropCause, u64),
+    Refused,
+}
+
+/// The send time and outcomes of every message, in arrival order.
+pub(super) struct Observed {
+    pub(super) sent: BTreeMap<MessageId, u64>,
+    pub(super) effects: BTreeMap<MessageId, Vec<Effect>>,
+    /// All arrivals in order.
+    pub(super) arrivals: Vec<MessageId>,
+}
+
+impl Observed {
+    pub(super) fn new(run: &Run) -> Self {
+        let mut observed = Self {
+            sent: BTreeMap::new(),
+            effects: BTreeMap::new(),
+            arrivals: Vec::new(),
+        };
+        for record in &run.trace {
+            let TraceEvent::Net(event) = &record.event else {
+                continue;
+            };
+            let after = |sent: &BTreeMap<MessageId, u64>, id| record.time - sent[id];
+            let (id, effect) = match event {
+                NetEvent::Sent { message, .. } => {
+                    observed.sent.insert(*message, record.time);
+                    observed.effects.entry(*message).or_default();
+                    continue;
+                }
+                NetEvent::Delivered { message, copy } => {
+                    observed.arrivals.push(*message);
+                    let after = after(&observed.sent, message);
+                    (*message, Effect::Delivered { copy: *copy, after })
+                }
+                NetEvent::Dropped { message, cause } => {
+                    let after = after(&observed.sent, message);
+                    (*message, Effect::Dropped(*cause, after))
+                }
+                NetEvent::Refused { message } => (*message, Effect::Refused),
+            };
+            observed.effects.entry(id).or_default().push(effect);
+        }
+        observed
+    }
+
+    /// Returns the messages of one link with their send times and outcomes.
+    pub(super) fn link(&self, from: u32, to: u32) -> impl Iterator<Item = (u64, &[Effect])> {
+        let of_link = move |id: &MessageId| (id.from, id.to) == (NodeId(from), NodeId(to));
+        let sent = self.sent.iter().filter(move |(id, _)| of_link(id));
+        sent.map(|(id, at)| (*at, self.effects[id].as_slice()))
+    }
+
+    /// Returns the latencies of messages sent on a link within a range of milliseconds.
+    pub(super) fn delays(&self, from: u32, to: u32, span: std::ops::Range<u64>) -> Vec<u64> {
+        let sent = self.link(from, to);
+        let sent = sent.filter(|(at, _)| span.contains(&(at / super::MILLISECOND)));
+        let delays = sent
+            .flat_map(|(_, effects)| effects)
+            .filter_map(|effect| match effect {
+                Effect::Delivered { copy: 0, after } => Some(*after),
+                Effect::Delivered { .. } | Effect::Dropped(..) | Effect::Refused => None,
+            });
+        delays.collect()
+    }
+}
+
+/// Every node sends to every other one every 10 milliseconds.
+pub(super) fn chatter() -> ScenarioBuilder {
+    script().process(|context| async move {
+        let runtime = context.runtime().clone();
+        let me = runtime.node();
+        let Ok(mut inbox) = runtime.bind(Port(1), 256) else {
+            return;
+        };
+        let peers: Vec<_> = (1..=3).map(NodeId).filter(|peer| *peer != me).collect();
+        let mut next = runtime.now();
+        loop {
+            for peer in &peers {
+                if let Err(failure) = context.send(*peer, Port(1), vec![7]) {
+                    failure.report(Severity::Warning);
+                }
+            }
+            while inbox.try_receive().is_some() {}
+            next = next + ms(10);
+            runtime.sleep_until(next).await;
+        }
+    })
+}

@@ -1,0 +1,177 @@
+//! The events of a run, the checkers' findings, and the outcome.
+
+use steadfast::runtime::NodeId;
+use steadfast::runtime::audit::Evidence;
+
+use crate::check::checker::Checker;
+use crate::check::checker::Findings;
+use crate::record::outcome::Outcome;
+use crate::record::outcome::Violation;
+use crate::run::panic::Caught;
+use crate::run::panic::catch;
+use crate::record::trace::recorder::Capture;
+use crate::plan::event::NetEvent;
+use crate::record::trace::recorder::Recorder;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// Records events, passes each to the checkers, and holds the outcome of the run.
+///
+/// Recording stops when the run ends, so a failure is the last thing in its trace.
+pub(crate) struct Journal {
+    recorder: Recorder,
+    checkers: Vec<Box<dyn Checker>>,
+    /// Whether any checker reads network and disk events.
+    traffic_is_read: bool,
+    /// Whether message records are neither captured nor read by a checker.
+    messages_are_unseen: bool,
+    findings: Findings,
+    ending: Option<Outcome>,
+    /// Whether the record limit was reached. The live tasks have yet to be listed.
+    full: bool,
+    closed: bool,
+}
+
+impl Journal {
+    pub(crate) fn new(capture: Capture, records_max: u64, checkers: Vec<Box<dyn Checker>>) -> Self {
+        let recorder = Recorder::new(capture, records_max);
+        let traffic_is_read = checkers.iter().any(|checker| checker.reads_traffic());
+        Self {
+            messages_are_unseen: recorder.keeps_nothing() && !traffic_is_read,
+            recorder,
+            traffic_is_read,
+            checkers,
+            findings: Findings::new(),
+            ending: None,
+            full: false,
+            closed: false,
+        }
+    }
+
+    /// Records an event and returns whether it ended the run.
+    pub(crate) fn record(&mut self, time: u64, node: Option<NodeId>, event: TraceEvent) -> bool {
+        if self.closed {
+            return false;
+        }
+        let traffic = matches!(event, TraceEvent::Net(_) | TraceEvent::Disk(_));
+        let record = self.recorder.record(time, node, event);
+        if !traffic || self.traffic_is_read {
+            // A checker's panic must not be attributed to the code under test.
+            let checked = catch(|| {
+                for checker in &mut self.checkers {
+                    self.findings.about(checker.name(), Some(record));
+                    checker.observe(record, &mut self.findings);
+                }
+            });
+            if self.end_on_findings(checked) {
+                return true;
+            }
+        }
+        self.close_if_full()
+    }
+
+    /// Passes evidence to the checkers. It is not recorded, so it changes no trace or digest.
+    pub(crate) fn audit(&mut self, time: u64, evidence: &Evidence) {
+        if !self.closed {
+            for checker in &mut self.checkers {
+                checker.audit(time, evidence);
+            }
+        }
+    }
+
+    /// Records a network event, like [`record`](Self::record).
+    #[inline]
+    pub(crate) fn record_message(&mut self, time: u64, node: NodeId, event: NetEvent) -> bool {
+        if !self.messages_are_unseen {
+            return self.record(time, Some(node), TraceEvent::Net(event));
+        }
+        if self.closed {
+            return false;
+        }
+        self.recorder.hash_message(time, Some(node), &event);
+        self.close_if_full()
+    }
+
+    /// Ends the run. Only the first outcome is kept.
+    pub(crate) fn end(&mut self, outcome: Outcome) {
+        self.closed = true;
+        if self.ending.is_none() {
+            self.ending = Some(outcome);
+        }
+    }
+
+    /// Ends the run because a check outside the checkers failed.
+    pub(crate) fn violate(&mut self, time: u64, checker: &str, invariant: &str, detail: String) {
+        self.end(Outcome::Violated(Violation {
+            checker: checker.to_owned(),
+            invariant: invariant.to_owned(),
+            detail,
+            index: self.recorder.records(),
+            time,
+        }));
+    }
+
+    /// Records the final event and, if the run finished normally, runs the checkers' final
+    /// checks.
+    pub(crate) fn conclude(&mut self, time: u64) {
+        let finished = TraceEvent::Run(RunEvent::Finished);
+        if self.closed {
+            self.recorder.record(time, None, finished);
+            return;
+        }
+        if self.record(time, None, finished) {
+            return;
+        }
+        let checked = catch(|| {
+            for checker in &mut self.checkers {
+                self.findings.about(checker.name(), None);
+                checker.finish(&mut self.findings);
+            }
+        });
+        self.closed = true;
+        self.end_on_findings(checked);
+    }
+
+    /// Stops recording.
+    pub(crate) const fn close(&mut self) {
+        self.closed = true;
+    }
+
+    pub(crate) const fn is_closed(&self) -> bool {
+        self.closed
+    }
+
+    pub(crate) const fn is_full(&self) -> bool {
+        self.full
+    }
+
+    /// Returns the recorder, the violations, and the outcome unless the run passed.
+    pub(crate) fn into_parts(self) -> (Recorder, Vec<Violation>, Option<Outcome>) {
+        let violations = self.findings.violations().to_vec();
+        (self.recorder, violations, self.ending)
+    }
+
+    fn close_if_full(&mut self) -> bool {
+        if self.recorder.is_full() {
+            self.full = true;
+            self.closed = true;
+        }
+        self.closed
+    }
+
+    /// Ends the run if a checker panicked or reported a violation.
+    fn end_on_findings(&mut self, checked: Result<(), Caught>) -> bool {
+        let ending = match checked {
+            Err(caught) => Some(caught.into()),
+            Ok(()) => {
+                let first = self.findings.violations().first();
+                first.map(|violation| Outcome::Violated(violation.clone()))
+            }
+        };
+        let ends = ending.is_some();
+        if let Some(outcome) = ending {
+            self.end(outcome);
+        }
+        ends
+    }
+}

@@ -1,0 +1,49 @@
+//! The Steadfast runtime capabilities, implemented on madsim.
+//!
+//! madsim schedules tasks in an order determined by the scheduler seed, and owns simulated
+//! time. This module implements the rest: timers on drifting clocks, a network of directed
+//! links, and disks that lose unsynced data. All pending events are in one queue, and a
+//! single pump task dispatches them.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `shared`, `state` | one simulated world, and its mutable state behind one lock |
+//! | `event_queue`, `dispatch` | the pending timers, messages and episodes, and their dispatch |
+//! | `journal` | the recorded events, the checkers and the outcome |
+//! | `faults` | the effects of episodes on nodes |
+//! | `node` | incarnations, their programs, and restarts |
+//! | `task` | Steadfast and tokio tasks |
+//! | `clock` | node clocks, timers, and the clocks of `std::time` |
+//! | `network`, `sockets` | links and messages; TCP and UDP over those links |
+//! | `disk` | storage, path-based files, and durability |
+//! | `real_node` | the backend of a node that runs as an operating-system process |
+
+mod board;
+mod clock;
+mod disk;
+mod event_queue;
+mod faults;
+mod journal;
+mod network;
+mod node;
+mod plugin;
+mod real_node;
+mod reseed;
+mod shared;
+mod slab;
+pub mod sockets;
+mod state;
+mod task;
+
+pub(crate) use clock::check_std_clocks;
+pub use disk::{FileStatus, OpenFlags, SimFile, SimFiles};
+pub(crate) use network::noting_payloads;
+pub use node::{SimRuntime, asked_to_end};
+pub(crate) use node::{Recovered, RestartPolicy, Service, name_main_task, run_program};
+pub(crate) use task::with_libraries;
+
+/// Support for running plain tokio code on a node.
+pub mod tokio_support {
+    pub use super::node::asked_to_end;
+    pub use super::task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
+}

@@ -1,0 +1,88 @@
+//! Limited bandwidth: the queues in front of slow links and uplinks.
+
+use std::collections::BTreeMap;
+
+use steadfast::runtime::NodeId;
+
+use crate::run::runtime::event_queue::Due;
+use crate::run::runtime::state::State;
+use crate::plan::fault::extended::ExtendedFault;
+use crate::run::injector::LinkFault;
+use crate::plan::event::MessageId;
+
+/// Identifies a queue by its episode, its sender and, unless it is an uplink, its receiver.
+type QueueId = (u32, NodeId, Option<NodeId>);
+
+/// The state of all bandwidth limits. Times are in nanoseconds.
+#[derive(Debug, Default)]
+pub(crate) struct Bandwidth {
+    /// The time at which each queue will have transmitted its last byte.
+    busy_until: BTreeMap<QueueId, u64>,
+    /// The latest arrival time on each limited link.
+    last_arrival: BTreeMap<(NodeId, NodeId), u64>,
+}
+
+/// Returns the time that `len` bytes take at a nonzero rate, in nanoseconds.
+pub(super) fn transfer_time(len: u64, bytes_per_second: u64) -> u64 {
+    let time = (u128::from(len) * 1_000_000_000).div_ceil(u128::from(bytes_per_second));
+    u64::try_from(time).unwrap_or(u64::MAX)
+}
+
+/// Queues a message that would otherwise arrive at `due`. Returns its new arrival time,
+/// or `None` if its link has no limit.
+pub(super) fn throttle(
+    state: &mut State,
+    now: u64,
+    due: u64,
+    id: MessageId,
+    len: u64,
+) -> Option<u64> {
+    let mut departure = None;
+    for (queue, rate) in limits(state, id) {
+        let busy_until = state.bandwidth.busy_until.entry(queue).or_default();
+        *busy_until = now
+            .max(*busy_until)
+            .saturating_add(transfer_time(len, rate));
+        departure = departure.max(Some(*busy_until));
+        if *busy_until > now {
+            state.mark_effective(now, queue.0);
+        }
+    }
+    let arrival = departure?.saturating_add(due.saturating_sub(now));
+    // The latency varies, but a small message must not overtake the one ahead of it.
+    let last = state.bandwidth.last_arrival.entry((id.from, id.to));
+    Some(
+        *last
+            .and_modify(|last| *last = arrival.max(*last))
+            .or_insert(arrival),
+    )
+}
+
+/// Delivers the queued messages of links that no longer have a limit, in send order.
+pub(super) fn release_throttled(state: &mut State, now: u64) {
+    for (id, slot) in state.links.select(|message| message.is_throttled) {
+        if limits(state, id).is_empty() {
+            state.bandwidth.last_arrival.remove(&(id.from, id.to));
+            let sequence = state.event_queue.push(now, now, Due::Message(slot));
+            state.links.arrives(slot, sequence, false);
+        }
+    }
+}
+
+/// Returns the queues that a message passes through, with their rates.
+fn limits(state: &mut State, id: MessageId) -> Vec<(QueueId, u64)> {
+    let limit = |active: &LinkFault| match active.fault.extended()? {
+        ExtendedFault::LinkBandwidth { bytes_per_second } => {
+            Some(((active.episode, id.from, Some(id.to)), bytes_per_second))
+        }
+        ExtendedFault::UplinkBandwidth { bytes_per_second } => {
+            Some(((active.episode, id.from, None), bytes_per_second))
+        }
+        ExtendedFault::Corrupt(_) | ExtendedFault::DiskThroughput { .. } => None,
+    };
+    if id.from == id.to {
+        return Vec::new();
+    }
+    let faults = state.links.faults(id, &state.injector);
+    faults.iter().filter_map(limit).collect()
+}

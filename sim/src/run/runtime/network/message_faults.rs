@@ -1,0 +1,131 @@
+//! The effect of link faults on one message.
+
+use crate::run::runtime::state::nanoseconds;
+use crate::plan::fault::kind::Delay;
+use crate::plan::fault::kind::Fault;
+use crate::run::injector::LinkFault;
+use crate::plan::key::Key;
+use crate::plan::event::DropCause;
+use crate::plan::event::MessageId;
+
+/// The effect of faults on one message. Times are in nanoseconds, in addition to the
+/// fault-free delay.
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct MessageEffect {
+    /// The cause, if the message is lost.
+    pub(crate) lost: Option<DropCause>,
+    /// The episode that holds the message, if any.
+    pub(crate) held: Option<u32>,
+    /// The additional delay.
+    pub(crate) extra: u64,
+    /// The delay of a duplicate after the original, if the message is duplicated.
+    pub(crate) copy: Option<u64>,
+    /// The episodes that affected the message.
+    pub(crate) effective: Vec<u32>,
+}
+
+/// Computes the effect from keyed hashes, so that a fault treats a message the same way
+/// regardless of other faults. `copy_delay_max` bounds the delay of a duplicate.
+pub(crate) fn decide(
+    seed: u64,
+    message: MessageId,
+    faults: &[LinkFault],
+    copy_delay_max: u64,
+) -> MessageEffect {
+    let mut effect = MessageEffect::default();
+    // Bandwidth limits depend on earlier messages; see `bandwidth.rs`.
+    for link_fault in faults.iter().filter(|it| it.fault.extended().is_none()) {
+        let key = Key::new(seed, "message")
+            .with(link_fault.key)
+            .with(u64::from(message.from.0))
+            .with(u64::from(message.to.0))
+            .with(message.ordinal);
+        let differs = match link_fault.fault {
+            Fault::Cut { .. } => {
+                effect.lost = Some(DropCause::Cut);
+                true
+            }
+            Fault::Drop { probability } => {
+                let lost = key.chance(probability);
+                if lost && effect.lost.is_none() {
+                    effect.lost = Some(DropCause::Lost);
+                }
+                lost
+            }
+            Fault::Hold => {
+                effect.held = effect.held.or(Some(link_fault.episode));
+                true
+            }
+            Fault::Delay(delay) => {
+                let extra = delay_time(key, delay);
+                effect.extra = effect.extra.saturating_add(extra);
+                extra > 0
+            }
+            Fault::Reorder {
+                probability,
+                window,
+            } => {
+                let late = key.chance(probability) && !window.is_zero();
+                if late {
+                    let extra = 1 + key.with(1).below(nanoseconds(window));
+                    effect.extra = effect.extra.saturating_add(extra);
+                }
+                late
+            }
+            Fault::Duplicate { probability } => {
+                let twice = key.chance(probability);
+                if twice {
+                    let behind = 1 + key.with(1).below(copy_delay_max);
+                    effect.copy = Some(effect.copy.map_or(behind, |other| other.max(behind)));
+                }
+                twice
+            }
+            Fault::Crash { .. }
+            | Fault::Pause
+            | Fault::Slow { .. }
+            | Fault::ClockOffset { .. }
+            | Fault::ClockDrift { .. }
+            | Fault::TornTail
+            | Fault::DiskError { .. }
+            | Fault::DiskFull => false,
+        };
+        if differs {
+            effect.effective.push(link_fault.episode);
+        }
+    }
+    if effect.lost.is_some() {
+        // A lost message is not delayed, held or duplicated.
+        let loses = |episode: &u32| {
+            let of = faults.iter().find(|fault| fault.episode == *episode);
+            of.is_some_and(|fault| matches!(fault.fault, Fault::Cut { .. } | Fault::Drop { .. }))
+        };
+        effect.effective.retain(loses);
+        (effect.held, effect.extra, effect.copy) = (None, 0, None);
+    }
+    effect
+}
+
+/// Samples the additional delay of a message or disk operation, in nanoseconds.
+pub(crate) fn delay_time(key: Key, delay: Delay) -> u64 {
+    match delay {
+        Delay::Uniform { min, max } => {
+            let (min, max) = (nanoseconds(min), nanoseconds(max));
+            min.saturating_add(key.below(max.saturating_sub(min).saturating_add(1)))
+        }
+        Delay::Exponential { mean } => {
+            let factor = (-(1.0 - key.unit()).ln()).min(10.0);
+            (nanoseconds(mean) as f64 * factor) as u64
+        }
+        Delay::Bimodal {
+            fast,
+            slow,
+            slow_probability,
+        } => {
+            if key.chance(slow_probability) {
+                nanoseconds(slow)
+            } else {
+                nanoseconds(fast)
+            }
+        }
+    }
+}

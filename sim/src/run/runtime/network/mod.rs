@@ -1,0 +1,425 @@
+//! Sending and delivery of messages and socket packets.
+//!
+//! `links` holds the messages in flight. `message_faults` and `bandwidth` compute the effect of
+//! faults on them.
+
+mod bandwidth;
+mod links;
+mod message_faults;
+
+use std::sync::atomic::{AtomicBool, Ordering};
+use std::task::Waker;
+
+use steadfast::runtime::{
+    BindError, Inbox, InboxSender, Message, Network, NodeId, Offer, Port, SendError,
+};
+use xxhash_rust::xxh3::xxh3_64;
+
+use crate::run::runtime::network::bandwidth::throttle;
+use crate::run::runtime::event_queue::Due;
+use crate::run::runtime::network::links::InFlight;
+use crate::run::runtime::network::links::Links;
+use crate::run::runtime::network::links::Packet;
+use crate::run::runtime::network::message_faults::MessageEffect;
+use crate::run::runtime::network::message_faults::decide;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::state::State;
+use crate::plan::fault::kind::Fault;
+use crate::run::runtime::sockets::kernel::Kernel;
+use crate::run::runtime::sockets::packet::SocketPacket;
+use crate::plan::event::DropCause;
+use crate::plan::event::MessageId;
+use crate::plan::event::NetEvent;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// Whether the runs of this process note the socket payloads that a trace otherwise omits.
+pub(super) static NOTES_PAYLOADS: AtomicBool = AtomicBool::new(false);
+
+/// Runs `work` such that its runs note every socket payload in their traces, so that their
+/// digests cover it. The setting is inherited by forks, and the process must not run other
+/// tests meanwhile.
+pub(crate) fn noting_payloads<T>(work: impl FnOnce() -> T) -> T {
+    NOTES_PAYLOADS.store(true, Ordering::Relaxed);
+    let result = work();
+    NOTES_PAYLOADS.store(false, Ordering::Relaxed);
+    result
+}
+
+impl Network for SimRuntime {
+    fn payload_len_max(&self) -> usize {
+        let real = self.0.shared.real();
+        real.map_or(Links::PAYLOAD_LEN_MAX, |real| {
+            real.runtime.payload_len_max()
+        })
+    }
+
+    fn bind(&self, port: Port, capacity: usize) -> Result<Inbox, BindError> {
+        let instance = &self.0;
+        let node = instance.node;
+        if let Some(real) = instance.shared.real() {
+            return real.runtime.bind(port, capacity);
+        }
+        if capacity == 0 {
+            return Err(BindError::NoCapacity);
+        }
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Err(BindError::Closed { node });
+        }
+        let ports = &mut state.node_mut(node).ports;
+        if ports.get(&port).is_some_and(InboxSender::is_open) {
+            return Err(BindError::InUse { node, port });
+        }
+        let (sender, inbox) = Inbox::new(capacity);
+        ports.insert(port, sender);
+        Ok(inbox)
+    }
+
+    fn send(&self, to: NodeId, port: Port, payload: Vec<u8>) -> Result<(), SendError> {
+        let instance = &self.0;
+        if let Some(real) = instance.shared.real() {
+            return real.runtime.send(to, port, payload);
+        }
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Err(SendError::Closed {
+                node: instance.node,
+            });
+        }
+        state.send(now, instance.node, to, port, payload)
+    }
+}
+
+impl State {
+    /// Sends a message from a live node.
+    fn send(
+        &mut self,
+        now: u64,
+        from: NodeId,
+        to: NodeId,
+        port: Port,
+        payload: Vec<u8>,
+    ) -> Result<(), SendError> {
+        let Some(receiver) = self.find(to).filter(|_| self.find(from).is_some()) else {
+            // There is no link to an unknown node or from the workload's host, so there is
+            // nothing to record.
+            return Err(SendError::Unreachable { peer: to });
+        };
+        let is_down = receiver.instance.is_none();
+        let copy_delay_max = self.links.copy_delay_max();
+        let passage = self.links.next(from, to, &self.injector);
+        let (id, is_full, delay) = (passage.id, passage.is_full, passage.delay);
+        let effect = (!passage.faults.is_empty())
+            .then(|| decide(self.seed, id, passage.faults, copy_delay_max));
+        let len_max = Links::PAYLOAD_LEN_MAX;
+        if payload.len() > len_max {
+            self.refuse(now, id);
+            let len = payload.len();
+            return Err(SendError::TooLong { len, len_max });
+        }
+        if is_full {
+            self.refuse(now, id);
+            return Err(SendError::QueueFull { peer: to });
+        }
+        let is_cut = effect
+            .as_ref()
+            .is_some_and(|effect| effect.lost == Some(DropCause::Cut));
+        if is_down && !is_cut {
+            self.refuse(now, id);
+            return Err(SendError::Unreachable { peer: to });
+        }
+        let event = NetEvent::Sent {
+            message: id,
+            port,
+            len: payload.len() as u32,
+            hash: xxh3_64(&payload),
+        };
+        self.record_message(now, from, event);
+        let due = now.saturating_add(self.slowed(now, from, delay));
+        self.depart(now, due, id, Packet::Message { port, payload }, effect);
+        Ok(())
+    }
+
+    /// Sends a socket packet. It arrives no earlier than `not_before`, although a fault may
+    /// reorder it. Returns its fault-free arrival time.
+    pub(crate) fn transmit(
+        &mut self,
+        now: u64,
+        from: NodeId,
+        to: NodeId,
+        packet: SocketPacket,
+        not_before: u64,
+    ) -> u64 {
+        /// The loopback latency, in nanoseconds.
+        const LOOPBACK_DELAY: u64 = 20_000;
+        let copy_delay_max = self.links.copy_delay_max();
+        let passage = self.links.next(from, to, &self.injector);
+        let (id, is_full, delay) = (passage.id, passage.is_full, passage.delay);
+        let (delay, effect) = if from == to {
+            (LOOPBACK_DELAY, None)
+        } else {
+            let is_healthy = passage.faults.is_empty();
+            let effect =
+                (!is_healthy).then(|| decide(self.seed, id, passage.faults, copy_delay_max));
+            (delay, effect)
+        };
+        if is_full {
+            // Drop the packet, like a router with a full queue.
+            return not_before;
+        }
+        if let Some((port, bytes)) = self.shown_content(id, &packet) {
+            let event = NetEvent::Sent {
+                message: id,
+                port: Port(port),
+                len: bytes.len() as u32,
+                hash: xxh3_64(bytes),
+            };
+            self.record_message(now, from, event);
+        } else if NOTES_PAYLOADS.load(Ordering::Relaxed)
+            && let Some((port, bytes)) = packet.content()
+        {
+            let (from, to) = (self.host_name(from), self.host_name(to));
+            let (len, hash) = (bytes.len(), xxh3_64(bytes));
+            let text = format!("{from} sent {len} bytes to {to}:{port}, hash {hash:016x}").into();
+            self.record(now, None, TraceEvent::Run(RunEvent::Note { text }));
+        }
+        let due = now
+            .saturating_add(self.slowed(now, from, delay))
+            .max(not_before);
+        self.depart(now, due, id, Packet::Socket(Box::new(packet)), effect);
+        due
+    }
+
+    /// Returns the name of a host in traces.
+    pub(crate) fn host_name(&self, host: NodeId) -> String {
+        if host == self.workload_host() {
+            "workload".to_owned()
+        } else {
+            host.to_string()
+        }
+    }
+
+    /// Scales a send delay by the node's slowdown factor.
+    fn slowed(&mut self, now: u64, from: NodeId, delay: u64) -> u64 {
+        let slow = self.node(from).clock.slow();
+        if slow <= 1_000 {
+            return delay;
+        }
+        for episode in self.node(from).condition.slow.clone() {
+            self.mark_effective(now, episode);
+        }
+        (u128::from(delay) * u128::from(slow) / 1_000) as u64
+    }
+
+    /// Puts a packet in flight to arrive at `due`, subject to the effect of faults.
+    fn depart(
+        &mut self,
+        now: u64,
+        due: u64,
+        id: MessageId,
+        packet: Packet,
+        effect: Option<MessageEffect>,
+    ) {
+        let Some(effect) = effect else {
+            self.dispatch(now, due, InFlight::new(id, packet, 0, None), false);
+            return;
+        };
+        for episode in &effect.effective {
+            self.mark_effective(now, *episode);
+        }
+        if let Some(cause) = effect.lost {
+            self.lose(now, id.from, id, &packet, cause);
+            return;
+        }
+        // A held message is queued when it is released.
+        let throttled = match effect.held {
+            Some(_) => None,
+            None => throttle(self, now, due, id, packet.payload_len()),
+        };
+        let due = throttled.unwrap_or(due).saturating_add(effect.extra);
+        if let Some(behind) = effect.copy {
+            let copy = InFlight::new(id, packet.clone(), 1, effect.held);
+            self.dispatch(now, due.saturating_add(behind), copy, throttled.is_some());
+        }
+        let original = InFlight::new(id, packet, 0, effect.held);
+        self.dispatch(now, due, original, throttled.is_some());
+    }
+
+    /// Returns the port and payload of a packet if it is traced. Loopback traffic and
+    /// traffic of the workload's host are not.
+    fn shown_content<'a>(
+        &self,
+        id: MessageId,
+        packet: &'a SocketPacket,
+    ) -> Option<(u16, &'a [u8])> {
+        let workload = self.workload_host();
+        let is_shown = id.from != id.to && id.from != workload && id.to != workload;
+        packet.content().filter(|_| is_shown)
+    }
+
+    /// Delivers the message of a due entry.
+    pub(crate) fn deliver(&mut self, now: u64, slot: u32, sequence: u64, wakers: &mut Vec<Waker>) {
+        let Some(message) = self.links.take_arrival(slot, sequence) else {
+            return;
+        };
+        let InFlight {
+            id, copy, packet, ..
+        } = message;
+        let receiver = self.node(id.to);
+        let is_crashed = !receiver.condition.crash.is_empty();
+        let answers = || {
+            matches!(packet, Packet::Socket(_)) && self.sockets.outlive_program(id.to, is_crashed)
+        };
+        if receiver.instance.is_none() && !answers() {
+            self.lose(now, id.to, id, &packet, DropCause::NodeDown);
+            return;
+        }
+        let (port, payload) = match packet {
+            Packet::Message { port, payload } => (port, payload),
+            Packet::Socket(packet) => {
+                self.deliver_to_socket(now, id, copy, *packet, wakers);
+                return;
+            }
+        };
+        let Some(inbox) = receiver.ports.get(&port) else {
+            self.drop_message(now, id.to, id, DropCause::PortClosed);
+            return;
+        };
+        // This calls the receiver's waker under the lock, but it only marks a task as
+        // ready.
+        let offer = inbox.offer(Message {
+            from: id.from,
+            payload,
+        });
+        match offer {
+            Offer::Taken => {
+                self.links.delivered += 1;
+                let event = NetEvent::Delivered { message: id, copy };
+                self.record_message(now, id.to, event);
+                self.note_wanted(now, id.to);
+            }
+            Offer::Full => self.drop_message(now, id.to, id, DropCause::InboxFull),
+            Offer::Closed => self.drop_message(now, id.to, id, DropCause::PortClosed),
+        }
+    }
+
+    fn deliver_to_socket(
+        &mut self,
+        now: u64,
+        message: MessageId,
+        copy: u8,
+        packet: SocketPacket,
+        wakers: &mut Vec<Waker>,
+    ) {
+        let MessageId { from, to, .. } = message;
+        let is_shown = self.shown_content(message, &packet).is_some();
+        // Traffic between the workload's clients and the nodes is counted too.
+        let is_counted = from != to && packet.content().is_some();
+        let delivered = NetEvent::Delivered { message, copy };
+        let woken = wakers.len();
+        match packet {
+            SocketPacket::Tcp(segment) => {
+                self.links.delivered += u64::from(is_counted);
+                if is_shown {
+                    self.record_message(now, to, delivered);
+                }
+                Kernel::new(self, now, wakers).receive(from, to, &segment);
+            }
+            SocketPacket::Udp(datagram) => {
+                let taken = Kernel::new(self, now, wakers).receive_datagram(from, to, datagram);
+                self.links.delivered += u64::from(is_counted && taken.is_ok());
+                match taken {
+                    _ if !is_shown => {}
+                    Ok(()) => self.record_message(now, to, delivered),
+                    Err(cause) => self.drop_message(now, to, message, cause),
+                }
+            }
+            SocketPacket::Unreachable { from, to: peer } => {
+                Kernel::new(self, now, wakers).receive_unreachable(to, from, peer);
+            }
+        }
+        if wakers.len() > woken {
+            self.note_wanted(now, to);
+        }
+    }
+
+    /// Drops the messages in flight on the links of a new cut. Returns whether there were
+    /// any.
+    pub(crate) fn lose_in_flight(
+        &mut self,
+        now: u64,
+        covers: impl Fn(NodeId, NodeId) -> bool,
+    ) -> bool {
+        let lost = self
+            .links
+            .select(|message| covers(message.id.from, message.id.to));
+        for (id, slot) in &lost {
+            if let Some(message) = self.links.take(*slot) {
+                self.lose(now, id.to, *id, &message.packet, DropCause::CutInFlight);
+            }
+        }
+        !lost.is_empty()
+    }
+
+    /// Delivers held messages that no episode holds any more, in send order.
+    pub(crate) fn release_held(&mut self, now: u64) {
+        for (id, slot) in self.links.select(|message| message.held.is_some()) {
+            let faults = self.links.faults(id, &self.injector);
+            let holding = faults
+                .iter()
+                .find(|fault| matches!(fault.fault, Fault::Hold))
+                .map(|fault| fault.episode);
+            match holding {
+                Some(episode) => {
+                    self.links.hold(slot, episode);
+                    self.mark_effective(now, episode);
+                }
+                None => {
+                    let len = self.links.payload_len(slot);
+                    let throttled = throttle(self, now, now, id, len);
+                    let due = throttled.unwrap_or(now);
+                    let sequence = self.event_queue.push(now, due, Due::Message(slot));
+                    self.links.arrives(slot, sequence, throttled.is_some());
+                }
+            }
+        }
+    }
+
+    fn dispatch(&mut self, now: u64, due: u64, message: InFlight, is_throttled: bool) {
+        let is_held = message.held.is_some();
+        let slot = self.links.put(message);
+        if !is_held {
+            let sequence = self.event_queue.push(now, due, Due::Message(slot));
+            self.links.arrives(slot, sequence, is_throttled);
+        }
+    }
+
+    fn refuse(&mut self, now: u64, message: MessageId) {
+        self.record_message(now, message.from, NetEvent::Refused { message });
+    }
+
+    /// Records a lost message on the node that could have observed it, if the message is
+    /// traced.
+    fn lose(
+        &mut self,
+        now: u64,
+        node: NodeId,
+        message: MessageId,
+        packet: &Packet,
+        cause: DropCause,
+    ) {
+        let is_shown = match packet {
+            Packet::Message { .. } => true,
+            Packet::Socket(packet) => self.shown_content(message, packet).is_some(),
+        };
+        if is_shown {
+            self.drop_message(now, node, message, cause);
+        }
+    }
+
+    fn drop_message(&mut self, now: u64, node: NodeId, message: MessageId, cause: DropCause) {
+        self.record_message(now, node, NetEvent::Dropped { message, cause });
+    }
+}

@@ -1,0 +1,253 @@
+//! One incarnation of a node, and the runtime handle that its code uses.
+
+use std::fmt;
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
+use std::sync::{Arc, OnceLock};
+use std::time::Duration;
+
+use madsim::runtime::NodeHandle;
+use steadfast::Label;
+use steadfast::event::Event;
+use steadfast::process::ProcessId;
+use steadfast::runtime::audit::Evidence;
+use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
+
+use crate::run::runtime::task::current::current;
+use crate::run::runtime::disk::files::SimFiles;
+use crate::run::runtime::shared::Shared;
+use super::tokio_runtime::self as tokio_runtime;
+use crate::run::runtime::task::tokio_runtime::TokioRuntime;
+use crate::plan::key::Key;
+use crate::run::panic::unseen_panic;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// One incarnation of a node. Its operations have no effect once it is dead.
+pub(crate) struct NodeInstance {
+    pub(crate) node: NodeId,
+    pub(crate) incarnation: Incarnation,
+    pub(crate) shared: Arc<Shared>,
+    /// madsim's spawner for this incarnation.
+    pub(crate) handle: NodeHandle,
+    /// The ordinal of the task being polled, or 0 for none.
+    pub(crate) polled: AtomicU64,
+    /// The tokio runtime for libraries that spawn through tokio directly, if one was
+    /// started.
+    pub(crate) tokio: OnceLock<Arc<TokioRuntime>>,
+    alive: AtomicBool,
+    /// The wrapping offset of the monotonic clock from simulated time, in nanoseconds.
+    /// Valid while `plain` is set.
+    ahead: AtomicU64,
+    /// Whether the clock rate has never changed, so that the clock can be read without the
+    /// lock.
+    plain: AtomicBool,
+}
+
+impl NodeInstance {
+    pub(crate) const fn new(
+        node: NodeId,
+        incarnation: Incarnation,
+        shared: Arc<Shared>,
+        handle: NodeHandle,
+    ) -> Self {
+        Self {
+            node,
+            incarnation,
+            shared,
+            handle,
+            polled: AtomicU64::new(0),
+            tokio: OnceLock::new(),
+            alive: AtomicBool::new(true),
+            ahead: AtomicU64::new(0),
+            plain: AtomicBool::new(false),
+        }
+    }
+
+    /// Returns the monotonic clock reading, or `None` if reading it requires the lock.
+    pub(crate) fn plain_clock(&self, now: u64) -> Option<u64> {
+        let plain = self.plain.load(Ordering::Relaxed);
+        plain.then(|| now.wrapping_add(self.ahead.load(Ordering::Relaxed)))
+    }
+
+    /// Sets the clock's constant offset from simulated time, or `None` if it has none.
+    pub(crate) fn set_plain(&self, ahead: Option<u64>) {
+        self.ahead.store(ahead.unwrap_or(0), Ordering::Relaxed);
+        self.plain.store(ahead.is_some(), Ordering::Relaxed);
+    }
+
+    pub(crate) fn is_alive(&self) -> bool {
+        // A run is single-threaded, so relaxed ordering suffices.
+        self.alive.load(Ordering::Relaxed)
+    }
+
+    pub(crate) fn die(&self) {
+        self.alive.store(false, Ordering::Relaxed);
+    }
+}
+
+/// The runtime of one incarnation of a simulated node. Cheap to clone.
+///
+/// Once the incarnation is dead, the handle is inert: it records, sends and writes nothing,
+/// its timers never fire, file operations fail or never complete, and spawned tasks are
+/// aborted immediately.
+#[derive(Clone)]
+pub struct SimRuntime(pub(crate) Arc<NodeInstance>);
+
+impl SimRuntime {
+    /// Returns the runtime of the node whose task is being polled, or `None` outside of a
+    /// simulation.
+    ///
+    /// The workload of a test runs on its own host, which is exempt from node faults, and
+    /// gets that host's runtime. The host's id follows that of the last node. It can reach
+    /// nodes through TCP and UDP, but not through runtime messages.
+    ///
+    /// ```
+    /// assert!(steadfast_sim::SimRuntime::current().is_none());
+    /// ```
+    #[must_use]
+    pub fn current() -> Option<Self> {
+        current()
+    }
+
+    /// Returns the run's shared value of type `T`, creating it on first use.
+    ///
+    /// The value belongs to the run rather than the node, so it survives crashes and is
+    /// unaffected by faults. Code on a node uses it to report observations to the workload;
+    /// code under test must not rely on it.
+    #[must_use]
+    pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.0.shared.board.get()
+    }
+
+    /// Renamed to [`shared_state`](Self::shared_state).
+    #[deprecated(note = "renamed to `shared_state`")]
+    #[must_use]
+    pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.shared_state()
+    }
+
+    /// Returns a directory shared by all nodes of a run on operating-system processes,
+    /// where nodes cannot share a [`shared_state`](Self::shared_state). It is not part of any node's
+    /// storage. Returns `None` in a simulation.
+    #[must_use]
+    pub fn shared_folder(&self) -> Option<&std::path::Path> {
+        self.0.shared.real().map(|real| &*real.shared)
+    }
+
+    /// Returns path-based access to the node's files.
+    #[must_use]
+    pub fn files(&self) -> SimFiles {
+        SimFiles::new(self.clone())
+    }
+
+    /// Starts a tokio runtime on this incarnation, for libraries that call `tokio::spawn`
+    /// or `tokio::time::sleep` directly. Returns `true` for the incarnation's first call,
+    /// after which the calling task must yield before it uses the runtime. With the
+    /// `libraries` feature, hosts and clients have the runtime from the start.
+    ///
+    /// The runtime's tasks stop with the incarnation and are not traced. Its timers fire at
+    /// most 1 ms late while the node is busy, and 10 ms late while it is idle. The first
+    /// timer after a second without any may also be 10 ms late, unless one of the runtime's
+    /// tasks waits for it. A panic in one of its tasks ends the run, unless the test
+    /// ignores lost panics.
+    pub fn start_tokio(&self) -> bool {
+        tokio_runtime::start(&self.0)
+    }
+
+    /// Returns the node's monotonic clock as a standard `Instant`. On this node, it equals
+    /// [`std::time::Instant::now`].
+    #[expect(clippy::disallowed_types, reason = "converts to the standard type")]
+    #[must_use]
+    pub fn instant(&self) -> std::time::Instant {
+        let instance = &self.0;
+        let simulated = instance.shared.instant();
+        let now = instance.shared.now();
+        if instance.plain_clock(now).is_some() || instance.shared.real().is_some() {
+            return simulated;
+        }
+        let mut state = instance.shared.lock();
+        state.note_clock_read(now, instance.node);
+        let reading = state.node(instance.node).clock.run_time(now);
+        let behind = Duration::from_nanos(now.saturating_sub(reading));
+        let ahead = Duration::from_nanos(reading.saturating_sub(now));
+        simulated.checked_sub(behind).unwrap_or(simulated) + ahead
+    }
+
+    /// Records a note for this node in the trace; see [`World::note`](crate::World::note).
+    /// Notes of a dead incarnation are discarded.
+    pub fn note(&self, text: impl Into<Label>) {
+        if !self.0.is_alive() {
+            return;
+        }
+        let text = text.into();
+        self.record(TraceEvent::Run(RunEvent::Note { text }));
+    }
+
+    /// Records an event of this node, which must be alive.
+    pub(crate) fn record(&self, event: TraceEvent) {
+        let shared = &self.0.shared;
+        let now = shared.now();
+        shared.lock().record(now, Some(self.0.node), event);
+    }
+}
+
+impl Identity for SimRuntime {
+    fn node(&self) -> NodeId {
+        self.0.node
+    }
+
+    fn incarnation(&self) -> Incarnation {
+        self.0.incarnation
+    }
+}
+
+impl Observer for SimRuntime {
+    fn observe(&self, event: &Event) {
+        if !self.0.is_alive() {
+            return;
+        }
+        self.record(TraceEvent::Core(event.clone()));
+    }
+
+    fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
+        if self.0.is_alive() {
+            let whose =
+                format!("{process} ({path}), a process that is neither supervised nor awaited");
+            self.0.shared.lock().end(unseen_panic(text, &whose));
+        }
+    }
+
+    fn is_audited(&self) -> bool {
+        // The checkers of a real run are in another operating-system process.
+        self.0.shared.real().is_none()
+    }
+
+    fn audit(&self, evidence: &Evidence) {
+        if self.0.is_alive() {
+            let shared = &self.0.shared;
+            let now = shared.now();
+            shared.lock().journal.audit(now, evidence);
+        }
+    }
+}
+
+impl Entropy for SimRuntime {
+    fn stream(&self, label: &str) -> EntropyStream {
+        let instance = &self.0;
+        let key = Key::new(instance.shared.plan.seed, "entropy")
+            .with(u64::from(instance.node.0))
+            .with(u64::from(instance.incarnation.0))
+            .with_text(label);
+        let mut seed = [0; 32];
+        for (word, bytes) in seed.chunks_exact_mut(8).enumerate() {
+            bytes.copy_from_slice(&key.with(word as u64).bits().to_le_bytes());
+        }
+        EntropyStream::from_seed(seed)
+    }
+}
+
+impl fmt::Debug for SimRuntime {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "SimRuntime({}.{})", self.0.node, self.0.incarnation)
+    }
+}

@@ -1,0 +1,271 @@
+//! The lifecycle of programs on simulated nodes: start, termination signal and exit.
+
+use std::collections::BTreeMap;
+use std::future::{Future, poll_fn};
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use crate::run::runtime::event_queue::Due;
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::node::service::Probe;
+use crate::run::runtime::node::service::Service;
+use crate::run::runtime::node::service::restart_or_fail;
+use crate::run::runtime::clock::sleep::WorldSleep;
+use crate::run::runtime::state::Remains;
+use crate::run::runtime::state::State;
+use crate::run::runtime::state::nanoseconds;
+use crate::run::runtime::task::tokio_task::Interest;
+use crate::run::runtime::task::tokio_task::spawn;
+use crate::run::panic::catch;
+use crate::run::runtime::sockets::kernel::Kernel;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TaskEvent;
+use crate::plan::event::TaskId;
+use crate::plan::event::TraceEvent;
+
+/// The interval for polling whether a signaled program has exited, in nanoseconds.
+const POLL_INTERVAL: u64 = 1_000_000;
+
+/// The state of a node's program.
+#[derive(Default)]
+pub(crate) struct Program {
+    /// Whether it has received the termination signal.
+    is_asked: bool,
+    /// The tasks waiting for the termination signal.
+    listening: Vec<Waker>,
+    /// Whether it was paused or blocked on a stalled disk.
+    pub(super) was_blocked: bool,
+    /// The time at which it is to be started again.
+    pub(super) restart_at: Option<u64>,
+    /// Whether it has exited with an error that fails the test, and will not be restarted.
+    pub(super) has_failed: bool,
+    /// The number of restarts since the node last crashed.
+    pub(super) restarts: u32,
+    /// The most recent error since the node last crashed.
+    pub(crate) last_error: Option<String>,
+    /// The time at which it started or the node's faults last changed.
+    pub(crate) undisturbed_since: u64,
+    /// The test's settings for it. Scenarios have none.
+    pub(crate) service: Option<Service>,
+    pub(crate) probe: Option<Probe>,
+    /// The names of the host or the clients, by the ordinals of their main tasks.
+    pub(super) main_tasks: BTreeMap<u64, Label>,
+}
+
+impl Program {
+    /// Resets the state for a new incarnation, keeping the history of its failures.
+    pub(super) fn begin(&mut self, now: u64) {
+        *self = Self {
+            restarts: self.restarts,
+            last_error: self.last_error.take(),
+            undisturbed_since: now,
+            ..Self::default()
+        };
+    }
+}
+
+/// Names the most recently spawned task of a node after the program that it runs.
+pub(crate) fn name_main_task(runtime: &SimRuntime, name: Label) {
+    let mut state = runtime.0.shared.lock();
+    let node = state.node_mut(runtime.0.node);
+    node.program.main_tasks.insert(node.tasks_started, name);
+}
+
+/// Runs a program's main future on a node. The program exits when the future completes.
+#[track_caller]
+pub(crate) fn run_program(
+    runtime: &SimRuntime,
+    name: Label,
+    main: impl Future<Output = Result<(), String>> + 'static,
+) {
+    let instance = runtime.0.clone();
+    let mut main = Box::pin(main);
+    let task_name = name.clone();
+    let program = async move {
+        let ended = poll_fn(|context| match catch(|| main.as_mut().poll(context)) {
+            Ok(Poll::Pending) => Poll::Pending,
+            Ok(Poll::Ready(answer)) => Poll::Ready(Ok(answer)),
+            Err(caught) => Poll::Ready(Err(caught)),
+        });
+        let ended = ended.await;
+        if !instance.is_alive() {
+            return;
+        }
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        match ended {
+            Ok(answer) => {
+                let fails = instance.shared.plan.episodes.is_empty();
+                program_ended(&mut state, now, instance.node, &name, answer, fails);
+            }
+            Err(caught) => state.end(caught.into()),
+        }
+    };
+    // Dropping the handle detaches the task.
+    drop(spawn(
+        runtime,
+        &Interest::default(),
+        program,
+        |set, program| set.spawn_local(program),
+        tokio::task::JoinHandle::id,
+    ));
+    name_main_task(runtime, task_name);
+}
+
+/// Waits until the node's program receives the termination signal, as from a service
+/// manager.
+pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + use<> {
+    let instance = runtime.0.clone();
+    poll_fn(move |context| {
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Poll::Pending;
+        }
+        let program = &mut state.node_mut(instance.node).program;
+        if program.is_asked {
+            return Poll::Ready(());
+        }
+        let waker = context.waker();
+        if !program.listening.iter().any(|known| known.will_wake(waker)) {
+            program.listening.push(waker.clone());
+        }
+        Poll::Pending
+    })
+}
+
+/// Sends the termination signal to a node's program and waits up to `limit` for it to exit.
+/// Returns `true` if it exited or was not listening for the signal.
+pub(crate) async fn end_program(instance: &Arc<NodeInstance>, limit: Duration) -> bool {
+    let shared = &instance.shared;
+    let listening = {
+        let mut state = shared.lock();
+        let program = &mut state.node_mut(instance.node).program;
+        program.is_asked = true;
+        std::mem::take(&mut program.listening)
+    };
+    if listening.is_empty() {
+        return true;
+    }
+    listening.into_iter().for_each(Waker::wake);
+    let limit = nanoseconds(limit);
+    let deadline = shared.now().saturating_add(limit);
+    while instance.is_alive() && shared.now() < deadline {
+        WorldSleep::new(shared.clone(), shared.now() + POLL_INTERVAL).await;
+    }
+    !instance.is_alive()
+}
+
+/// Handles the return of a program's main function. If `fails` is set, because no fault can
+/// have caused an error, a program that stays down fails the run at once.
+fn program_ended(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+    name: &Label,
+    answer: Result<(), String>,
+    fails: bool,
+) {
+    let error = answer.as_ref().err().map(String::as_str);
+    record_exit(state, now, node, name, error);
+    if let Err(error) = answer
+        && !state.is_stopping
+        && restart_or_fail(state, now, node, &error)
+        && fails
+    {
+        let detail = format!("{name} on {node}: {error}");
+        let invariant = "without faults no program ends with an error";
+        state.journal.violate(now, "host", invariant, detail);
+    }
+}
+
+/// Terminates a program whose [`Probe`] has returned an error.
+pub(crate) fn program_failed(state: &mut State, now: u64, node: NodeId, error: String) {
+    state.node_mut(node).program.probe = None;
+    program_ended(state, now, node, &"the system".into(), Err(error), false);
+}
+
+/// Records that a program has exited, and schedules the end of its incarnation.
+fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Option<&str>) {
+    let text = match error {
+        None => format!("{name} has ended"),
+        Some(error) => format!("{name} has ended with an error: {error}"),
+    };
+    let event = TraceEvent::Run(RunEvent::Note { text: text.into() });
+    state.record(now, Some(node), event);
+    state.event_queue.push(now, now, Due::ProgramEnd(node));
+    state.event_queue.wake_pump();
+}
+
+/// Handles a boot error. It fails the run unless a fault blocked the node, which can make
+/// any timeout expire. In that case the program exits and is restarted, as a service
+/// manager would do.
+pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, error: &str) {
+    let node = instance.node;
+    let program = &mut state.node_mut(node).program;
+    if program.was_blocked {
+        program.restart_at = Some(now);
+        record_exit(state, now, node, "the boot", Some(error));
+    } else {
+        let detail = format!("{node}.{}: {error}", instance.incarnation);
+        state
+            .journal
+            .violate(now, "boot", "every node boots", detail);
+    }
+}
+
+/// Terminates a node's program, discarding its memory but keeping its written data. Returns
+/// `None` if the node was down.
+pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Option<Remains> {
+    let incarnation = state.node(node).instance.as_ref()?.incarnation;
+    let processes = state.node(node).processes.as_ref();
+    // Remaining processes are not stopped gracefully, so for them this is a crash.
+    let crashes = processes.is_some_and(|processes| processes.process_count() > 0);
+    if !crashes {
+        let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
+        state.record(now, Some(node), event);
+        end_detached(state, now, node);
+    }
+    let (_, mut remains) = state.forget(node)?;
+    let event = if crashes {
+        let wiped = false;
+        NodeEvent::Crashed { incarnation, wiped }
+    } else {
+        let orderly = true;
+        NodeEvent::Stopped {
+            incarnation,
+            orderly,
+        }
+    };
+    state.record(now, Some(node), TraceEvent::Node(event));
+    Kernel::new(state, now, &mut remains.wakers).exit(node, crashes);
+    Some(remains)
+}
+
+/// Records the end of a node's detached tasks. Returns whether there were any.
+pub(crate) fn end_detached(state: &mut State, now: u64, node: NodeId) -> bool {
+    let incarnation = state.node(node).instance.as_ref().map(|it| it.incarnation);
+    let Some(incarnation) = incarnation else {
+        return false;
+    };
+    let tasks = &mut state.node_mut(node).tasks;
+    let detached: Vec<u64> = tasks
+        .extract_if(.., |_, task| task.is_detached)
+        .map(|(ordinal, _)| ordinal)
+        .collect();
+    for ordinal in &detached {
+        let task = TaskId {
+            node,
+            incarnation,
+            ordinal: *ordinal,
+        };
+        let end = "ended with its node".into();
+        state.record_task(now, node, TaskEvent::Ended { task, end });
+    }
+    !detached.is_empty()
+}

@@ -1,0 +1,122 @@
+//! The service manager of a test's nodes: it restarts programs that fail, and detects the
+//! ones that do not recover after the faults have healed.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use crate::run::runtime::event_queue::Due;
+use crate::run::runtime::state::NodeState;
+use crate::run::runtime::state::State;
+use crate::run::runtime::state::nanoseconds;
+use crate::run::injector::node_faults::Condition;
+
+/// The time that a restarted program must run without faults to count as recovered.
+const PROBATION: Duration = Duration::from_secs(2);
+
+/// The time allowed for all programs to recover. It exceeds the default start timeout of a
+/// system, so that a failed start reports its own error.
+pub(crate) const RECOVERY_MAX: Duration = Duration::from_secs(90);
+
+/// The maximum number of restarts between two crashes of a node, and the delay before each.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct RestartPolicy {
+    pub(crate) limit: u32,
+    pub(crate) delay: Duration,
+}
+
+/// The condition under which a restarted node counts as recovered.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Recovered {
+    /// At once: the run does not wait for the node.
+    Immediately,
+    /// Its boot has completed or has lasted for the probation. A boot may run forever.
+    Booted,
+    /// It has run for the probation.
+    Running,
+    /// Its boot has completed, and it has then run for the probation.
+    BootedAndRunning,
+}
+
+/// The settings of the service manager for one node.
+#[derive(Debug, Clone)]
+pub(crate) struct Service {
+    pub(crate) name: Label,
+    /// Whether the test allows the program to stay down with an error.
+    pub(crate) may_fail: bool,
+    pub(crate) restart: Option<RestartPolicy>,
+    pub(crate) recovered: Recovered,
+}
+
+/// A function that returns the error of a program that has failed without exiting. It must
+/// be called outside the world's lock.
+pub(crate) type Probe = Arc<dyn Fn() -> Option<String> + Send + Sync>;
+
+/// Applies the restart policy to a program that has exited with an error. Returns whether
+/// the program stays down although the test does not allow that.
+pub(super) fn restart_or_fail(state: &mut State, now: u64, node: NodeId, error: &str) -> bool {
+    let program = &mut state.node_mut(node).program;
+    program.last_error = Some(error.to_owned());
+    let service = program.service.as_ref();
+    let policy = service.and_then(|service| service.restart);
+    let Some(policy) = policy.filter(|policy| program.restarts < policy.limit) else {
+        program.has_failed = service.is_none_or(|service| !service.may_fail);
+        return program.has_failed;
+    };
+    let due = now.saturating_add(nanoseconds(policy.delay));
+    program.restarts += 1;
+    program.restart_at = Some(due);
+    state.event_queue.push(now, due, Due::Attention);
+    false
+}
+
+/// Returns the first node whose program has yet to recover from a crash or an error.
+pub(crate) fn recovering(state: &State, now: u64) -> Option<NodeId> {
+    state.ids().find(|id| is_recovering(state.node(*id), now))
+}
+
+fn is_recovering(node: &NodeState, now: u64) -> bool {
+    let program = &node.program;
+    let Some(service) = program.service.as_ref().filter(|service| !service.may_fail) else {
+        return false;
+    };
+    let will_start = !node.condition.crash.is_empty() || program.restart_at.is_some();
+    let was_restarted =
+        node.instance.is_some() && (node.incarnation > 1 || program.last_error.is_some());
+    let on_probation = node.condition != Condition::default()
+        || now < program.undisturbed_since + nanoseconds(PROBATION);
+    let is_unproven = match service.recovered {
+        Recovered::Immediately => return false,
+        Recovered::Booted => node.booting && on_probation,
+        Recovered::Running => on_probation,
+        Recovered::BootedAndRunning => node.booting || on_probation,
+    };
+    will_start || was_restarted && is_unproven
+}
+
+/// Returns the first node whose program is down with an error and will not start again.
+pub(crate) fn failed(state: &State) -> Option<NodeId> {
+    state.ids().find(|id| {
+        let node = state.node(*id);
+        node.program.has_failed && node.condition.crash.is_empty()
+    })
+}
+
+/// Describes why a node that [`failed`] or is still [`recovering`] is unavailable.
+pub(crate) fn describe_outage(state: &State, node: NodeId) -> String {
+    let program = &state.node(node).program;
+    let name = program
+        .service
+        .as_ref()
+        .map_or("the program", |it| &it.name);
+    let outage = match (program.has_failed, program.restarts) {
+        (true, 0) => "exited with an error and stayed down".to_owned(),
+        (true, restarts) => format!("exited with an error and used up its restarts ({restarts})"),
+        (false, _) => format!("had not recovered {RECOVERY_MAX:?} after all faults healed"),
+    };
+    let error = program.last_error.as_deref();
+    let error = error.unwrap_or("its start did not complete");
+    format!("{name} on {node} {outage}: {error}")
+}

@@ -1,0 +1,101 @@
+//! Disk faults and tracing for a node that runs as an operating-system process.
+
+use std::time::Duration;
+
+use steadfast::runtime::{Clock as _, FileName, StorageError, StorageOperation};
+
+use crate::run::real::machine_time;
+use crate::run::real::protocol::DiskFault;
+use crate::run::real::protocol::Report;
+use crate::run::runtime::real_node::RealNode;
+use crate::plan::key::Key;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::network::message_faults::delay_time;
+use crate::plan::event::DiskEvent;
+use crate::plan::event::TraceEvent;
+
+/// The polling interval while the disk is stalled.
+const LOOK: Duration = Duration::from_millis(10);
+
+/// The operating system's message for exceeding the file size limit, which emulates a full
+/// disk.
+const TOO_LARGE: &str = "File too large";
+
+/// Performs an operation under the active disk faults and records its result. `len` returns
+/// the number of bytes read or written.
+pub(crate) async fn tell<T>(
+    runtime: &SimRuntime,
+    real: &RealNode,
+    (operation, file, name): (StorageOperation, &str, Option<&FileName>),
+    work: impl Future<Output = Result<T, StorageError>> + Send,
+    len: impl FnOnce(&T) -> u64 + Send,
+) -> Result<T, StorageError> {
+    let fails = fails(real);
+    let answer = if fails {
+        real.announcer.tell(&Report::DiskStruck(DiskFault::Error));
+        Err(StorageError::Io {
+            operation,
+            file: file.to_owned(),
+            reason: "the disk failed".to_owned(),
+        })
+    } else {
+        work.await.map_err(|error| full(real, error, name))
+    };
+    wait(real).await;
+    let file = file.into();
+    let event = match &answer {
+        Ok(answer) => DiskEvent::Done {
+            operation,
+            file,
+            len: len(answer),
+        },
+        Err(error) => DiskEvent::Failed {
+            operation,
+            file,
+            reason: error.to_string().into(),
+        },
+    };
+    runtime.record(TraceEvent::Disk(event));
+    answer
+}
+
+/// Returns whether the next operation fails.
+fn fails(real: &RealNode) -> bool {
+    let errors = real.disk().errors;
+    errors > 0.0 && Key::new(machine_time(), "disk error").chance(errors)
+}
+
+/// Waits for the active disk delays and stalls.
+async fn wait(real: &RealNode) {
+    let delays = real.disk().delays.clone();
+    let delays = delays.into_iter();
+    let delay = delays.map(|delay| delay_time(Key::new(machine_time(), "disk delay"), delay));
+    let delay = Duration::from_nanos(delay.fold(0, u64::saturating_add));
+    if !delay.is_zero() {
+        real.announcer.tell(&Report::DiskStruck(DiskFault::Delay));
+        real.runtime.sleep(delay).await;
+    }
+    if real.disk().stalled {
+        real.announcer.tell(&Report::DiskStruck(DiskFault::Stall));
+    }
+    while real.disk().stalled {
+        real.runtime.sleep(LOOK).await;
+    }
+}
+
+/// Maps a file size limit error to a full-disk error while that fault is active.
+fn full(real: &RealNode, error: StorageError, name: Option<&FileName>) -> StorageError {
+    match (error, name) {
+        (
+            StorageError::Io {
+                operation, reason, ..
+            },
+            Some(file),
+        ) if real.disk().full && reason.contains(TOO_LARGE) => {
+            real.announcer.tell(&Report::DiskStruck(DiskFault::Full));
+            let file = file.clone();
+            StorageError::Full { operation, file }
+        }
+        (error, _) => error,
+    }
+}

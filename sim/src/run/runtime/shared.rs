@@ -1,0 +1,106 @@
+//! The state shared by all parts of a simulated world.
+
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+
+use madsim::time::TimeHandle;
+
+use crate::run::runtime::board::Board;
+use crate::run::runtime::state::State;
+use crate::run::runtime::task::tokio_runtime::TokioRuntimes;
+use crate::plan::definition::Plan;
+use crate::run::runtime::real_node::RealNode;
+
+/// A simulated world. Its mutable state is behind one lock, which is never held while code
+/// under test runs, or during a call to madsim to kill, restart, pause or resume a node,
+/// because madsim calls back.
+pub(crate) struct Shared {
+    pub(crate) plan: Arc<Plan>,
+    pub(crate) board: Board,
+    /// The tokio runtimes of the incarnations that started one.
+    pub(crate) tokio: TokioRuntimes,
+    time: TimeHandle,
+    /// The cached time during a task poll, when time does not advance; otherwise 0.
+    held: AtomicU64,
+    /// The replacement for madsim when the only node is an operating-system process.
+    real: OnceLock<RealNode>,
+    state: Mutex<State>,
+}
+
+impl Shared {
+    pub(crate) fn new(plan: Arc<Plan>, time: TimeHandle, state: State) -> Self {
+        Self {
+            plan,
+            board: Board::default(),
+            tokio: TokioRuntimes::default(),
+            time,
+            held: AtomicU64::new(0),
+            real: OnceLock::new(),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Returns the operating-system backend, if it replaces madsim.
+    pub(crate) fn real(&self) -> Option<&RealNode> {
+        self.real.get()
+    }
+
+    /// Sets the operating-system backend. Call it before anything runs; later calls have no
+    /// effect.
+    pub(crate) fn set_real(&self, real: RealNode) {
+        self.real.get_or_init(|| real);
+    }
+
+    /// Returns the simulated time since the start of the run, in nanoseconds.
+    pub(crate) fn now(&self) -> u64 {
+        match self.held.load(Ordering::Relaxed) {
+            0 => self.read_time(),
+            held => held,
+        }
+    }
+
+    /// Caches the time before a task is polled; madsim only advances it between polls. Pass
+    /// the return value to [`release_time`](Self::release_time).
+    pub(crate) fn hold_time(&self) -> u64 {
+        // Plain loads and stores suffice because a run is single-threaded.
+        let outer = self.held.load(Ordering::Relaxed);
+        self.held.store(self.read_time(), Ordering::Relaxed);
+        outer
+    }
+
+    /// Restores the previous cached time after a poll.
+    pub(crate) fn release_time(&self, outer: u64) {
+        self.held.store(outer, Ordering::Relaxed);
+    }
+
+    /// Returns the current time as a standard `Instant` that no clock fault affects.
+    #[expect(
+        clippy::disallowed_types,
+        clippy::disallowed_methods,
+        reason = "a node on an operating-system process reads the machine's clock"
+    )]
+    pub(crate) fn instant(&self) -> std::time::Instant {
+        match self.real() {
+            Some(_) => std::time::Instant::now(),
+            None => self.time.now_instant(),
+        }
+    }
+
+    fn read_time(&self) -> u64 {
+        if let Some(real) = self.real() {
+            return real.now();
+        }
+        let elapsed = self.time.elapsed();
+        elapsed.as_secs() * 1_000_000_000 + u64::from(elapsed.subsec_nanos())
+    }
+
+    /// Tries to lock the state, for other threads that must not block on the run.
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, State>> {
+        self.state.try_lock().ok()
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        // A checker may panic under the lock, which ends the run.
+        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+    }
+}

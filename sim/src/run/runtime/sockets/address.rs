@@ -1,0 +1,119 @@
+//! Addresses and names of simulated hosts.
+
+use std::io;
+use std::net::{IpAddr, Ipv4Addr, SocketAddr};
+
+use steadfast::runtime::NodeId;
+
+use crate::run::runtime::sockets::kernel::with_kernel;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::state::State;
+
+/// The address of the workload's host, independent of the number of nodes.
+const WORKLOAD: Ipv4Addr = Ipv4Addr::new(10, 255, 0, 1);
+
+/// Returns the address of a node, such as `10.0.0.1` for `n1`. It is the same for all
+/// incarnations.
+#[must_use]
+pub const fn address(node: NodeId) -> IpAddr {
+    let [_, high, middle, low] = node.0.to_be_bytes();
+    IpAddr::V4(Ipv4Addr::new(10, high, middle, low))
+}
+
+/// Resolves a host name: a node name such as `n1`, `localhost`, a literal address, or a
+/// name registered with [`name_host`].
+///
+/// # Errors
+///
+/// Returns an error if no host has the name.
+pub fn lookup(runtime: &SimRuntime, name: &str) -> io::Result<Vec<IpAddr>> {
+    if let Ok(address) = name.parse() {
+        return Ok(vec![address]);
+    }
+    if name == "localhost" {
+        return Ok(vec![Ipv4Addr::LOCALHOST.into()]);
+    }
+    let host = with_kernel(runtime, |kernel| {
+        let state = &*kernel.state;
+        let numbered = name
+            .strip_prefix('n')
+            .and_then(|number| number.parse().ok());
+        let numbered = numbered
+            .map(NodeId)
+            .filter(|node| state.find(*node).is_some());
+        state.sockets.names.get(name).copied().or(numbered)
+    });
+    let unknown = || {
+        let text = format!("no simulated host is named {name}; nodes are n1, n2 and so on");
+        io::Error::new(io::ErrorKind::NotFound, text)
+    };
+    host.map(|host| vec![address(host)]).ok_or_else(unknown)
+}
+
+/// Registers an additional name for the runtime's host. Each incarnation may register it
+/// again. If two nodes register the same name, the last one wins.
+pub fn name_host(runtime: &SimRuntime, name: &str) {
+    with_kernel(runtime, |kernel| {
+        let names = &mut kernel.state.sockets.names;
+        names.insert(name.to_owned(), runtime.0.node);
+    });
+}
+
+impl State {
+    /// Returns the address of a host in this world.
+    pub(super) fn address_of(&self, host: NodeId) -> IpAddr {
+        if host == self.workload_host() {
+            WORKLOAD.into()
+        } else {
+            address(host)
+        }
+    }
+
+    /// Returns the host that an address refers to, as seen from `from`.
+    ///
+    /// A loopback address refers to the host itself. From the workload, it also refers to
+    /// the single node listening on that port, so that tests need not know where a server
+    /// runs.
+    pub(super) fn host_at(
+        &self,
+        from: NodeId,
+        to: SocketAddr,
+        listens: impl Fn(NodeId) -> bool,
+    ) -> io::Result<NodeId> {
+        let address = to.ip().to_canonical();
+        if address.is_loopback() || address.is_unspecified() {
+            if from != self.workload_host() || listens(from) {
+                return Ok(from);
+            }
+            let listening: Vec<NodeId> = self.ids().filter(|node| listens(*node)).collect();
+            return match listening[..] {
+                [] => Ok(from),
+                [node] => Ok(node),
+                [one, other, ..] => {
+                    let text = format!(
+                        "{to}: {one} and {other} listen on this port; select one by its address, \
+                         such as {}",
+                        SocketAddr::new(self.address_of(one), to.port())
+                    );
+                    Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text))
+                }
+            };
+        }
+        let known = match address {
+            IpAddr::V4(WORKLOAD) => Some(self.workload_host()),
+            IpAddr::V4(address) => {
+                let [network, high, middle, low] = address.octets();
+                let node = NodeId(u32::from_be_bytes([0, high, middle, low]));
+                (network == 10 && self.find(node).is_some()).then_some(node)
+            }
+            IpAddr::V6(_) => None,
+        };
+        known.ok_or_else(|| {
+            let text = format!(
+                "{to}: no simulated host has this address; n1 has {}",
+                self::address(NodeId(1))
+            );
+            io::Error::new(io::ErrorKind::NetworkUnreachable, text)
+        })
+    }
+}

@@ -1,0 +1,715 @@
+//! One endpoint of a TCP connection, as a pure state machine.
+//!
+//! Its inputs are the program's calls, incoming segments and the current time; its output
+//! is the segments to send. It has no access to links, tasks or clocks.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use nix::errno::Errno;
+
+use crate::run::runtime::sockets::readiness::Readiness;
+use crate::run::runtime::sockets::variation::Variation;
+
+/// A TCP segment. Offsets count the bytes of a stream from 0, and the end of the stream
+/// counts as one extra byte.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Segment {
+    pub(crate) kind: SegmentKind,
+    /// The stream offset of `bytes`.
+    pub(crate) offset: u64,
+    pub(crate) bytes: Vec<u8>,
+    /// Whether the stream ends after `bytes` (FIN).
+    pub(crate) ends: bool,
+    /// The cumulative acknowledgement: the peer's stream has been received up to this
+    /// offset.
+    pub(crate) acknowledged: u64,
+    /// The end offset of the sender's receive window.
+    pub(crate) window_end: u64,
+    /// The send timestamp.
+    pub(crate) time: u64,
+    /// The timestamp of the last segment received from the peer.
+    pub(crate) echo: u64,
+}
+
+impl Segment {
+    /// Creates a reset segment.
+    pub(crate) const fn reset(now: u64) -> Self {
+        Self {
+            kind: SegmentKind::Reset,
+            offset: 0,
+            bytes: Vec::new(),
+            ends: false,
+            acknowledged: 0,
+            window_end: 0,
+            time: now,
+            echo: 0,
+        }
+    }
+}
+
+/// The type of a segment.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) enum SegmentKind {
+    /// Requests a connection.
+    Syn,
+    /// Accepts a connection.
+    SynAck,
+    /// Carries any combination of data, end of stream and acknowledgement.
+    Data,
+    /// Requests an acknowledgement while the window is closed.
+    Probe,
+    /// Signals that the connection does not exist or was aborted.
+    Reset,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Status {
+    /// Has sent a SYN.
+    Connecting,
+    /// Has received a SYN and is waiting for the first acknowledgement.
+    Accepting,
+    Open,
+    /// Aborted by either endpoint or by a timeout.
+    Broken,
+}
+
+/// Timeouts and buffer sizes. Times are in nanoseconds.
+impl Connection {
+    /// The maximum segment size, in bytes.
+    pub(crate) const SEGMENT_MAX: usize = 16 << 10;
+    /// The size of the send buffer, including unacknowledged bytes.
+    pub(crate) const UNSENT_MAX: usize = 64 << 10;
+    /// The size of the receive buffer.
+    pub(crate) const UNREAD_MAX: usize = 64 << 10;
+
+    const ACKNOWLEDGE_AFTER: u64 = 40 * MILLISECOND;
+    const RETRANSMIT_FIRST: u64 = 1_000 * MILLISECOND;
+    const RETRANSMIT_MIN: u64 = 200 * MILLISECOND;
+    /// The idle time before the first keepalive probe, the interval between probes and
+    /// their number, as on Linux.
+    const KEEPALIVE_IDLE: u64 = 7_200_000 * MILLISECOND;
+    const KEEPALIVE_INTERVAL: u64 = 75_000 * MILLISECOND;
+    const KEEPALIVE_PROBES: u32 = 9;
+    /// The connect timeout, as on Linux.
+    const CONNECT_MAX: u64 = 127_000 * MILLISECOND;
+    /// The time after which retransmission gives up, as on Linux.
+    const SILENCE_MAX: u64 = 924_600 * MILLISECOND;
+    /// The time for which a closed endpoint is kept to respond to late segments.
+    const CLOSED_MAX: u64 = 60_000 * MILLISECOND;
+}
+
+const MILLISECOND: u64 = 1_000_000;
+
+/// One endpoint of a connection.
+#[derive(Debug)]
+pub(crate) struct Connection {
+    status: Status,
+    variation: Variation,
+    /// If keepalive is on, the time of the next probe and the number of unanswered ones.
+    keepalive: Option<(u64, u32)>,
+    /// The error that aborted the connection, until it is reported to the program.
+    error: Option<Errno>,
+    /// Whether a reset must be sent to the peer.
+    owes_reset: bool,
+    /// Whether the program has closed the socket. `forget_at` is when the endpoint is
+    /// discarded.
+    released: bool,
+    forget_at: Option<u64>,
+
+    /// Bytes written by the program and not yet acknowledged.
+    unacknowledged: VecDeque<u8>,
+    acknowledged: u64,
+    sent: u64,
+    written: u64,
+    write_ended: bool,
+    /// Whether the peer closed its stream first.
+    ended_second: bool,
+    /// The end offset of the peer's receive window.
+    window_end: u64,
+
+    /// Whether the first unacknowledged segment, or the handshake segment, must be sent.
+    resend: bool,
+    /// Whether a window probe must be sent.
+    probe: bool,
+    /// Data sent before this offset may have been lost.
+    recover: u64,
+    duplicates: u32,
+    retransmit_at: Option<u64>,
+    attempts: u32,
+    /// The time of the last acknowledgement, or when the wait for one began.
+    progress_at: u64,
+    /// The smoothed round-trip time and its deviation.
+    round_trip: Option<(u64, u64)>,
+
+    /// Bytes received in order and not yet read.
+    unread: VecDeque<u8>,
+    received: u64,
+    /// The offset up to which a peek has returned data. Reads do not stop short of it.
+    peeked: u64,
+    /// Segments received out of order.
+    early: BTreeMap<u64, Vec<u8>>,
+    /// The end offset of the peer's stream, once known.
+    end: Option<u64>,
+    /// The most recently advertised end of the receive window.
+    announced: u64,
+    acknowledge_at: Option<u64>,
+    /// The number of bytes received since the last acknowledgement.
+    arrived: usize,
+    echo: u64,
+}
+
+impl Connection {
+    fn new(now: u64, status: Status, variation: Variation) -> Self {
+        Self {
+            status,
+            variation,
+            keepalive: None,
+            error: None,
+            owes_reset: false,
+            released: false,
+            forget_at: None,
+            unacknowledged: VecDeque::new(),
+            acknowledged: 0,
+            sent: 0,
+            written: 0,
+            write_ended: false,
+            ended_second: false,
+            window_end: 0,
+            resend: true,
+            probe: false,
+            recover: 0,
+            duplicates: 0,
+            retransmit_at: None,
+            attempts: 0,
+            progress_at: now,
+            round_trip: None,
+            unread: VecDeque::new(),
+            received: 0,
+            peeked: 0,
+            early: BTreeMap::new(),
+            end: None,
+            announced: 0,
+            acknowledge_at: None,
+            arrived: 0,
+            echo: 0,
+        }
+    }
+
+    /// Creates the endpoint that initiates a connection.
+    pub(crate) fn connecting(now: u64, variation: Variation) -> Self {
+        Self::new(now, Status::Connecting, variation)
+    }
+
+    /// Creates the endpoint that responds to `syn`.
+    pub(crate) fn accepting(now: u64, syn: &Segment, variation: Variation) -> Self {
+        let mut connection = Self::new(now, Status::Accepting, variation);
+        connection.window_end = syn.window_end;
+        connection.echo = syn.time;
+        connection
+    }
+
+    pub(crate) fn is_open(&self) -> bool {
+        self.status == Status::Open
+    }
+
+    pub(crate) fn is_broken(&self) -> bool {
+        self.status == Status::Broken
+    }
+
+    /// Returns whether the program has closed the socket.
+    pub(crate) const fn is_released(&self) -> bool {
+        self.released
+    }
+
+    /// Turns keepalive probes on or off.
+    pub(crate) fn set_keepalive(&mut self, now: u64, is_on: bool) {
+        self.keepalive = (is_on && !self.is_broken()).then_some((now + Self::KEEPALIVE_IDLE, 0));
+    }
+
+    /// Returns the number of bytes that the program has written.
+    pub(crate) const fn written(&self) -> u64 {
+        self.written
+    }
+
+    /// Returns the number of bytes received in order.
+    pub(crate) const fn received(&self) -> u64 {
+        self.received
+    }
+
+    /// Returns the number of unread bytes.
+    #[cfg(test)]
+    pub(crate) fn unread_len(&self) -> usize {
+        self.unread.len()
+    }
+
+    /// Returns whether a read would complete immediately.
+    pub(crate) fn is_readable(&self) -> bool {
+        !self.unread.is_empty() || self.has_ended() || self.is_broken()
+    }
+
+    /// Returns whether a writer should be woken: a write would fail, or a third of the
+    /// buffer is free.
+    pub(crate) fn is_writable(&self) -> bool {
+        let room = Self::UNSENT_MAX - self.unacknowledged.len();
+        match self.status {
+            Status::Connecting | Status::Accepting => false,
+            Status::Open => self.write_ended || room >= Self::UNSENT_MAX / 3,
+            Status::Broken => true,
+        }
+    }
+
+    pub(crate) fn readiness(&self) -> Readiness {
+        let read_closed = self.has_ended() || self.is_broken();
+        Readiness {
+            readable: self.is_readable(),
+            writable: self.is_writable(),
+            read_closed,
+            closed: self.is_broken() || read_closed && self.write_ended,
+            has_error: self.error.is_some(),
+            available: self.unread.len(),
+            arrivals: self.received + u64::from(self.has_ended()) + u64::from(self.is_broken()),
+        }
+    }
+
+    /// Returns whether an acknowledgement is due.
+    pub(crate) fn must_acknowledge(&self, now: u64) -> bool {
+        self.acknowledge_at.is_some_and(|at| at <= now)
+    }
+
+    /// Returns the pending error, unless the program has closed the socket.
+    pub(crate) fn error(&self) -> Option<Errno> {
+        self.error.filter(|_| !self.released)
+    }
+
+    /// Takes the pending [`error`](Self::error).
+    pub(crate) fn take_error(&mut self) -> Option<Errno> {
+        self.error.take()
+    }
+
+    /// Passes up to `max` bytes to `take`, in one or two slices, and consumes them unless
+    /// `keep` is set. Returns 0 at the end of the stream, or `None` if the read would
+    /// block.
+    pub(crate) fn read(
+        &mut self,
+        now: u64,
+        max: usize,
+        keep: bool,
+        mut take: impl FnMut(&[u8]),
+    ) -> Option<Result<usize, Errno>> {
+        if max == 0 {
+            return Some(Ok(0));
+        }
+        if self.unread.is_empty() {
+            return match self.error {
+                _ if self.has_ended() => Some(Ok(0)),
+                Some(error) => {
+                    self.error = None;
+                    Some(Err(error))
+                }
+                None => self.is_broken().then_some(Ok(0)),
+            };
+        }
+        let offset = self.received - self.unread.len() as u64;
+        let mut max = max.min(self.unread.len());
+        if keep {
+            self.peeked = self.peeked.max(offset + max as u64);
+        } else if offset >= self.peeked {
+            max = self.variation.read_len(offset, max);
+        }
+        let (first, second) = self.unread.as_slices();
+        let first = &first[..first.len().min(max)];
+        let second = &second[..second.len().min(max - first.len())];
+        take(first);
+        if !second.is_empty() {
+            take(second);
+        }
+        let len = first.len() + second.len();
+        if !keep {
+            self.unread.drain(..len);
+            let is_blocked = self.announced < self.received + Self::SEGMENT_MAX as u64;
+            let opened = self.own_window_end().saturating_sub(self.announced);
+            if is_blocked && opened >= Self::UNREAD_MAX as u64 / 2 && self.is_open() {
+                self.acknowledge_at = Some(now);
+            }
+        }
+        Some(Ok(len))
+    }
+
+    /// Buffers as many bytes as fit and returns their number, or `None` if the write would
+    /// block.
+    pub(crate) fn write(&mut self, parts: &[&[u8]]) -> Option<Result<usize, Errno>> {
+        if let Some(error) = self.error.take() {
+            return Some(Err(error));
+        }
+        if self.is_broken() || self.write_ended {
+            return Some(Err(Errno::EPIPE));
+        }
+        if parts.iter().all(|part| part.is_empty()) {
+            return Some(Ok(0));
+        }
+        let before = self.unacknowledged.len();
+        for part in parts {
+            let room = Self::UNSENT_MAX - self.unacknowledged.len();
+            self.unacknowledged.extend(&part[..part.len().min(room)]);
+        }
+        let len = self.unacknowledged.len() - before;
+        self.written += len as u64;
+        (len > 0).then_some(Ok(len))
+    }
+
+    /// Shuts down the write side.
+    pub(crate) fn end_writing(&mut self) -> Result<(), Errno> {
+        match self.status {
+            Status::Open => {
+                self.write_ended = true;
+                Ok(())
+            }
+            Status::Connecting | Status::Accepting | Status::Broken => Err(Errno::ENOTCONN),
+        }
+    }
+
+    /// Closes the socket. Buffered data is still sent, unless there is unread data or
+    /// `at_once` is set, which reset the connection.
+    pub(crate) fn release(&mut self, now: u64, at_once: bool) {
+        self.released = true;
+        self.expect_little(now);
+        match self.status {
+            Status::Open if at_once || !self.unread.is_empty() => self.reset(),
+            Status::Open => self.write_ended = true,
+            Status::Accepting => self.reset(),
+            Status::Connecting | Status::Broken => self.status = Status::Broken,
+        }
+    }
+
+    /// Aborts the connection and sends a reset to the peer.
+    pub(crate) fn reset(&mut self) {
+        self.break_off(Errno::ECONNRESET);
+        self.owes_reset = true;
+    }
+
+    /// Returns whether the endpoint can be discarded.
+    pub(crate) fn is_over(&self, now: u64) -> bool {
+        let has_closed = self.is_acknowledged_to_the_end() && self.has_ended();
+        self.released
+            && match self.status {
+                Status::Broken => !self.owes_reset,
+                Status::Connecting | Status::Accepting => false,
+                Status::Open => {
+                    has_closed && self.ended_second || self.forget_at.is_some_and(|at| at <= now)
+                }
+            }
+    }
+
+    /// Processes a segment from the peer.
+    pub(crate) fn receive(&mut self, now: u64, segment: &Segment) {
+        let is_first = match (self.status, segment.kind) {
+            (Status::Broken, _) | (Status::Connecting, SegmentKind::Data | SegmentKind::Probe) => {
+                return;
+            }
+            (status, SegmentKind::Reset) => {
+                self.break_off(match status {
+                    Status::Connecting => Errno::ECONNREFUSED,
+                    _ if self.has_ended() => Errno::EPIPE,
+                    Status::Accepting | Status::Open | Status::Broken => Errno::ECONNRESET,
+                });
+                return;
+            }
+            (_, SegmentKind::Syn) => return,
+            (Status::Connecting, SegmentKind::SynAck) => {
+                self.acknowledge_at = Some(now);
+                true
+            }
+            (Status::Accepting, SegmentKind::Data | SegmentKind::Probe) => true,
+            // The acknowledgement of the previous SYN-ACK was lost.
+            (Status::Accepting | Status::Open, SegmentKind::SynAck) => {
+                self.acknowledge_at = Some(now);
+                false
+            }
+            (Status::Open, SegmentKind::Data | SegmentKind::Probe) => false,
+        };
+        if is_first {
+            self.status = Status::Open;
+            (self.resend, self.attempts, self.retransmit_at) = (false, 0, None);
+            self.progress_at = now;
+            self.measure(now, segment.echo);
+        }
+        self.echo = segment.time;
+        self.set_keepalive(now, self.keepalive.is_some());
+        self.hear(now, segment);
+        if !segment.bytes.is_empty() || segment.ends || segment.kind == SegmentKind::Probe {
+            self.take_in(now, segment);
+        }
+        self.expect_little(now);
+    }
+
+    /// Starts the expiry timer once the connection is closed.
+    fn expect_little(&mut self, now: u64) {
+        let is_closed = self.released && self.is_acknowledged_to_the_end();
+        if is_closed && self.forget_at.is_none() {
+            self.forget_at = Some(now + Self::CLOSED_MAX);
+        }
+    }
+
+    /// Handles the expiry of [`deadline`](Self::deadline).
+    pub(crate) fn tick(&mut self, now: u64) {
+        if let Some((_, probes)) = self.keepalive.filter(|(at, _)| *at <= now) {
+            if probes == Self::KEEPALIVE_PROBES {
+                self.break_off(Errno::ETIMEDOUT);
+                return;
+            }
+            self.keepalive = Some((now + Self::KEEPALIVE_INTERVAL, probes + 1));
+            self.probe = true;
+        }
+        if self.retransmit_at.is_none_or(|at| at > now) {
+            return;
+        }
+        self.retransmit_at = None;
+        let silence = now.saturating_sub(self.progress_at);
+        let silence_max = match self.status {
+            Status::Broken => return,
+            Status::Connecting | Status::Accepting => Self::CONNECT_MAX,
+            Status::Open => Self::SILENCE_MAX,
+        };
+        if silence >= silence_max {
+            self.break_off(Errno::ETIMEDOUT);
+            return;
+        }
+        self.attempts += 1;
+        if self.status != Status::Open || self.acknowledged < self.sent {
+            self.resend = true;
+            self.recover = self.sent;
+        } else {
+            self.probe = true;
+        }
+    }
+
+    /// Returns the time at which [`tick`](Self::tick) must next be called.
+    pub(crate) fn deadline(&self) -> Option<u64> {
+        let probe_at = self.keepalive.map(|(at, _)| at);
+        let times = [
+            self.retransmit_at,
+            self.acknowledge_at,
+            self.forget_at,
+            probe_at,
+        ];
+        times.into_iter().flatten().min()
+    }
+
+    /// Returns the next segment to send. Call repeatedly until it returns `None`.
+    pub(crate) fn next_segment(&mut self, now: u64) -> Option<Segment> {
+        let first = match self.status {
+            Status::Connecting => SegmentKind::Syn,
+            Status::Accepting => SegmentKind::SynAck,
+            Status::Open => return self.next_data(now),
+            Status::Broken => {
+                let owes_reset = std::mem::take(&mut self.owes_reset);
+                return owes_reset.then(|| self.segment(now, SegmentKind::Reset));
+            }
+        };
+        if !std::mem::take(&mut self.resend) {
+            return None;
+        }
+        self.retransmit_at = Some(now + self.timeout());
+        Some(self.segment(now, first))
+    }
+
+    fn next_data(&mut self, now: u64) -> Option<Segment> {
+        if std::mem::take(&mut self.resend) && self.acknowledged < self.sent {
+            return Some(self.data(now, self.acknowledged, self.sent.min(self.written)));
+        }
+        let until = self.written.min(self.window_end);
+        let has_end_to_tell = self.write_ended && self.sent == self.written;
+        if self.sent < until || has_end_to_tell {
+            let until = until.clamp(self.sent, self.sent + self.variation.segment_max as u64);
+            return Some(self.data(now, self.sent, until));
+        }
+        if self.sent < self.written && self.retransmit_at.is_none() {
+            // The window is closed, and the update that reopens it may be lost.
+            self.retransmit_at = Some(now + self.timeout());
+        }
+        if std::mem::take(&mut self.probe) {
+            return Some(self.segment(now, SegmentKind::Probe));
+        }
+        let must_acknowledge = self.must_acknowledge(now);
+        must_acknowledge.then(|| self.segment(now, SegmentKind::Data))
+    }
+
+    /// Builds a data segment that starts at `offset`.
+    fn data(&mut self, now: u64, offset: u64, until: u64) -> Segment {
+        if self.retransmit_at.is_none() {
+            if self.acknowledged == self.sent {
+                self.progress_at = now;
+            }
+            self.retransmit_at = Some(now + self.timeout());
+        }
+        let mut segment = self.segment(now, SegmentKind::Data);
+        let start = (offset - self.acknowledged) as usize;
+        let len = (until.saturating_sub(offset) as usize).min(Self::SEGMENT_MAX);
+        let (first, second) = self.unacknowledged.as_slices();
+        segment.bytes.reserve_exact(len);
+        if start < first.len() {
+            let end = first.len().min(start + len);
+            segment.bytes.extend_from_slice(&first[start..end]);
+        }
+        let start = (start + segment.bytes.len()).saturating_sub(first.len());
+        let rest = len - segment.bytes.len();
+        segment
+            .bytes
+            .extend_from_slice(&second[start..start + rest]);
+        segment.offset = offset;
+        let end = offset + len as u64;
+        segment.ends = self.write_ended && end == self.written;
+        if segment.ends && self.sent <= self.written {
+            self.ended_second = self.has_ended();
+        }
+        self.sent = self.sent.max(end + u64::from(segment.ends));
+        segment
+    }
+
+    /// Builds an empty segment that acknowledges the data received.
+    fn segment(&mut self, now: u64, kind: SegmentKind) -> Segment {
+        (self.acknowledge_at, self.arrived) = (None, 0);
+        self.announced = self.own_window_end();
+        Segment {
+            kind,
+            offset: self.sent,
+            bytes: Vec::new(),
+            ends: false,
+            acknowledged: self.received + u64::from(self.has_ended()),
+            window_end: self.announced,
+            time: now,
+            echo: self.echo,
+        }
+    }
+
+    /// Processes the acknowledgement and window of a segment.
+    fn hear(&mut self, now: u64, segment: &Segment) {
+        let opens = segment.window_end > self.window_end;
+        self.window_end = self.window_end.max(segment.window_end);
+        if segment.acknowledged > self.acknowledged && segment.acknowledged <= self.sent {
+            let bytes = segment.acknowledged.min(self.written) - self.acknowledged;
+            self.unacknowledged.drain(..bytes as usize);
+            self.acknowledged = segment.acknowledged;
+            (self.attempts, self.duplicates) = (0, 0);
+            self.progress_at = now;
+            self.measure(now, segment.echo);
+            // A partial acknowledgement means that the next segment was lost too.
+            self.resend = self.acknowledged < self.recover;
+            let waits = self.acknowledged < self.sent;
+            self.retransmit_at = waits.then(|| now + self.timeout());
+        } else if self.acknowledged == self.sent {
+            // A response to a probe.
+            (self.attempts, self.progress_at) = (0, now);
+            if opens {
+                self.retransmit_at = None;
+            }
+        } else if segment.acknowledged == self.acknowledged
+            && segment.bytes.is_empty()
+            && !segment.ends
+            && !opens
+        {
+            self.duplicates += 1;
+            if self.duplicates == 3 && self.acknowledged >= self.recover {
+                self.resend = true;
+                self.recover = self.sent;
+            }
+        }
+    }
+
+    /// Processes the data of a segment.
+    fn take_in(&mut self, now: u64, segment: &Segment) {
+        let end = segment.offset + segment.bytes.len() as u64;
+        let is_new = end > self.received;
+        if is_new && self.released && !segment.bytes.is_empty() {
+            // The socket is closed, so the data can never be read.
+            self.reset();
+            return;
+        }
+        if end > self.own_window_end() {
+            return;
+        }
+        if segment.ends {
+            self.end = Some(end);
+        }
+        let is_next = segment.offset <= self.received;
+        if is_new && is_next {
+            self.append(segment.offset, &segment.bytes);
+            while let Some(early) = self.early.first_entry()
+                && *early.key() <= self.received
+            {
+                let (offset, bytes) = early.remove_entry();
+                self.append(offset, &bytes);
+            }
+        } else if is_new {
+            let known = self.early.entry(segment.offset).or_default();
+            if known.len() < segment.bytes.len() {
+                known.clone_from(&segment.bytes);
+            }
+        }
+        self.arrived += segment.bytes.len();
+        let is_urgent = !is_new
+            || !is_next
+            || segment.ends
+            || !self.early.is_empty()
+            || self.arrived >= 2 * Self::SEGMENT_MAX;
+        let by = now
+            + if is_urgent {
+                0
+            } else {
+                Self::ACKNOWLEDGE_AFTER
+            };
+        self.acknowledge_at = Some(self.acknowledge_at.map_or(by, |at| at.min(by)));
+    }
+
+    fn append(&mut self, offset: u64, bytes: &[u8]) {
+        let known = (self.received - offset) as usize;
+        if let Some(new) = bytes.get(known..) {
+            self.unread.extend(new);
+            self.received += new.len() as u64;
+        }
+    }
+
+    /// Updates the round-trip time estimate as specified in RFC 6298.
+    fn measure(&mut self, now: u64, echo: u64) {
+        let trip = now.saturating_sub(echo);
+        self.round_trip = Some(match self.round_trip {
+            None => (trip, trip / 2),
+            Some((mean, deviation)) => (
+                (7 * mean + trip) / 8,
+                (3 * deviation + mean.abs_diff(trip)) / 4,
+            ),
+        });
+    }
+
+    fn timeout(&self) -> u64 {
+        let healthy = self
+            .round_trip
+            .map_or(Self::RETRANSMIT_FIRST, |(mean, deviation)| {
+                (mean + 4 * deviation).max(Self::RETRANSMIT_MIN)
+            });
+        let backed_off = healthy << self.attempts.min(10);
+        backed_off.min(healthy.max(self.variation.retransmit_max))
+    }
+
+    fn own_window_end(&self) -> u64 {
+        self.received + (Self::UNREAD_MAX - self.unread.len()) as u64
+    }
+
+    /// Returns whether the peer's whole stream has been received.
+    fn has_ended(&self) -> bool {
+        self.end == Some(self.received)
+    }
+
+    fn is_acknowledged_to_the_end(&self) -> bool {
+        self.acknowledged > self.written
+    }
+
+    fn break_off(&mut self, error: Errno) {
+        self.status = Status::Broken;
+        self.error = Some(error);
+        self.unacknowledged = VecDeque::new();
+        self.early.clear();
+        self.keepalive = None;
+        (self.retransmit_at, self.acknowledge_at) = (None, None);
+    }
+}

@@ -1,0 +1,802 @@
+//! The socket layer of the simulated hosts' operating systems.
+//!
+//! It keeps running while a node is paused, and after its program exits or is killed. It
+//! stops when the node loses power.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::sync::atomic::Ordering;
+use std::task::Waker;
+
+use nix::errno::Errno;
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+use crate::run::runtime::sockets::binding::Bound;
+use crate::run::runtime::sockets::binding::bound_at;
+use crate::run::runtime::sockets::binding::has_port;
+use crate::run::runtime::sockets::binding::is_in_use;
+use crate::run::runtime::sockets::binding::overlap;
+use crate::run::runtime::sockets::binding::reported;
+use crate::run::runtime::sockets::connection::Connection;
+use crate::run::runtime::sockets::connection::Segment;
+use crate::run::runtime::sockets::connection::SegmentKind;
+use crate::run::runtime::sockets::packet::Destination;
+use crate::run::runtime::sockets::packet::EndId;
+use crate::run::runtime::sockets::packet::SocketPacket;
+use crate::run::runtime::sockets::packet::TcpPacket;
+use crate::run::runtime::sockets::readiness::Readiness;
+use crate::run::runtime::sockets::udp::BoundUdp;
+use crate::run::runtime::sockets::variation::Variation;
+use crate::run::runtime::sockets::waiters::Waiters;
+use crate::plan::key::Key;
+use crate::plan::definition::SimulationModel;
+use crate::run::runtime::event_queue::Due;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::slab::Slab;
+use crate::run::runtime::state::State;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// The sockets of all hosts.
+pub(crate) struct Sockets {
+    /// Hosts by registered name.
+    pub(super) names: BTreeMap<String, NodeId>,
+    pub(super) hosts: Vec<HostSockets>,
+    ends: Slab<End>,
+    /// The number of sockets created, used to assign unique numbers.
+    made: u64,
+}
+
+/// The sockets bound on one host.
+#[derive(Default)]
+pub(super) struct HostSockets {
+    /// Whether the program has exited while the operating system still runs and refuses
+    /// connections.
+    outlives_program: bool,
+    /// Whether the last crash killed only the program, so that the operating system runs
+    /// while the crash lasts.
+    survived_crash: bool,
+    /// The bindings of TCP sockets that were bound explicitly, by socket number, and whether
+    /// they have `SO_REUSEADDR`.
+    pub(super) reserved: BTreeMap<u64, (Bound, bool)>,
+    listeners: BTreeMap<Bound, Listener>,
+    pub(super) udp: BTreeMap<Bound, BoundUdp>,
+    /// The local ports of outgoing connections.
+    ports: BTreeSet<u16>,
+    last_port: u16,
+}
+
+struct Listener {
+    number: u64,
+    backlog: usize,
+    /// The number of handshakes in progress.
+    opening: usize,
+    /// Established connections waiting to be accepted.
+    ready: VecDeque<EndId>,
+    /// The number of connections that have been established.
+    arrivals: u64,
+    waiting: Waiters,
+}
+
+/// One endpoint of a connection, with its addresses and waiters.
+pub(super) struct End {
+    number: u64,
+    host: NodeId,
+    peer_host: NodeId,
+    /// The peer endpoint, once known.
+    peer: Option<EndId>,
+    pub(super) local: SocketAddr,
+    pub(super) remote: SocketAddr,
+    pub(super) connection: Connection,
+    /// The task that opened or accepted the connection.
+    task: Label,
+    /// Whether the port was allocated for this endpoint rather than shared with a listener.
+    owns_port: bool,
+    /// Whether closing the socket resets the connection (`SO_LINGER` of zero).
+    pub(super) resets_on_close: bool,
+    /// Whether the program was killed while it held the socket.
+    is_orphan: bool,
+    /// The listener that owns the endpoint until it is accepted.
+    listener: Option<(Bound, u64)>,
+    pub(super) readers: Waiters,
+    pub(super) writers: Waiters,
+    /// The endpoint's pending entry in the event queue.
+    timer: Option<(u64, u64)>,
+    /// The arrival time of its last segment, which keeps segments in order on a healthy
+    /// link.
+    arrival: u64,
+}
+
+impl Sockets {
+    /// The ephemeral port range, as on Linux.
+    const PORTS: std::ops::RangeInclusive<u16> = 32_768..=60_999;
+
+    pub(crate) fn new(hosts: usize) -> Self {
+        Self {
+            names: BTreeMap::new(),
+            hosts: std::iter::repeat_with(HostSockets::default)
+                .take(hosts)
+                .collect(),
+            ends: Slab::new(),
+            made: 0,
+        }
+    }
+
+    pub(super) fn host(&mut self, host: NodeId) -> &mut HostSockets {
+        &mut self.hosts[host.0 as usize - 1]
+    }
+
+    /// Returns whether the operating system of a host without a running program handles
+    /// packets.
+    pub(crate) fn outlive_program(&self, host: NodeId, is_crashed: bool) -> bool {
+        let host = &self.hosts[host.0 as usize - 1];
+        host.outlives_program && (!is_crashed || host.survived_crash)
+    }
+
+    /// Returns the endpoint, if it still exists.
+    pub(super) fn end(&mut self, id: EndId) -> Option<&mut End> {
+        let end = self.ends.get_mut(id.slot);
+        end.filter(|end| end.number == id.number)
+    }
+
+    /// Describes the socket events that a task is waiting for.
+    pub(crate) fn waits(&self, is_task: &dyn Fn(&Waker) -> bool, workload: NodeId) -> Vec<String> {
+        let mut waits = Vec::new();
+        for (_, end) in self.ends.iter() {
+            let peer = || match end.peer_host {
+                host if host == workload => format!("workload:{}", end.remote.port()),
+                host => format!("{host}:{}", end.remote.port()),
+            };
+            if end.readers.any(is_task) {
+                waits.push(format!("data from {}", peer()));
+            }
+            if end.writers.any(is_task) {
+                waits.push(match end.connection.is_open() {
+                    true => format!("{} to read", peer()),
+                    false => format!("a connection to {}", peer()),
+                });
+            }
+        }
+        for host in &self.hosts {
+            let tcp = host
+                .listeners
+                .iter()
+                .filter(|(_, it)| it.waiting.any(is_task));
+            waits.extend(tcp.map(|((port, _), _)| format!("a connection on port {port}")));
+            let udp = host.udp.iter().filter(|(_, it)| it.readers.any(is_task));
+            waits.extend(udp.map(|((port, _), _)| format!("a datagram on port {port}")));
+        }
+        waits
+    }
+
+    pub(super) fn next_number(&mut self) -> u64 {
+        self.made += 1;
+        self.made
+    }
+
+    /// Returns the binding of the listener that accepts connections to `to`.
+    fn listener_at(&self, model: SimulationModel, host: NodeId, to: SocketAddr) -> Option<Bound> {
+        bound_at(model, &self.hosts[host.0 as usize - 1].listeners, to)
+    }
+}
+
+impl HostSockets {
+    /// Returns an unused ephemeral port.
+    pub(super) fn free_port(&mut self, is_taken: impl Fn(&Self, u16) -> bool) -> io::Result<u16> {
+        for _ in Sockets::PORTS {
+            let next = self.last_port.wrapping_add(1);
+            let is_within = Sockets::PORTS.contains(&next);
+            self.last_port = if is_within {
+                next
+            } else {
+                *Sockets::PORTS.start()
+            };
+            if !is_taken(self, self.last_port) {
+                return Ok(self.last_port);
+            }
+        }
+        Err(Errno::EADDRNOTAVAIL.into())
+    }
+
+    fn is_tcp_port_taken(&self, port: u16) -> bool {
+        self.ports.contains(&port) || has_port(&self.listeners, port) || self.is_reserved(port)
+    }
+
+    fn is_reserved(&self, port: u16) -> bool {
+        self.reserved.values().any(|(bound, _)| bound.0 == port)
+    }
+
+    /// Chooses the port for binding a TCP socket, which has `SO_REUSEADDR` if `reuses` is set.
+    fn tcp_port(&mut self, model: SimulationModel, new: Bound, reuses: bool) -> io::Result<u16> {
+        if new.0 == 0 {
+            return self.free_port(Self::is_tcp_port_taken);
+        }
+        let conflicts = |(bound, other_reuses): &(Bound, bool)| {
+            overlap(model, *bound, new) && !(reuses && *other_reuses)
+        };
+        if is_in_use(model, &self.listeners, new) || self.reserved.values().any(conflicts) {
+            return Err(Errno::EADDRINUSE.into());
+        }
+        Ok(new.0)
+    }
+}
+
+/// The socket layer at one instant. The collected wakers must be woken outside the world's
+/// lock.
+pub(crate) struct Kernel<'a> {
+    pub(super) state: &'a mut State,
+    pub(super) now: u64,
+    pub(super) wakers: &'a mut Vec<Waker>,
+}
+
+/// Runs `work` in the socket layer, then wakes the collected wakers.
+pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel<'_>) -> T) -> T {
+    let shared = &runtime.0.shared;
+    let now = shared.now();
+    let mut wakers = Vec::new();
+    let answer = {
+        let mut state = shared.lock();
+        work(&mut Kernel::new(&mut state, now, &mut wakers))
+    };
+    wakers.into_iter().for_each(Waker::wake);
+    answer
+}
+
+/// Returns the error for a socket whose host has crashed.
+pub(super) fn crashed() -> io::Error {
+    io::Error::new(io::ErrorKind::NotConnected, "the node has crashed")
+}
+
+impl<'a> Kernel<'a> {
+    pub(crate) const fn new(state: &'a mut State, now: u64, wakers: &'a mut Vec<Waker>) -> Self {
+        Self { state, now, wakers }
+    }
+
+    /// Checks that the host can bind to the address.
+    pub(super) fn check_bindable(&self, host: NodeId, address: SocketAddr) -> io::Result<IpAddr> {
+        let ip = address.ip().to_canonical();
+        let is_own = ip.is_unspecified() || ip.is_loopback() || ip == self.state.address_of(host);
+        is_own
+            .then_some(ip)
+            .ok_or_else(|| Errno::EADDRNOTAVAIL.into())
+    }
+
+    /// Binds a TCP socket that neither listens nor is connected yet. Returns its address and
+    /// number.
+    pub(super) fn reserve(
+        &mut self,
+        host: NodeId,
+        address: SocketAddr,
+        reuses: bool,
+    ) -> io::Result<(SocketAddr, u64)> {
+        let ip = self.check_bindable(host, address)?;
+        let (model, number) = (self.state.model, self.state.sockets.next_number());
+        let sockets = self.state.sockets.host(host);
+        let port = sockets.tcp_port(model, (address.port(), ip), reuses)?;
+        if model >= SimulationModel::V2 {
+            // This includes closed connections in `TIME_WAIT`.
+            let holds_port = |end: &End| {
+                let local = (end.local.port(), end.local.ip().to_canonical());
+                end.host == host && overlap(model, local, (address.port(), ip))
+            };
+            if !reuses && !self.select(holds_port).is_empty() {
+                return Err(Errno::EADDRINUSE.into());
+            }
+            let sockets = self.state.sockets.host(host);
+            sockets.reserved.insert(number, ((port, ip), reuses));
+        }
+        Ok((SocketAddr::new(address.ip(), port), number))
+    }
+
+    pub(super) fn listen(
+        &mut self,
+        host: NodeId,
+        address: SocketAddr,
+        backlog: u32,
+    ) -> io::Result<(SocketAddr, u64)> {
+        let ip = self.check_bindable(host, address)?;
+        let (model, number) = (self.state.model, self.state.sockets.next_number());
+        let sockets = self.state.sockets.host(host);
+        let port = sockets.tcp_port(model, (address.port(), ip), true)?;
+        let listener = Listener {
+            number,
+            backlog: backlog.max(1) as usize,
+            opening: 0,
+            ready: VecDeque::new(),
+            arrivals: 0,
+            waiting: Waiters::default(),
+        };
+        sockets.listeners.insert((port, ip), listener);
+        Ok((SocketAddr::new(address.ip(), port), number))
+    }
+
+    /// Accepts the listener's next connection, or returns `None` if that would block.
+    pub(super) fn accept(
+        &mut self,
+        host: NodeId,
+        bound: Bound,
+        number: u64,
+        waker: &Waker,
+    ) -> Option<io::Result<(EndId, SocketAddr)>> {
+        loop {
+            let listeners = &mut self.state.sockets.host(host).listeners;
+            let listener = listeners.get_mut(&bound);
+            let Some(listener) = listener.filter(|listener| listener.number == number) else {
+                return Some(Err(crashed()));
+            };
+            let Some(id) = listener.ready.pop_front() else {
+                listener.waiting.add(waker, self.wakers);
+                return None;
+            };
+            let task = self.state.polled_task(host);
+            if let Some(end) = self.state.sockets.end(id) {
+                end.listener = None;
+                end.task = task;
+                let remote = end.remote;
+                self.note(id, "accepted");
+                return Some(Ok((id, remote)));
+            }
+        }
+    }
+
+    /// Returns a listener's readiness, and registers `waker` for the next connection.
+    pub(super) fn watch_listener(
+        &mut self,
+        host: NodeId,
+        bound: Bound,
+        number: u64,
+        waker: &Waker,
+    ) -> Readiness {
+        let listener = self.state.sockets.host(host).listeners.get_mut(&bound);
+        let Some(listener) = listener.filter(|listener| listener.number == number) else {
+            return Readiness::default();
+        };
+        listener.waiting.add(waker, self.wakers);
+        Readiness {
+            readable: !listener.ready.is_empty(),
+            arrivals: listener.arrivals,
+            ..Readiness::default()
+        }
+    }
+
+    pub(super) fn stop_listening(&mut self, host: NodeId, bound: Bound, number: u64) {
+        let listeners = &mut self.state.sockets.host(host).listeners;
+        let is_same = |listener: &Listener| listener.number == number;
+        if !listeners.get(&bound).is_some_and(is_same) {
+            return;
+        }
+        if let Some(mut listener) = listeners.remove(&bound) {
+            listener.waiting.wake(self.wakers);
+        }
+        let key = Some((bound, number));
+        self.let_go(true, |end| end.listener == key);
+    }
+
+    /// Starts connecting.
+    pub(super) fn connect(
+        &mut self,
+        host: NodeId,
+        from: Option<SocketAddr>,
+        to: SocketAddr,
+    ) -> io::Result<EndId> {
+        let sockets = &self.state.sockets;
+        let listens = |node| sockets.listener_at(self.state.model, node, to).is_some();
+        let peer_host = self.state.host_at(host, to, listens)?;
+        let ip = match from {
+            Some(from) if !from.ip().is_unspecified() => {
+                self.check_bindable(host, from)?;
+                from.ip()
+            }
+            _ if to.ip().to_canonical().is_loopback() || to.ip().is_unspecified() => to.ip(),
+            _ => self.state.address_of(host),
+        };
+        let number = self.state.sockets.next_number();
+        let sockets = self.state.sockets.host(host);
+        let port = match from.map_or(0, |from| from.port()) {
+            0 => sockets.free_port(HostSockets::is_tcp_port_taken)?,
+            port if sockets.is_reserved(port) => {
+                // The port may be shared, but not by two open connections to one peer.
+                let is_same = |end: &End| {
+                    (end.host, end.local.port(), end.remote) == (host, port, to)
+                        && !end.connection.is_released()
+                };
+                if !self.select(is_same).is_empty() {
+                    return Err(Errno::EADDRNOTAVAIL.into());
+                }
+                port
+            }
+            port if sockets.is_tcp_port_taken(port) => return Err(Errno::EADDRINUSE.into()),
+            port => port,
+        };
+        self.state.sockets.host(host).ports.insert(port);
+        let variation = self.variation((host, port), (peer_host, to.port()));
+        let id = self.insert(End {
+            task: self.state.polled_task(host),
+            owns_port: true,
+            resets_on_close: false,
+            is_orphan: false,
+            number,
+            host,
+            peer_host,
+            peer: None,
+            local: SocketAddr::new(ip, port),
+            remote: to,
+            connection: Connection::connecting(self.now, variation),
+            listener: None,
+            readers: Waiters::default(),
+            writers: Waiters::default(),
+            timer: None,
+            arrival: 0,
+        });
+        self.flush(id);
+        Ok(id)
+    }
+
+    /// Chooses the behavior of an endpoint from the hosts and ports of its connection.
+    fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> Variation {
+        if self.state.model == SimulationModel::V1 || local.0 == remote.0 {
+            return Variation::NONE;
+        }
+        let coordinates = [local.0.0, local.1.into(), remote.0.0, remote.1.into()];
+        let coordinates = coordinates.into_iter().map(u64::from);
+        Variation::choose(coordinates.fold(Key::new(self.state.seed, "tcp"), Key::with))
+    }
+
+    fn insert(&mut self, end: End) -> EndId {
+        let number = end.number;
+        let slot = self.state.sockets.ends.insert(end);
+        EndId { slot, number }
+    }
+
+    /// Sends the endpoint's pending segments and schedules its next timer.
+    pub(super) fn flush(&mut self, id: EndId) {
+        let now = self.now;
+        while let Some(end) = self.state.sockets.end(id)
+            && let Some(segment) = end.connection.next_segment(now)
+        {
+            let to = match end.peer {
+                Some(peer) => Destination::End(peer),
+                None => Destination::Port {
+                    from: end.local,
+                    to: end.remote,
+                },
+            };
+            let port = end.remote.port();
+            let (host, peer_host, arrival) = (end.host, end.peer_host, end.arrival);
+            let packet = SocketPacket::Tcp(TcpPacket {
+                from: id,
+                to,
+                port,
+                segment,
+            });
+            let arrival = self.state.transmit(now, host, peer_host, packet, arrival);
+            if let Some(end) = self.state.sockets.end(id) {
+                end.arrival = arrival;
+            }
+        }
+        let Some(end) = self.state.sockets.end(id) else {
+            return;
+        };
+        if end.connection.is_over(now) {
+            self.forget(id);
+            return;
+        }
+        let Some(deadline) = end.connection.deadline() else {
+            return;
+        };
+        // Keep an earlier entry: a spurious tick is cheaper than one entry per deadline.
+        if end.timer.is_none_or(|(due, _)| deadline < due) {
+            let due = Due::Socket(id.slot);
+            let sequence = self.state.event_queue.push(now, deadline, due);
+            if let Some(end) = self.state.sockets.end(id) {
+                end.timer = Some((deadline, sequence));
+            }
+        }
+    }
+
+    fn forget(&mut self, id: EndId) {
+        let is_same = |end: &mut End| end.number == id.number;
+        let Some(mut end) = self.state.sockets.ends.remove_if(id.slot, is_same) else {
+            return;
+        };
+        end.readers.wake(self.wakers);
+        end.writers.wake(self.wakers);
+        if end.owns_port {
+            let sockets = self.state.sockets.host(end.host);
+            sockets.ports.remove(&end.local.port());
+        }
+    }
+
+    /// Handles an endpoint's due entry in the event queue.
+    pub(crate) fn tick(&mut self, slot: u32, sequence: u64) {
+        let Some(end) = self.state.sockets.ends.get_mut(slot) else {
+            return;
+        };
+        let is_next = end.timer.is_some_and(|(_, next)| next == sequence);
+        if !is_next {
+            return;
+        }
+        end.timer = None;
+        let id = EndId {
+            slot,
+            number: end.number,
+        };
+        self.change(id, Connection::tick);
+    }
+
+    /// Processes an incoming segment.
+    pub(crate) fn receive(&mut self, from: NodeId, to: NodeId, packet: &TcpPacket) {
+        let segment = &packet.segment;
+        let id = match packet.to {
+            Destination::End(id) => id,
+            Destination::Port {
+                from: remote,
+                to: local,
+            } => {
+                self.receive_syn(from, to, packet.from, (remote, local), segment);
+                return;
+            }
+        };
+        let end = self.state.sockets.end(id);
+        let end = end.filter(|end| end.peer.is_none_or(|peer| peer == packet.from));
+        let Some(end) = end else {
+            if segment.kind != SegmentKind::Reset {
+                self.refuse(to, from, id, packet.from);
+            }
+            return;
+        };
+        if segment.kind == SegmentKind::SynAck {
+            end.peer = Some(packet.from);
+        }
+        self.change(id, |connection, now| connection.receive(now, segment));
+    }
+
+    /// Applies `change` to a connection, then wakes waiters and sends the resulting
+    /// segments.
+    fn change(&mut self, id: EndId, change: impl FnOnce(&mut Connection, u64)) {
+        let now = self.now;
+        let Some(end) = self.state.sockets.end(id) else {
+            return;
+        };
+        let (was_open, was_broken) = (end.connection.is_open(), end.connection.is_broken());
+        change(&mut end.connection, now);
+        if end.connection.is_readable() {
+            end.readers.wake(self.wakers);
+        }
+        if end.connection.is_writable() {
+            end.writers.wake(self.wakers);
+        }
+        let opens = !was_open && end.connection.is_open();
+        let breaks = !was_broken && end.connection.is_broken();
+        let listener = end.listener;
+        if breaks && (was_open || listener.is_none()) {
+            self.note_end(id);
+        }
+        match listener {
+            Some((bound, number)) if opens || breaks && !was_open => {
+                self.has_opened(id, bound, number, opens);
+            }
+            Some(_) | None => {}
+        }
+        self.flush(id);
+    }
+
+    /// Updates the listener after a handshake has completed or failed.
+    fn has_opened(&mut self, id: EndId, bound: Bound, number: u64, opens: bool) {
+        let Some(end) = self.state.sockets.end(id) else {
+            return;
+        };
+        let host = end.host;
+        if !opens {
+            end.connection.release(self.now, true);
+        }
+        let listeners = &mut self.state.sockets.host(host).listeners;
+        let listener = listeners.get_mut(&bound);
+        if let Some(listener) = listener.filter(|listener| listener.number == number) {
+            listener.opening = listener.opening.saturating_sub(1);
+            if opens {
+                listener.ready.push_back(id);
+                listener.arrivals += 1;
+                listener.waiting.wake(self.wakers);
+            }
+        }
+    }
+
+    /// Processes a connection request.
+    fn receive_syn(
+        &mut self,
+        from: NodeId,
+        host: NodeId,
+        peer: EndId,
+        (remote, local): (SocketAddr, SocketAddr),
+        segment: &Segment,
+    ) {
+        let model = self.state.model;
+        let Some(bound) = self.state.sockets.listener_at(model, host, local) else {
+            let nobody = EndId {
+                slot: u32::MAX,
+                number: 0,
+            };
+            self.refuse(host, from, nobody, peer);
+            return;
+        };
+        let number = self.state.sockets.next_number();
+        let listeners = &mut self.state.sockets.host(host).listeners;
+        let Some(listener) = listeners.get_mut(&bound) else {
+            return;
+        };
+        if listener.opening + listener.ready.len() >= listener.backlog {
+            // Drop the SYN, as Linux does. The client retransmits it.
+            return;
+        }
+        listener.opening += 1;
+        let listener = Some((bound, listener.number));
+        let variation = self.variation((host, local.port()), (from, remote.port()));
+        let id = self.insert(End {
+            task: Label::from(""),
+            owns_port: false,
+            resets_on_close: false,
+            is_orphan: false,
+            number,
+            host,
+            peer_host: from,
+            peer: Some(peer),
+            local: reported(model, bound, local),
+            remote: reported(model, bound, remote),
+            connection: Connection::accepting(self.now, segment, variation),
+            listener,
+            readers: Waiters::default(),
+            writers: Waiters::default(),
+            timer: None,
+            arrival: 0,
+        });
+        self.flush(id);
+    }
+
+    /// Sends a reset for a connection that does not exist.
+    fn refuse(&mut self, host: NodeId, to_host: NodeId, from: EndId, to: EndId) {
+        let packet = TcpPacket {
+            from,
+            to: Destination::End(to),
+            port: 0,
+            segment: Segment::reset(self.now),
+        };
+        let packet = SocketPacket::Tcp(packet);
+        self.state.transmit(self.now, host, to_host, packet, 0);
+    }
+
+    /// Handles a crash. The seed chooses between a killed process, whose sockets the
+    /// operating system closes, and a power failure, which sends nothing. Under model V1,
+    /// peers are sent resets.
+    pub(crate) fn crash(&mut self, host: NodeId) {
+        let key = Key::new(self.state.seed, "killed")
+            .with(u64::from(host.0))
+            .with(u64::from(self.state.node(host).incarnation));
+        if self.state.model == SimulationModel::V1 {
+            self.exit(host, true);
+        } else if self.state.concluded.is_none() && key.chance(0.5) {
+            self.exit(host, true);
+            self.state.sockets.host(host).survived_crash = true;
+            return;
+        } else {
+            self.unbind(host);
+        }
+        let sockets = std::mem::take(self.state.sockets.host(host));
+        self.state.sockets.host(host).last_port = sockets.last_port;
+        let left = self.select(|end| end.host == host);
+        left.into_iter().for_each(|id| self.forget(id));
+    }
+
+    /// Closes the sockets that a program left open when it exited or was killed.
+    pub(crate) fn exit(&mut self, host: NodeId, is_killed: bool) {
+        self.unbind(host);
+        let sockets = self.state.sockets.host(host);
+        (sockets.outlives_program, sockets.survived_crash) = (true, false);
+        if self.state.concluded.is_some() {
+            return;
+        }
+        // Reset the connections that were never accepted.
+        self.let_go(true, |end| end.host == host && end.listener.is_some());
+        if self.state.model == SimulationModel::V1 {
+            self.let_go(is_killed, |end| end.host == host);
+            return;
+        }
+        for id in self.select(|end| end.host == host && !end.connection.is_released()) {
+            if let Some(end) = self.state.sockets.end(id) {
+                end.is_orphan = is_killed;
+                end.connection.release(self.now, end.resets_on_close);
+            }
+            self.flush(id);
+        }
+    }
+
+    /// Removes the listeners, UDP sockets and reserved ports of a host.
+    fn unbind(&mut self, host: NodeId) {
+        let sockets = self.state.sockets.host(host);
+        sockets.reserved.clear();
+        for mut listener in std::mem::take(&mut sockets.listeners).into_values() {
+            listener.waiting.wake(self.wakers);
+        }
+        for mut socket in std::mem::take(&mut sockets.udp).into_values() {
+            socket.readers.wake(self.wakers);
+        }
+    }
+
+    /// Closes the matching connections on behalf of the program.
+    fn let_go(&mut self, at_once: bool, which: impl Fn(&End) -> bool) {
+        for id in self.select(which) {
+            if let Some(end) = self.state.sockets.end(id) {
+                end.connection.release(self.now, at_once);
+            }
+            self.flush(id);
+        }
+    }
+
+    fn select(&self, which: impl Fn(&End) -> bool) -> Vec<EndId> {
+        let ends = self.state.sockets.ends.iter();
+        let selected = ends.filter(|(_, end)| which(end)).map(|(slot, end)| EndId {
+            slot,
+            number: end.number,
+        });
+        selected.collect()
+    }
+
+    /// Closes an endpoint at the program's request.
+    pub(super) fn close(&mut self, id: EndId) {
+        // The simulator runs the destructors of a killed program, which must have no effect.
+        let Some(end) = self.state.sockets.end(id).filter(|end| !end.is_orphan) else {
+            return;
+        };
+        let connection = &mut end.connection;
+        if !connection.is_broken() {
+            let (written, received) = (connection.written(), connection.received());
+            let what = format!("closed after {written} bytes sent and {received} received");
+            self.note(id, &what);
+        }
+        if let Some(end) = self.state.sockets.end(id) {
+            end.connection.release(self.now, end.resets_on_close);
+        }
+        self.flush(id);
+    }
+
+    /// Records in the trace why a connection was aborted.
+    fn note_end(&mut self, id: EndId) {
+        let end = self.state.sockets.end(id);
+        let what = match end.and_then(|end| end.connection.error()) {
+            Some(Errno::ECONNREFUSED) => "refused",
+            Some(Errno::ETIMEDOUT) => "timed out",
+            Some(_) => "reset by the other end",
+            None => return,
+        };
+        self.note(id, what);
+    }
+
+    /// Records a connection event in the trace.
+    pub(super) fn note(&mut self, id: EndId, what: &str) {
+        let Some(end) = self.state.sockets.end(id) else {
+            return;
+        };
+        let (host, peer_host) = (end.host, end.peer_host);
+        let (local, remote) = (end.local.port(), end.remote.port());
+        let task = end.task.clone();
+        let (host_name, peer_name) = (self.state.host_name(host), self.state.host_name(peer_host));
+        let text = format!("tcp {host_name}:{local} to {peer_name}:{remote} {what}, task {task}");
+        let text = Label::from(text);
+        let event = TraceEvent::Run(RunEvent::Note { text });
+        self.state.record(self.now, Some(host), event);
+    }
+}
+
+impl State {
+    /// Returns the name of the task that is currently running on a host.
+    fn polled_task(&self, host: NodeId) -> Label {
+        let state = self.node(host);
+        let polled = state.instance.as_ref();
+        let polled = polled.map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
+        let task = state.tasks.get(&polled).map(|task| task.name.clone());
+        let other = if state.booting { "boot" } else { "workload" };
+        task.unwrap_or_else(|| other.into())
+    }
+}

@@ -1,0 +1,69 @@
+//! The packets that sockets send over links.
+
+use std::net::SocketAddr;
+
+use crate::run::runtime::sockets::connection::Segment;
+
+/// Identifies a connection endpoint during its lifetime.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct EndId {
+    pub(super) slot: u32,
+    /// Distinguishes the endpoint from earlier ones in the same slot.
+    pub(super) number: u64,
+}
+
+/// A packet sent by a socket.
+#[derive(Debug, Clone)]
+pub(crate) enum SocketPacket {
+    /// A TCP segment.
+    Tcp(TcpPacket),
+    /// A UDP datagram.
+    Udp(Datagram),
+    /// A notification that a datagram's destination port is not bound.
+    Unreachable {
+        /// The source of the datagram.
+        from: SocketAddr,
+        /// The destination of the datagram.
+        to: SocketAddr,
+    },
+}
+
+impl SocketPacket {
+    /// Returns the destination port and payload, if the packet carries application data.
+    pub(crate) fn content(&self) -> Option<(u16, &[u8])> {
+        match self {
+            Self::Tcp(packet) => {
+                let bytes = &packet.segment.bytes;
+                (!bytes.is_empty()).then_some((packet.port, bytes))
+            }
+            Self::Udp(datagram) => Some((datagram.to.port(), &datagram.bytes)),
+            Self::Unreachable { .. } => None,
+        }
+    }
+}
+
+/// A segment with its addresses.
+#[derive(Debug, Clone)]
+pub(crate) struct TcpPacket {
+    pub(super) from: EndId,
+    pub(super) to: Destination,
+    pub(super) port: u16,
+    pub(super) segment: Segment,
+}
+
+/// The destination of a segment.
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Destination {
+    /// The peer endpoint of a connection.
+    End(EndId),
+    /// The listener on a port.
+    Port { from: SocketAddr, to: SocketAddr },
+}
+
+/// A datagram with its addresses.
+#[derive(Debug, Clone)]
+pub(crate) struct Datagram {
+    pub(super) from: SocketAddr,
+    pub(super) to: SocketAddr,
+    pub(super) bytes: Vec<u8>,
+}

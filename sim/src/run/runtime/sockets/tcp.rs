@@ -1,0 +1,433 @@
+//! TCP listeners and streams for programs on simulated hosts.
+
+use std::fmt;
+use std::io;
+use std::net::SocketAddr;
+use std::task::{Context, Poll, Waker};
+
+use nix::errno::Errno;
+use steadfast::runtime::Identity;
+
+use crate::run::runtime::sockets::binding::Bound;
+use crate::run::runtime::sockets::kernel::End;
+use crate::run::runtime::sockets::kernel::crashed;
+use crate::run::runtime::sockets::kernel::with_kernel;
+use crate::run::runtime::sockets::packet::EndId;
+use crate::run::runtime::sockets::readiness::Readiness;
+use crate::plan::definition::SimulationModel;
+use crate::run::runtime::node::instance::SimRuntime;
+
+/// The local address of a TCP socket that was bound before it listens or connects. Other
+/// sockets cannot bind the address until the reservation is dropped.
+#[derive(Debug)]
+pub struct PortReservation {
+    runtime: SimRuntime,
+    local: SocketAddr,
+    number: u64,
+}
+
+impl PortReservation {
+    /// Reserves an address of the runtime's host. Port 0 selects a free port. With `reuses`
+    /// (`SO_REUSEADDR`), the port can be shared with connections and with other such
+    /// reservations.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the address is in use or does not belong to this host.
+    pub fn bind(runtime: &SimRuntime, address: SocketAddr, reuses: bool) -> io::Result<Self> {
+        if !runtime.0.is_alive() {
+            return Err(crashed());
+        }
+        let host = runtime.node();
+        let reserved = with_kernel(runtime, |kernel| kernel.reserve(host, address, reuses));
+        reserved.map(|(local, number)| Self {
+            runtime: runtime.clone(),
+            local,
+            number,
+        })
+    }
+
+    /// Returns the reserved address.
+    #[must_use]
+    pub const fn local_addr(&self) -> SocketAddr {
+        self.local
+    }
+}
+
+impl Drop for PortReservation {
+    fn drop(&mut self) {
+        with_kernel(&self.runtime, |kernel| {
+            let sockets = kernel.state.sockets.host(self.runtime.node());
+            sockets.reserved.remove(&self.number);
+        });
+    }
+}
+
+/// A TCP listener on a simulated host.
+pub struct TcpListener {
+    runtime: SimRuntime,
+    local: SocketAddr,
+    number: u64,
+}
+
+impl TcpListener {
+    /// Listens on an address of the runtime's host. Port 0 selects a free port. At most
+    /// `backlog` connections wait to be accepted; further attempts are dropped and
+    /// retransmitted.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the address is in use or does not belong to this host.
+    pub fn bind(runtime: &SimRuntime, address: SocketAddr, backlog: u32) -> io::Result<Self> {
+        if !runtime.0.is_alive() {
+            return Err(crashed());
+        }
+        let host = runtime.node();
+        let listening = with_kernel(runtime, |kernel| kernel.listen(host, address, backlog));
+        listening.map(|(local, number)| Self {
+            runtime: runtime.clone(),
+            local,
+            number,
+        })
+    }
+
+    /// Polls for the next connection and its peer address.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node has crashed.
+    pub fn poll_accept(
+        &self,
+        context: &mut Context<'_>,
+    ) -> Poll<io::Result<(TcpStream, SocketAddr)>> {
+        let host = self.runtime.node();
+        let accepted = with_kernel(&self.runtime, |kernel| {
+            kernel.accept(host, self.bound(), self.number, context.waker())
+        });
+        let Some(accepted) = accepted else {
+            return Poll::Pending;
+        };
+        let stream = |(end, remote)| (TcpStream::new(&self.runtime, end), remote);
+        Poll::Ready(accepted.map(stream))
+    }
+
+    /// Returns the readiness, and registers the task for its next change.
+    #[doc(hidden)]
+    pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
+        let host = self.runtime.node();
+        with_kernel(&self.runtime, |kernel| {
+            kernel.watch_listener(host, self.bound(), self.number, context.waker())
+        })
+    }
+
+    /// Returns the local address.
+    #[must_use]
+    pub const fn local_addr(&self) -> SocketAddr {
+        self.local
+    }
+
+    fn bound(&self) -> Bound {
+        (self.local.port(), self.local.ip().to_canonical())
+    }
+}
+
+impl Drop for TcpListener {
+    fn drop(&mut self) {
+        let host = self.runtime.node();
+        with_kernel(&self.runtime, |kernel| {
+            kernel.stop_listening(host, self.bound(), self.number);
+        });
+    }
+}
+
+impl fmt::Debug for TcpListener {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("TcpListener")
+            .field("node", &self.runtime.node())
+            .field("local", &self.local)
+            .finish()
+    }
+}
+
+/// A TCP stream on a simulated host. Dropping it closes the connection; buffered data is
+/// still sent.
+pub struct TcpStream {
+    runtime: SimRuntime,
+    end: EndId,
+}
+
+impl TcpStream {
+    fn new(runtime: &SimRuntime, end: EndId) -> Self {
+        Self {
+            runtime: runtime.clone(),
+            end,
+        }
+    }
+
+    /// Starts connecting to `to`, optionally from a given local address. Use
+    /// [`poll_connected`](Self::poll_connected) to get the result.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if no host has the address or `from` cannot be bound.
+    pub fn connect(
+        runtime: &SimRuntime,
+        from: Option<SocketAddr>,
+        to: SocketAddr,
+    ) -> io::Result<Self> {
+        if !runtime.0.is_alive() {
+            return Err(crashed());
+        }
+        let host = runtime.node();
+        let end = with_kernel(runtime, |kernel| kernel.connect(host, from, to));
+        end.map(|end| Self::new(runtime, end))
+    }
+
+    /// Polls until the connection is established.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection is refused, or times out after two minutes.
+    pub fn poll_connected(&self, context: &mut Context<'_>) -> Poll<io::Result<()>> {
+        let connected = with_kernel(&self.runtime, |kernel| {
+            let Some(end) = kernel.state.sockets.end(self.end) else {
+                return Some(Err(crashed()));
+            };
+            if end.connection.is_open() {
+                kernel.note(self.end, "connected");
+                return Some(Ok(()));
+            }
+            if end.connection.is_broken() {
+                let error = end.connection.take_error();
+                return Some(Err(error.unwrap_or(Errno::ECONNABORTED).into()));
+            }
+            end.writers.add(context.waker(), kernel.wakers);
+            None
+        });
+        connected.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Reads up to `max` bytes and passes them to `take`, in one or two slices. Returns 0
+    /// at the end of the stream. A read may return fewer bytes than are available.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, once, if the connection was aborted.
+    pub fn poll_read(
+        &self,
+        context: &mut Context<'_>,
+        max: usize,
+        take: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<usize>> {
+        self.read(context, max, false, take)
+    }
+
+    /// Reads like [`poll_read`](Self::poll_read) without consuming the bytes.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error, once, if the connection was aborted.
+    pub fn poll_peek(
+        &self,
+        context: &mut Context<'_>,
+        max: usize,
+        take: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<usize>> {
+        self.read(context, max, true, take)
+    }
+    fn read(
+        &self,
+        context: &Context<'_>,
+        max: usize,
+        keep: bool,
+        take: impl FnMut(&[u8]),
+    ) -> Poll<io::Result<usize>> {
+        let read = with_kernel(&self.runtime, |kernel| {
+            let now = kernel.now;
+            let Some(end) = kernel.state.sockets.end(self.end) else {
+                return Some(Err(crashed()));
+            };
+            let read = end.connection.read(now, max, keep, take);
+            if read.is_none() {
+                end.readers.add(context.waker(), kernel.wakers);
+            } else if end.connection.must_acknowledge(now) {
+                kernel.flush(self.end);
+            }
+            read.map(|read| read.map_err(io::Error::from))
+        });
+        read.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Writes as much of `parts`, in order, as fits in the send buffer.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection was aborted or shut down.
+    pub fn poll_write(
+        &self,
+        context: &mut Context<'_>,
+        parts: &[&[u8]],
+    ) -> Poll<io::Result<usize>> {
+        let written = with_kernel(&self.runtime, |kernel| {
+            let Some(end) = kernel.state.sockets.end(self.end) else {
+                return Some(Err(crashed()));
+            };
+            let written = end.connection.write(parts);
+            match written {
+                None => end.writers.add(context.waker(), kernel.wakers),
+                Some(Ok(_)) => kernel.flush(self.end),
+                Some(Err(_)) => {}
+            }
+            written.map(|written| written.map_err(io::Error::from))
+        });
+        written.map_or(Poll::Pending, Poll::Ready)
+    }
+
+    /// Polls for read readiness.
+    pub fn poll_readable(&self, context: &mut Context<'_>) -> Poll<()> {
+        self.poll_ready(|wakers, end| {
+            let is_ready = end.connection.is_readable();
+            if !is_ready {
+                end.readers.add(context.waker(), wakers);
+            }
+            is_ready
+        })
+    }
+
+    /// Polls for write readiness.
+    pub fn poll_writable(&self, context: &mut Context<'_>) -> Poll<()> {
+        self.poll_ready(|wakers, end| {
+            let is_ready = end.connection.is_writable();
+            if !is_ready {
+                end.writers.add(context.waker(), wakers);
+            }
+            is_ready
+        })
+    }
+
+    /// Returns the readiness, and registers the task for its next change.
+    #[doc(hidden)]
+    pub fn watch(&self, context: &mut Context<'_>) -> Readiness {
+        with_kernel(&self.runtime, |kernel| {
+            let Some(end) = kernel.state.sockets.end(self.end) else {
+                return Readiness::default();
+            };
+            let readiness = end.connection.readiness();
+            end.readers.add(context.waker(), kernel.wakers);
+            if !readiness.writable {
+                end.writers.add(context.waker(), kernel.wakers);
+            }
+            readiness
+        })
+    }
+
+    fn poll_ready(&self, is_ready: impl FnOnce(&mut Vec<Waker>, &mut End) -> bool) -> Poll<()> {
+        let is_ready = with_kernel(&self.runtime, |kernel| {
+            let end = kernel.state.sockets.end(self.end);
+            end.is_none_or(|end| is_ready(kernel.wakers, end))
+        });
+        if is_ready {
+            Poll::Ready(())
+        } else {
+            Poll::Pending
+        }
+    }
+
+    /// Shuts down the write side. The peer reads the remaining data and then the end of the
+    /// stream. As in tokio, it has no effect on an aborted connection.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the connection is not established yet or the node has crashed.
+    pub fn shutdown(&self) -> io::Result<()> {
+        with_kernel(&self.runtime, |kernel| {
+            let model = kernel.state.model;
+            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
+            if end.connection.is_broken() && model >= SimulationModel::V2 {
+                return Ok(());
+            }
+            end.connection.end_writing()?;
+            kernel.flush(self.end);
+            Ok(())
+        })
+    }
+
+    /// Takes the error that aborted the connection, if it has not been reported yet.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node has crashed.
+    pub fn take_error(&self) -> io::Result<Option<io::Error>> {
+        with_kernel(&self.runtime, |kernel| {
+            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
+            Ok(end.connection.take_error().map(io::Error::from))
+        })
+    }
+
+    /// Sets whether dropping the stream resets the connection instead of closing it
+    /// gracefully.
+    pub fn set_reset_on_drop(&self, resets: bool) {
+        with_kernel(&self.runtime, |kernel| {
+            if let Some(end) = kernel.state.sockets.end(self.end) {
+                end.resets_on_close = resets;
+            }
+        });
+    }
+
+    /// Sets `SO_KEEPALIVE`. With Linux's default timing, an idle connection to an unresponsive
+    /// peer then times out after 2 hours and 11 minutes.
+    pub fn set_keepalive(&self, is_on: bool) {
+        with_kernel(&self.runtime, |kernel| {
+            if kernel.state.model >= SimulationModel::V2
+                && let Some(end) = kernel.state.sockets.end(self.end)
+            {
+                end.connection.set_keepalive(kernel.now, is_on);
+                kernel.flush(self.end);
+            }
+        });
+    }
+
+    /// Returns the local address.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the node has crashed.
+    pub fn local_addr(&self) -> io::Result<SocketAddr> {
+        with_kernel(&self.runtime, |kernel| {
+            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
+            Ok(end.local)
+        })
+    }
+
+    /// Returns the peer address.
+    ///
+    /// # Errors
+    ///
+    /// Returns an error if the stream is no longer connected.
+    pub fn peer_addr(&self) -> io::Result<SocketAddr> {
+        with_kernel(&self.runtime, |kernel| {
+            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
+            let is_there = !end.connection.is_broken();
+            is_there
+                .then_some(end.remote)
+                .ok_or_else(|| Errno::ENOTCONN.into())
+        })
+    }
+}
+
+impl Drop for TcpStream {
+    fn drop(&mut self) {
+        with_kernel(&self.runtime, |kernel| kernel.close(self.end));
+    }
+}
+
+impl fmt::Debug for TcpStream {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let mut debug = f.debug_struct("TcpStream");
+        debug.field("node", &self.runtime.node());
+        if let (Ok(local), Ok(remote)) = (self.local_addr(), self.peer_addr()) {
+            debug.field("local", &local).field("remote", &remote);
+        }
+        debug.finish()
+    }
+}

@@ -1,0 +1,314 @@
+//! Tests of the connection state machine over a wire that drops, duplicates, delays and
+//! reorders segments.
+
+use nix::errno::Errno;
+use proptest::prelude::*;
+
+use crate::plan::key::Key;
+use crate::run::runtime::sockets::connection::Connection;
+use crate::run::runtime::sockets::connection::Segment;
+use crate::run::runtime::sockets::connection::SegmentKind;
+use crate::run::runtime::sockets::variation::Variation;
+
+const MILLISECOND: u64 = 1_000_000;
+const SECOND: u64 = 1_000 * MILLISECOND;
+
+/// Maps the next segment to the delivery delay of each of its copies.
+type Treat<'a> = Box<dyn FnMut(u64, &Segment) -> Vec<u64> + 'a>;
+
+/// Two ends and the wire between them.
+struct Wire<'a> {
+    now: u64,
+    ends: [Option<Connection>; 2],
+    /// Segments in flight: due time, send order, destination end and segment.
+    under_way: Vec<(u64, u64, usize, Segment)>,
+    sent: u64,
+    treat: Treat<'a>,
+    /// The behavior of the accepting end.
+    variation: Variation,
+}
+
+impl<'a> Wire<'a> {
+    fn new(treat: impl FnMut(u64, &Segment) -> Vec<u64> + 'a) -> Self {
+        let mut wire = Self {
+            now: SECOND,
+            ends: [Some(Connection::connecting(SECOND, Variation::NONE)), None],
+            under_way: Vec::new(),
+            sent: 0,
+            treat: Box::new(treat),
+            variation: Variation::NONE,
+        };
+        wire.flush();
+        wire
+    }
+
+    /// Two ends that are connected over a wire that takes a millisecond.
+    fn healthy() -> Self {
+        let mut wire = Self::new(|_, _| vec![MILLISECOND]);
+        wire.run_for(10 * MILLISECOND);
+        assert!(wire.end(0).is_open() && wire.end(1).is_open());
+        wire
+    }
+
+    fn end(&mut self, side: usize) -> &mut Connection {
+        self.ends[side].as_mut().unwrap()
+    }
+
+    fn flush(&mut self) {
+        for side in 0..2 {
+            while let Some(end) = &mut self.ends[side]
+                && let Some(segment) = end.next_segment(self.now)
+            {
+                self.sent += 1;
+                for delay in (self.treat)(self.sent, &segment) {
+                    let copy = (self.now + delay, self.sent, 1 - side, segment.clone());
+                    self.under_way.push(copy);
+                }
+            }
+        }
+    }
+
+    /// Processes the next event if it is due before `until`.
+    fn step(&mut self, until: u64) -> bool {
+        let arrival = self.under_way.iter().map(|(due, ..)| *due).min();
+        let ends = self.ends.iter().flatten();
+        let deadline = ends.filter_map(Connection::deadline).min();
+        let next = arrival.into_iter().chain(deadline).min();
+        let Some(next) = next.filter(|next| *next <= until) else {
+            self.now = until;
+            return false;
+        };
+        self.now = self.now.max(next);
+        self.under_way.sort_by_key(|(due, sent, ..)| (*due, *sent));
+        if arrival == Some(next) {
+            let (_, _, side, segment) = self.under_way.remove(0);
+            if self.ends[side].is_none() && segment.kind == SegmentKind::Syn {
+                self.ends[side] = Some(Connection::accepting(self.now, &segment, self.variation));
+            } else {
+                let now = self.now;
+                self.end(side).receive(now, &segment);
+            }
+        }
+        let now = self.now;
+        self.ends.iter_mut().flatten().for_each(|end| end.tick(now));
+        self.flush();
+        true
+    }
+
+    fn run_for(&mut self, duration: u64) {
+        let until = self.now + duration;
+        while self.step(until) {}
+    }
+
+    /// Reads all available bytes; returns `None` at the end of the stream.
+    fn read(&mut self, side: usize) -> Option<Result<Vec<u8>, Errno>> {
+        let (now, mut bytes) = (self.now, Vec::new());
+        let read = self
+            .end(side)
+            .read(now, usize::MAX, false, |part| bytes.extend(part));
+        self.flush();
+        match read {
+            Some(Ok(0)) => None,
+            Some(Ok(_)) | None => Some(Ok(bytes)),
+            Some(Err(error)) => Some(Err(error)),
+        }
+    }
+
+    fn write(&mut self, side: usize, bytes: &[u8]) -> usize {
+        let written = self.end(side).write(&[bytes]);
+        self.flush();
+        written.map_or(0, Result::unwrap)
+    }
+}
+
+#[test]
+fn a_request_and_its_answer_take_two_segments() {
+    let mut wire = Wire::healthy();
+    let before = wire.sent;
+    for _ in 0..10 {
+        wire.write(0, b"question");
+        wire.run_for(2 * MILLISECOND);
+        assert_eq!(wire.read(1), Some(Ok(b"question".to_vec())));
+        wire.write(1, b"answer");
+        wire.run_for(2 * MILLISECOND);
+        assert_eq!(wire.read(0), Some(Ok(b"answer".to_vec())));
+    }
+    assert_eq!(wire.sent - before, 20);
+    // Only the last response needs a separate acknowledgement.
+    wire.run_for(SECOND);
+    assert_eq!(wire.sent - before, 21);
+}
+
+#[test]
+fn a_stream_that_is_shut_down_ends_and_the_other_goes_on() {
+    let mut wire = Wire::healthy();
+    wire.write(0, b"all");
+    wire.end(0).end_writing().unwrap();
+    wire.flush();
+    assert_eq!(wire.end(0).write(&[b"more"]), Some(Err(Errno::EPIPE)));
+    wire.run_for(10 * MILLISECOND);
+    assert_eq!(wire.read(1), Some(Ok(b"all".to_vec())));
+    assert_eq!(wire.read(1), None);
+    wire.write(1, b"late");
+    wire.run_for(10 * MILLISECOND);
+    assert_eq!(wire.read(0), Some(Ok(b"late".to_vec())));
+    let now = wire.now;
+    wire.end(1).release(now, false);
+    wire.flush();
+    wire.run_for(10 * MILLISECOND);
+    assert_eq!(wire.read(0), None);
+    let now = wire.now;
+    wire.end(0).release(now, false);
+    assert!(wire.end(1).is_over(now));
+    assert!(!wire.end(0).is_over(now), "it may have to answer again");
+    assert!(wire.end(0).is_over(now + 60 * SECOND));
+}
+
+#[test]
+fn a_reader_that_reads_nothing_blocks_the_writer_until_it_reads() {
+    let mut wire = Wire::healthy();
+    let mut written = 0;
+    for _ in 0..100 {
+        written += wire.write(0, &[7; 10_000]);
+        wire.run_for(50 * MILLISECOND);
+    }
+    assert_eq!(written, Connection::UNSENT_MAX + Connection::UNREAD_MAX);
+    assert!(!wire.end(0).is_writable());
+    // However long it takes, the connection does not break.
+    wire.run_for(3_000 * SECOND);
+    let mut read = 0;
+    while let Some(Ok(bytes)) = wire.read(1)
+        && !bytes.is_empty()
+    {
+        read += bytes.len();
+        wire.run_for(10 * MILLISECOND);
+    }
+    assert_eq!(read, written);
+    assert!(wire.end(0).is_writable());
+}
+
+#[test]
+fn a_stream_goes_on_soon_after_its_wire_has_healed_or_breaks_after_a_quarter_of_an_hour() {
+    for (length, breaks) in [(700 * SECOND, false), (1_000 * SECOND, true)] {
+        let cut = SECOND + 20 * MILLISECOND;
+        let healed = cut + length;
+        let mut wire = Wire::healthy();
+        wire.treat = Box::new(move |_, segment| {
+            let is_cut = (cut..healed).contains(&segment.time);
+            if is_cut { vec![] } else { vec![MILLISECOND] }
+        });
+        wire.run_for(cut - wire.now);
+        wire.write(0, b"late");
+        let until = healed + 1_100 * MILLISECOND;
+        wire.run_for(until - wire.now);
+        if breaks {
+            assert_eq!(wire.read(0), Some(Err(Errno::ETIMEDOUT)));
+        } else {
+            assert_eq!(wire.read(1), Some(Ok(b"late".to_vec())));
+        }
+    }
+}
+
+#[test]
+fn whoever_leaves_something_unread_or_unheard_resets_the_connection() {
+    let mut wire = Wire::healthy();
+    wire.write(0, b"never read");
+    wire.run_for(10 * MILLISECOND);
+    let now = wire.now;
+    wire.end(1).release(now, false);
+    wire.flush();
+    wire.run_for(10 * MILLISECOND);
+    assert_eq!(wire.read(0), Some(Err(Errno::ECONNRESET)));
+    assert_eq!(wire.read(0), None);
+    assert_eq!(wire.end(0).write(&[b"x"]), Some(Err(Errno::EPIPE)));
+
+    let mut wire = Wire::healthy();
+    let now = wire.now;
+    wire.end(1).release(now, false);
+    wire.flush();
+    wire.run_for(10 * MILLISECOND);
+    assert_eq!(wire.read(0), None);
+    wire.write(0, b"to nobody");
+    wire.run_for(10 * MILLISECOND);
+    assert_eq!(wire.end(0).write(&[b"x"]), Some(Err(Errno::EPIPE)));
+}
+
+#[test]
+fn nobody_who_answers_is_a_time_out() {
+    let mut wire = Wire::new(|_, _| vec![]);
+    wire.run_for(126 * SECOND);
+    assert!(!wire.end(0).is_broken());
+    wire.run_for(2 * SECOND);
+    assert_eq!(wire.end(0).take_error(), Some(Errno::ETIMEDOUT));
+}
+
+#[test]
+fn keepalive_times_out_only_if_the_peer_is_silent() {
+    let mut wire = Wire::healthy();
+    let now = wire.now;
+    wire.end(0).set_keepalive(now, true);
+    wire.run_for(14_401 * SECOND);
+    wire.treat = Box::new(|_, _| vec![]);
+    wire.run_for(7_870 * SECOND);
+    assert!(wire.end(0).is_open());
+    wire.run_for(10 * SECOND);
+    assert_eq!(wire.end(0).take_error(), Some(Errno::ETIMEDOUT));
+}
+
+proptest! {
+    #![proptest_config(ProptestConfig::with_cases(40))]
+    #[test]
+    fn bytes_arrive_whole_and_in_order_whatever_the_wire_does(
+        seed: u64,
+        loss in 0.0..0.3_f64,
+        copies in 0.0..0.3_f64,
+        delay in 1..300_u64,
+        lengths in [0..80_000_usize, 0..80_000_usize],
+        chunk in 500..50_000_usize,
+    ) {
+        let mut wire = Wire::new(move |ordinal, _| {
+            let key = Key::new(seed, "wire").with(ordinal);
+            let delay_of = |key: Key| MILLISECOND / 10 + key.below(delay * MILLISECOND);
+            if key.with(1).chance(loss) {
+                return vec![];
+            }
+            let mut delays = vec![delay_of(key.with(2))];
+            if key.with(3).chance(copies) {
+                delays.push(delay_of(key.with(4)));
+            }
+            delays
+        });
+        wire.variation = Variation::choose(Key::new(seed, "variation"));
+        let streams = [0, 1].map(|side| -> Vec<u8> {
+            let key = Key::new(seed, "bytes").with(side);
+            (0..lengths[side as usize]).map(|at| key.with(at as u64).bits() as u8).collect()
+        });
+        let (mut written, mut read) = ([0; 2], [Vec::new(), Vec::new()]);
+        let mut ended = [false; 2];
+        let until = 9_000 * SECOND;
+        while wire.now < until && !(ended[0] && ended[1]) {
+            for side in 0..2 {
+                if !wire.ends[side].as_ref().is_some_and(Connection::is_open) {
+                    continue;
+                }
+                let rest = &streams[side][written[side]..];
+                if rest.is_empty() {
+                    wire.end(side).end_writing().unwrap();
+                    wire.flush();
+                } else {
+                    written[side] += wire.write(side, &rest[..rest.len().min(chunk)]);
+                }
+                while wire.end(side).is_readable() && !ended[side] {
+                    match wire.read(side) {
+                        Some(bytes) => read[side].extend(bytes.unwrap()),
+                        None => ended[side] = true,
+                    }
+                }
+                prop_assert!(wire.end(side).unread_len() <= Connection::UNREAD_MAX);
+            }
+            wire.step(until);
+        }
+        prop_assert_eq!(ended, [true; 2]);
+        prop_assert!(read[0] == streams[1] && read[1] == streams[0]);
+    }
+}

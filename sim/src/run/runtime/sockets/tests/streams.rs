@@ -1,0 +1,330 @@
+//! Tests of streams between simulated nodes, including under faults.
+
+use std::future::poll_fn;
+use std::io::ErrorKind;
+use std::net::SocketAddr;
+use std::sync::{Arc, Mutex};
+use std::time::Duration;
+
+use steadfast::process::Context;
+use steadfast::runtime::{Clock, Identity, NodeId};
+
+use crate::plan::fault::kind::Delay;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::record::outcome::Outcome;
+use crate::plan::definition::Plan;
+use crate::plan::definition::SimulationModel;
+use crate::run::driver::run_plan_reseeded;
+use crate::run::script::script;
+use crate::record::run_report::Run;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::sockets::tcp::TcpListener;
+use crate::run::runtime::sockets::tcp::TcpStream;
+use crate::run::runtime::sockets::address::address;
+use crate::run::runtime::sockets::address::lookup;
+use crate::record::trace::recorder::Capture;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+const SECOND: Duration = Duration::from_secs(1);
+const PORT: u16 = 80;
+
+fn at(node: u32) -> SocketAddr {
+    SocketAddr::new(address(NodeId(node)), PORT)
+}
+
+async fn connect(to: SocketAddr) -> std::io::Result<TcpStream> {
+    let runtime = SimRuntime::current().expect("it runs on a node");
+    let stream = TcpStream::connect(&runtime, None, to)?;
+    poll_fn(|context| stream.poll_connected(context)).await?;
+    Ok(stream)
+}
+
+async fn read(stream: &TcpStream) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    let max = 1 << 20;
+    poll_fn(|context| stream.poll_read(context, max, |part| bytes.extend(part))).await?;
+    Ok(bytes)
+}
+
+async fn read_exact(stream: &TcpStream, len: usize) -> std::io::Result<Vec<u8>> {
+    let mut bytes = Vec::new();
+    while bytes.len() < len {
+        let part = read(stream).await?;
+        if part.is_empty() {
+            return Err(ErrorKind::UnexpectedEof.into());
+        }
+        bytes.extend(part);
+    }
+    Ok(bytes)
+}
+
+async fn write(stream: &TcpStream, mut bytes: &[u8]) -> std::io::Result<()> {
+    while !bytes.is_empty() {
+        let len = poll_fn(|context| stream.poll_write(context, &[bytes])).await?;
+        bytes = &bytes[len..];
+    }
+    Ok(())
+}
+
+/// Echoes each connection's data, one connection at a time.
+async fn echo(context: Context<SimRuntime>) {
+    let listener = TcpListener::bind(context.runtime(), at(context.runtime().node().0), 16);
+    let listener = listener.unwrap();
+    loop {
+        let (stream, _) = poll_fn(|context| listener.poll_accept(context))
+            .await
+            .unwrap();
+        while let Ok(bytes) = read(&stream).await
+            && !bytes.is_empty()
+        {
+            if write(&stream, &bytes).await.is_err() {
+                break;
+            }
+        }
+    }
+}
+
+fn plan(nodes: u32) -> Plan {
+    let mut plan = Plan::new("script", 3, nodes);
+    plan.limits.safety = 10 * SECOND;
+    plan
+}
+
+fn episode(fault: Fault, target: Target, at: Duration, duration: Duration) -> Episode {
+    Episode {
+        fault,
+        target,
+        start: Start::At(at),
+        duration: Some(duration),
+    }
+}
+
+/// Sends a request to node 1 every 100 ms; returns the response times and the final error.
+fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
+    answers_under(SimulationModel::default(), plan)
+}
+
+fn answers_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
+    let seen: Arc<Mutex<(Vec<Duration>, Option<ErrorKind>)>> = Arc::default();
+    let answers = seen.clone();
+    let scenario = script()
+        .process(echo)
+        .drive(move |world| {
+            let answers = answers.clone();
+            async move {
+                world.sleep(SECOND / 10).await;
+                let stream = connect(at(1)).await?;
+                for _ in 0..50 {
+                    let asked = async {
+                        write(&stream, b"hello").await?;
+                        read_exact(&stream, 5).await
+                    };
+                    match asked.await {
+                        Ok(bytes) => assert_eq!(bytes, b"hello"),
+                        Err(error) => {
+                            answers.lock().unwrap().1 = Some(error.kind());
+                            break;
+                        }
+                    }
+                    answers.lock().unwrap().0.push(world.time());
+                    world.sleep(SECOND / 10).await;
+                }
+                Ok(())
+            }
+        })
+        .build();
+    let run = move || run_plan_reseeded(&*scenario, plan, Capture::All, model, None);
+    let run = std::thread::scope(|scope| scope.spawn(run).join().unwrap());
+    let (times, error) = std::mem::take(&mut *seen.lock().unwrap());
+    (times, error, run)
+}
+
+#[test]
+fn a_server_answers_a_client_and_the_trace_tells_of_it() {
+    let (times, error, run) = answers(&plan(1));
+    assert_eq!(run.report.outcome, Outcome::Passed);
+    assert_eq!((times.len(), error), (50, None));
+    assert!(times.windows(2).all(|pair| pair[1] - pair[0] < SECOND / 8));
+    let notes = run.trace.iter().filter_map(|record| {
+        let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
+            return None;
+        };
+        Some(format!("{:?} {text}", record.node))
+    });
+    let notes: Vec<String> = notes.collect();
+    let expected = [
+        "None tcp workload:32768 to n1:80 connected, task workload",
+        "Some(NodeId(1)) tcp n1:80 to workload:32768 accepted, task main",
+        "None tcp workload:32768 to n1:80 closed after 250 bytes sent and 250 received, task \
+         workload",
+        "Some(NodeId(1)) tcp n1:80 to workload:32768 closed after 250 bytes sent and 250 \
+         received, task main",
+    ];
+    assert_eq!(notes, expected);
+    assert_eq!(run.report.digest, answers(&plan(1)).2.report.digest);
+}
+
+#[test]
+fn a_cut_stalls_a_stream_which_goes_on_after_it() {
+    let mut plan = plan(2);
+    let cut = Fault::Cut { in_flight: true };
+    let target = Target::Node(NodeId(1));
+    plan.episodes.push(episode(cut, target, SECOND, 3 * SECOND));
+    let (times, error, run) = answers(&plan);
+    assert_eq!((times.len(), error), (50, None));
+    assert!(run.report.episodes[0].effective);
+    let is_cut = |time: &&Duration| (SECOND + SECOND / 100..4 * SECOND).contains(*time);
+    assert_eq!(times.iter().find(is_cut), None);
+    let next = times.iter().find(|time| **time >= 4 * SECOND);
+    assert!(next.is_some_and(|time| *time < 8 * SECOND), "{next:?}");
+}
+
+#[test]
+fn loss_copies_and_other_order_are_only_delay_for_a_stream() {
+    let mut plan = plan(1);
+    let delay = Delay::Uniform {
+        min: Duration::ZERO,
+        max: SECOND / 20,
+    };
+    let window = SECOND / 20;
+    for fault in [
+        Fault::Drop { probability: 0.1 },
+        Fault::Duplicate { probability: 0.3 },
+        Fault::Reorder {
+            probability: 0.3,
+            window,
+        },
+        Fault::Delay(delay),
+    ] {
+        plan.episodes
+            .push(episode(fault, Target::All, Duration::ZERO, 9 * SECOND));
+    }
+    let (times, error, run) = answers(&plan);
+    assert!(times.len() > 20, "{}", times.len());
+    assert_eq!(error, None);
+    assert!(run.report.episodes.iter().all(|episode| episode.effective));
+}
+
+#[test]
+fn under_model_v1_a_crash_resets_a_stream_and_a_pause_does_not() {
+    let mut crashed = plan(1);
+    let target = || Target::Node(NodeId(1));
+    let crash = Fault::Crash { wipe_disk: false };
+    crashed
+        .episodes
+        .push(episode(crash, target(), SECOND, SECOND));
+    let (times, error, _) = answers_under(SimulationModel::V1, &crashed);
+    assert_eq!(error, Some(ErrorKind::ConnectionReset));
+    assert!(times.iter().all(|time| *time <= SECOND + SECOND / 100));
+
+    let mut paused = plan(1);
+    let pause = episode(Fault::Pause, target(), SECOND, SECOND);
+    paused.episodes.push(pause);
+    let (times, error, run) = answers(&paused);
+    assert_eq!((times.len(), error), (50, None));
+    assert!(run.report.episodes[0].effective);
+    let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max();
+    assert!(gap > Some(SECOND * 9 / 10), "{gap:?}");
+}
+
+#[test]
+fn closed_port_refuses_and_crashed_host_refuses_or_is_silent() {
+    let mut plan = plan(2);
+    let crash = Fault::Crash { wipe_disk: false };
+    let target = Target::Node(NodeId(2));
+    plan.episodes
+        .push(episode(crash, target, SECOND / 2, 5 * SECOND));
+    let script = script().process(|context| async move {
+        context.runtime().sleep(20 * SECOND).await;
+    });
+    let script = script.drive(|world| async move {
+        let refused = |error: Option<std::io::Error>| {
+            assert_eq!(
+                error.map(|error| error.kind()),
+                Some(ErrorKind::ConnectionRefused)
+            );
+        };
+        refused(connect(at(1)).await.err());
+        refused(connect("127.0.0.1:80".parse()?).await.err());
+        refused(connect("10.255.0.1:80".parse()?).await.err());
+        let error = connect("10.0.0.9:80".parse()?).await.err();
+        let kind = error.map(|error| error.kind());
+        assert_eq!(kind, Some(ErrorKind::NetworkUnreachable));
+        world.sleep_until(SECOND).await;
+        refused(connect(at(2)).await.err());
+        // After a power failure, the host responds only once it has restarted.
+        let is_silent = world.time() > 5 * SECOND;
+        world.note(if is_silent { "silent" } else { "refusing" });
+        Ok(())
+    });
+    let runs = (0..8).map(|seed| {
+        script.run(&Plan {
+            seed,
+            ..plan.clone()
+        })
+    });
+    let runs: Vec<Run> = runs.collect();
+    assert!(runs.iter().all(|run| run.report.outcome == Outcome::Passed));
+    for text in ["silent", "refusing"] {
+        let note = TraceEvent::Run(RunEvent::Note { text: text.into() });
+        let mut records = runs.iter().flat_map(|run| &run.trace);
+        assert!(records.any(|record| record.event == note), "{text}");
+    }
+}
+
+#[test]
+fn the_workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
+    let everywhere: SocketAddr = "0.0.0.0:80".parse().unwrap();
+    let server = move |context: Context<SimRuntime>| async move {
+        let runtime = context.runtime();
+        let port = if runtime.node() == NodeId(2) { 81 } else { 80 };
+        let address = SocketAddr::new(everywhere.ip(), port);
+        let listener = TcpListener::bind(runtime, address, 1).unwrap();
+        let taken = TcpListener::bind(runtime, address, 1).err();
+        assert_eq!(taken.map(|error| error.kind()), Some(ErrorKind::AddrInUse));
+        loop {
+            let accepted = poll_fn(|context| listener.poll_accept(context)).await;
+            let (stream, _) = accepted.unwrap();
+            let name = runtime.node().to_string();
+            write(&stream, name.as_bytes()).await.unwrap();
+        }
+    };
+    let script = script().process(server).drive(|world| async move {
+        world.sleep(SECOND / 10).await;
+        let stream = connect("127.0.0.1:81".parse()?).await?;
+        assert_eq!(read_exact(&stream, 2).await?, b"n2");
+        assert_eq!(read(&stream).await?, b"");
+        let several = connect("127.0.0.1:80".parse()?).await.err();
+        let text = several.map(|error| error.to_string()).unwrap_or_default();
+        assert!(text.contains("n1 and n3 listen on this port"), "{text}");
+        let runtime = SimRuntime::current().unwrap();
+        assert_eq!(lookup(&runtime, "n3")?, [address(NodeId(3))]);
+        assert!(lookup(&runtime, "n4").is_err());
+        Ok(())
+    });
+    assert_eq!(script.run(&plan(3)).report.outcome, Outcome::Passed);
+}
+
+#[test]
+fn idle_stream_with_keepalive_detects_every_crash() {
+    let script = script().process(echo).drive(|world| async move {
+        world.sleep(SECOND / 10).await;
+        let stream = connect(at(1)).await?;
+        stream.set_keepalive(true);
+        let read = world.within(7_300 * SECOND, read_exact(&stream, 1)).await;
+        assert!(read.is_some_and(|read| read.is_err()));
+        Ok(())
+    });
+    for seed in 0..4 {
+        let mut plan = Plan::new("script", seed, 1);
+        plan.limits.safety = 7_400 * SECOND;
+        let crash = Fault::Crash { wipe_disk: false };
+        plan.episodes
+            .push(episode(crash, Target::All, SECOND, SECOND));
+        assert_eq!(script.run(&plan).report.outcome, Outcome::Passed);
+    }
+}

@@ -1,0 +1,42 @@
+//! Tracks which node's code is currently running.
+
+use std::cell::Cell;
+use std::sync::Arc;
+
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::task::tokio_runtime::within;
+
+// Code without a runtime handle, such as an existing tokio program, can only be attributed
+// to a node through a thread-local.
+thread_local! {
+    static CURRENT: Cell<Option<SimRuntime>> = const { Cell::new(None) };
+}
+
+/// See [`SimRuntime::current`].
+pub(super) fn current() -> Option<SimRuntime> {
+    // Destructors of other thread-locals may call this after `CURRENT` is destroyed.
+    let current = CURRENT.try_with(|current| {
+        let runtime = current.take();
+        current.set(runtime.clone());
+        runtime
+    });
+    current.ok().flatten()
+}
+
+/// Swaps the current runtime with `runtime`. A task calls this before and after each poll
+/// with the same variable, which avoids reference count updates.
+pub(crate) fn exchange(runtime: &mut Option<SimRuntime>) {
+    // Tasks may be dropped during thread teardown, when the value is not needed.
+    let exchanged = CURRENT.try_with(|current| *runtime = current.replace(runtime.take()));
+    exchanged.unwrap_or_default();
+}
+
+/// Runs `work` as code of an incarnation. `work` must not panic.
+pub(crate) fn run_on<T>(instance: &Arc<NodeInstance>, work: impl FnOnce() -> T) -> T {
+    let mut runtime = Some(SimRuntime(instance.clone()));
+    exchange(&mut runtime);
+    let answer = within(instance, work);
+    exchange(&mut runtime);
+    answer
+}

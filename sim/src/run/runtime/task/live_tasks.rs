@@ -1,0 +1,116 @@
+//! Describes the live tasks of a stalled run, and what each is waiting for.
+
+use std::sync::atomic::Ordering;
+use std::task::Waker;
+
+use steadfast::runtime::NodeId;
+
+use crate::run::runtime::state::State;
+use crate::run::runtime::task::LiveTask;
+use crate::run::runtime::task::describe;
+use crate::record::outcome::Outcome;
+
+/// Separates a task's name from its waits in a line of [`Outcome::Stalled`].
+pub(crate) const WAITING_FOR: &str = " is waiting for ";
+
+/// The maximum number of waits listed per task.
+const WAITS_MAX: usize = 3;
+
+/// Identifies a task by its waker. Sockets, timers and disks hold the wakers of their
+/// waiters, so the waits of a task can be found after a stall at no cost to a passing run.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub(crate) struct WakerId(usize);
+
+impl WakerId {
+    pub(crate) fn of(waker: &Waker) -> Self {
+        Self(waker.data().addr())
+    }
+}
+
+/// Returns one line per live task: first the clients, then the main tasks of hosts, then
+/// the rest by node and in spawn order.
+pub(super) fn live_tasks(state: &State) -> Vec<String> {
+    let mut tasks = Vec::new();
+    for id in state.hosts() {
+        let node = state.node(id);
+        tasks.extend(node.booting.then_some((2, id, None)));
+        tasks.extend(node.tasks.iter().map(|(ordinal, task)| {
+            let is_main = node.program.main_tasks.contains_key(ordinal);
+            let rank = if is_main {
+                u8::from(id != state.workload_host())
+            } else {
+                2
+            };
+            (rank, id, Some((*ordinal, task)))
+        }));
+    }
+    tasks.sort_by_key(|(rank, ..)| *rank);
+    let lines = tasks.into_iter().take(Outcome::TASKS_MAX);
+    let lines = lines.map(|(_, id, task)| match task {
+        None => boot(state, id),
+        // The events of a process show what it is waiting for.
+        Some((ordinal, task)) if !task.is_detached => name(state, id, ordinal, task),
+        Some((ordinal, task)) => waiting(state, &name(state, id, ordinal, task), task.waker),
+    });
+    lines.collect()
+}
+
+/// Returns the line for the workload's own future, unless it is waiting for a client.
+pub(super) fn workload(state: &State) -> Option<String> {
+    let host = state.node(state.workload_host());
+    let mut clients = host.program.main_tasks.keys();
+    let has_clients = clients.any(|ordinal| host.tasks.contains_key(ordinal));
+    (!has_clients).then(|| waiting(state, "the test body", state.workload_waker))
+}
+
+/// Returns one line per task being polled or, if there is none, per booting node.
+pub(super) fn polled_tasks(state: &State) -> Vec<String> {
+    let polled = state.hosts().filter_map(|id| {
+        let node = state.node(id);
+        let ordinal = node.instance.as_ref()?.polled.load(Ordering::Relaxed);
+        Some(name(state, id, ordinal, node.tasks.get(&ordinal)?))
+    });
+    let polled: Vec<_> = polled.collect();
+    if !polled.is_empty() {
+        return polled;
+    }
+    let booting = state.ids().filter(|id| state.node(*id).booting);
+    booting.map(|id| boot(state, id)).collect()
+}
+
+fn boot(state: &State, id: NodeId) -> String {
+    format!("{id}.{} boot", state.node(id).incarnation)
+}
+
+fn name(state: &State, id: NodeId, ordinal: u64, task: &LiveTask) -> String {
+    let node = state.node(id);
+    let program = node.program.main_tasks.get(&ordinal);
+    match (id == state.workload_host(), program) {
+        (true, Some(client)) => format!("client {:?}", client.as_str()),
+        (true, None) => format!("workload {} ({})", task.name, task.place),
+        (false, Some(host)) => format!("{id}.{} host {:?}", node.incarnation, host.as_str()),
+        (false, None) => describe(id, node.incarnation, task),
+    }
+}
+
+fn waiting(state: &State, name: &str, waker: WakerId) -> String {
+    let is_task = |other: &Waker| WakerId::of(other) == waker;
+    let mut waits = state.sockets.waits(&is_task, state.workload_host());
+    let mut disk_waiters = state.nodes.iter().flat_map(|node| &node.disk_waiting);
+    waits.extend(
+        disk_waiters
+            .any(is_task)
+            .then(|| "its stalled disk".to_owned()),
+    );
+    let timers = state.event_queue.timers();
+    let due = timers.filter_map(|(other, due)| is_task(other).then_some(due));
+    waits.extend(due.min().map(|due| {
+        let millis = due / 1_000_000;
+        format!("a timer due at +{}.{:03}s", millis / 1_000, millis % 1_000)
+    }));
+    waits.truncate(WAITS_MAX);
+    if waits.is_empty() {
+        waits.push("a channel, a lock, a signal or another task".to_owned());
+    }
+    format!("{name}{WAITING_FOR}{}", waits.join(" or "))
+}

@@ -1,0 +1,345 @@
+//! Tasks on madsim, each with an identity, an owner and a source location.
+//!
+//! `current` tracks whose code is running, and `live_tasks` describes the tasks of a stalled run.
+//! `tokio_task` and `tokio_runtime` run plain tokio code on a node.
+
+mod current;
+mod handle_marker;
+mod live_tasks;
+mod tokio_runtime;
+mod tokio_task;
+
+use super::real_node;
+use std::future::Future;
+use std::panic::Location;
+use std::pin::Pin;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::{Context, Poll, Waker};
+
+use steadfast::Label;
+use steadfast::runtime::{
+    BoxFuture, NodeId, Spawner, TaskEnd, TaskHandle, supervised_boxed_task, supervised_task,
+};
+
+use crate::run::runtime::task::current::exchange;
+use crate::run::runtime::task::current::run_on;
+use crate::run::runtime::task::live_tasks::WakerId;
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::task::tokio_runtime::task_waker;
+use crate::run::runtime::task::tokio_runtime::within;
+use crate::plan::event::TaskEvent;
+use crate::plan::event::TaskId;
+
+pub(crate) use tokio_runtime::with_libraries;
+pub use tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
+
+/// The panic of a task whose result may still be observed.
+pub(crate) struct TaskPanic {
+    pub(crate) task: TaskId,
+    pub(crate) name: Label,
+    pub(crate) text: String,
+    pub(crate) is_seen: Box<dyn Fn() -> bool + Send>,
+}
+
+/// A running task.
+#[derive(Debug, Clone)]
+pub(crate) struct LiveTask {
+    pub(crate) name: Label,
+    pub(crate) place: Label,
+    /// Whether the task has no owner. It then stops with its node at the latest.
+    pub(crate) is_detached: bool,
+    /// The waker that the task was last polled with.
+    pub(crate) waker: WakerId,
+}
+
+impl Spawner for SimRuntime {
+    #[track_caller]
+    fn spawn<F>(&self, name: Label, task: F) -> TaskHandle
+    where
+        F: Future<Output = ()> + Send + 'static,
+    {
+        let place = Location::caller();
+        if let Some(real) = self.0.shared.real() {
+            return real_node::spawn(&self.0, real, name, place, false, Box::pin(task));
+        }
+        start(&self.0, name, place, supervised_task(task))
+    }
+
+    fn spawn_boxed(
+        &self,
+        name: Label,
+        place: &'static Location<'static>,
+        system: bool,
+        task: BoxFuture<'static, ()>,
+    ) -> TaskHandle {
+        if let Some(real) = self.0.shared.real() {
+            return real_node::spawn(&self.0, real, name, place, system, task);
+        }
+        start(&self.0, name, place, supervised_boxed_task(task))
+    }
+}
+
+fn start<F>(
+    instance: &Arc<NodeInstance>,
+    name: Label,
+    place: &'static Location<'static>,
+    (task, handle): (F, TaskHandle),
+) -> TaskHandle
+where
+    F: Future<Output = TaskEnd> + Send + Unpin + 'static,
+{
+    if !instance.is_alive() {
+        // Dropping it unstarted reports it as aborted.
+        drop(task);
+        return handle;
+    }
+    let owner = instance.polled.load(Ordering::Relaxed);
+    let ordinal = announce(instance, (owner != 0).then_some(owner), name, place, false);
+    run(instance, ordinal, task, handle.end_is_seen());
+    handle_marker::audited(handle, instance, ordinal)
+}
+
+/// Spawns a task with no owner. `is_seen` returns whether its result has been observed.
+pub(super) fn start_detached<F>(
+    instance: &Arc<NodeInstance>,
+    name: Label,
+    place: &'static Location<'static>,
+    task: F,
+    is_seen: impl Fn() -> bool + Send + Unpin + 'static,
+) where
+    F: Future<Output = TaskEnd> + Send + Unpin + 'static,
+{
+    if instance.is_alive() {
+        let ordinal = announce(instance, None, name, place, true);
+        run(instance, ordinal, task, is_seen);
+    }
+}
+
+fn run<F>(
+    instance: &Arc<NodeInstance>,
+    ordinal: u64,
+    task: F,
+    is_seen: impl Fn() -> bool + Send + Unpin + 'static,
+) where
+    F: Future<Output = TaskEnd> + Send + Unpin + 'static,
+{
+    let task = SimTask {
+        instance: instance.clone(),
+        runtime: Some(SimRuntime(instance.clone())),
+        ordinal,
+        is_seen: Some(is_seen),
+        task: Some(task),
+        waker: None,
+        known_waker: WakerId::default(),
+    };
+    // Dropping madsim's handle detaches the task.
+    drop(instance.handle.spawn(task));
+}
+
+/// Registers a new task, emits its spawn event and returns its ordinal.
+pub(crate) fn announce(
+    instance: &NodeInstance,
+    owner: Option<u64>,
+    name: Label,
+    place: &'static Location<'static>,
+    is_detached: bool,
+) -> u64 {
+    let now = instance.shared.now();
+    let mut state = instance.shared.lock();
+    let place = state.places.label(place);
+    let node = state.node_mut(instance.node);
+    node.tasks_started += 1;
+    let ordinal = node.tasks_started;
+    let live = LiveTask {
+        name: name.clone(),
+        place: place.clone(),
+        is_detached,
+        waker: WakerId::default(),
+    };
+    node.tasks.insert(ordinal, live);
+    state.note_wanted(now, instance.node);
+    let task = |ordinal| TaskId {
+        node: instance.node,
+        incarnation: instance.incarnation,
+        ordinal,
+    };
+    let event = TaskEvent::Spawned {
+        task: task(ordinal),
+        owner: owner.map(task),
+        name,
+        place,
+    };
+    state.record_task(now, instance.node, event);
+    state.tasks += 1;
+    ordinal
+}
+
+/// Emits the exit event of a task on a node that runs as an operating-system process.
+pub(crate) fn announce_end(instance: &NodeInstance, ordinal: u64, end: Label) {
+    let now = instance.shared.now();
+    let mut state = instance.shared.lock();
+    state.node_mut(instance.node).tasks.remove(&ordinal);
+    let task = TaskId {
+        node: instance.node,
+        incarnation: instance.incarnation,
+        ordinal,
+    };
+    state.record_task(now, instance.node, TaskEvent::Ended { task, end });
+}
+
+/// A wrapper that tracks when its task is polled and records its exit.
+struct SimTask<F, S: Fn() -> bool + Send + 'static> {
+    instance: Arc<NodeInstance>,
+    /// The current runtime while the task is polled.
+    runtime: Option<SimRuntime>,
+    ordinal: u64,
+    /// Returns whether the task's result has been observed.
+    is_seen: Option<S>,
+    task: Option<F>,
+    /// See [`task_waker`].
+    waker: Option<Waker>,
+    /// The value of [`LiveTask::waker`].
+    known_waker: WakerId,
+}
+
+impl<F, S: Fn() -> bool + Send + 'static> SimTask<F, S> {
+    fn ended(&mut self, end: &TaskEnd) {
+        let instance = &self.instance;
+        if !instance.is_alive() {
+            return;
+        }
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        let ended = state.node_mut(instance.node).tasks.remove(&self.ordinal);
+        let task = TaskId {
+            node: instance.node,
+            incarnation: instance.incarnation,
+            ordinal: self.ordinal,
+        };
+        if let (TaskEnd::Panicked(text), Some(live), Some(is_seen)) =
+            (end, ended, self.is_seen.take())
+        {
+            state.panicked(TaskPanic {
+                task,
+                name: live.name,
+                text: text.clone(),
+                is_seen: Box::new(is_seen),
+            });
+        }
+        let event = TaskEvent::Ended {
+            task,
+            end: end.to_string().into(),
+        };
+        state.record_task(now, instance.node, event);
+    }
+}
+
+impl<F, S> Future for SimTask<F, S>
+where
+    F: Future<Output = TaskEnd> + Unpin,
+    S: Fn() -> bool + Send + Unpin + 'static,
+{
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let this = &mut *self;
+        let Some(task) = this.task.as_mut() else {
+            return Poll::Ready(());
+        };
+        let instance = &this.instance;
+        // Plain loads and stores suffice because a run is single-threaded.
+        let outer = instance.polled.load(Ordering::Relaxed);
+        instance.polled.store(this.ordinal, Ordering::Relaxed);
+        let outer_time = instance.shared.hold_time();
+        exchange(&mut this.runtime);
+        // A supervised task catches its panics, so the state below is always restored.
+        let context =
+            &mut Context::from_waker(task_waker(instance, &mut this.waker, context.waker()));
+        let polled = within(instance, || Pin::new(task).poll(context));
+        exchange(&mut this.runtime);
+        instance.shared.release_time(outer_time);
+        instance.polled.store(outer, Ordering::Relaxed);
+        let Poll::Ready(end) = polled else {
+            let waker = WakerId::of(context.waker());
+            if std::mem::replace(&mut this.known_waker, waker) != waker && instance.is_alive() {
+                let mut state = instance.shared.lock();
+                if let Some(live) = state.node_mut(instance.node).tasks.get_mut(&this.ordinal) {
+                    live.waker = waker;
+                }
+            }
+            return Poll::Pending;
+        };
+        this.task = None;
+        this.ended(&end);
+        Poll::Ready(())
+    }
+}
+
+impl<F, S: Fn() -> bool + Send + 'static> Drop for SimTask<F, S> {
+    fn drop(&mut self) {
+        if let Some(task) = self.task.take() {
+            run_on(&self.instance, || drop(task));
+            self.ended(&TaskEnd::Aborted);
+        }
+    }
+}
+
+/// A cache of source locations as machine-independent labels.
+#[derive(Default)]
+pub(crate) struct Places(std::collections::BTreeMap<(&'static str, u32), Label>);
+
+impl Places {
+    pub(crate) fn label(&mut self, place: &'static Location<'static>) -> Label {
+        let key = (place.file(), place.line());
+        let text = || format!("{}:{}", portable_path(place.file()), place.line());
+        self.0.entry(key).or_insert_with(|| text().into()).clone()
+    }
+}
+
+/// Returns the machine-independent part of a source path: a relative path unchanged, or an
+/// absolute path starting from its package directory.
+pub(crate) fn portable_path(path: &str) -> &str {
+    if !path.starts_with('/') && !path.contains(":\\") {
+        return path;
+    }
+    let folders = ["/src/", "/tests/", "/benches/", "/examples/"];
+    let start = folders.iter().filter_map(|folder| path.rfind(folder)).max();
+    let package = start.map(|start| {
+        path[..start]
+            .rfind('/')
+            .map_or(start + 1, |slash| slash + 1)
+    });
+    match package {
+        Some(package) => &path[package..],
+        None => path.rsplit(['/', '\\']).next().unwrap_or(path),
+    }
+}
+
+/// Returns a one-line description of a task.
+pub(crate) fn describe(node: NodeId, incarnation: u32, task: &LiveTask) -> String {
+    format!("{node}.{incarnation} {} ({})", task.name, task.place)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_hold_no_path_of_a_machine() {
+        let cases = [
+            ("core/src/process/node.rs", "core/src/process/node.rs"),
+            ("/home/a/project/src/lib.rs", "project/src/lib.rs"),
+            (
+                "/x/registry/src/index-1/foo-1.2.3/src/a/b.rs",
+                "foo-1.2.3/src/a/b.rs",
+            ),
+            ("/x/main.rs", "main.rs"),
+            ("C:\\x\\main.rs", "main.rs"),
+        ];
+        for (path, portable) in cases {
+            assert_eq!(portable_path(path), portable);
+        }
+    }
+}

@@ -1,0 +1,344 @@
+//! A tokio runtime on a simulated node, for libraries that use tokio's tasks and timers
+//! directly.
+//!
+//! axum, tonic, hyper-util and tower call `tokio::spawn` and `tokio::time::sleep`, which
+//! need a runtime on the current thread. An incarnation gets one on request or, with the
+//! `libraries` feature, before its program starts. It has no threads or sockets, its timers
+//! read simulated time, and a driver task on the node runs it whenever one of its tasks is
+//! woken.
+//!
+//! tokio does not expose its next timer deadline, or whether it has a timer at all, so the
+//! driver also polls it: every millisecond while the node is busy and a library uses the
+//! runtime, and less often otherwise. Without this backoff, polling would take more than
+//! half of the time of a run that uses no such library.
+
+use std::future::Future;
+use std::pin::Pin;
+use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
+use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::task::{Context, Poll, Wake, Waker};
+
+use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
+
+use crate::run::runtime::task::current::current;
+use crate::run::runtime::task::current::exchange;
+use crate::run::runtime::task::current::run_on;
+use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::clock::sleep::WorldSleep;
+use crate::plan::definition::SimulationModel;
+use crate::run::panic::contained;
+use crate::run::panic::unseen_panic;
+
+/// The maximum timer lateness on a busy node, equal to tokio's own resolution.
+const LOOK_MIN: u64 = 1_000_000;
+
+/// The maximum timer lateness on an idle node, and for a library's first timer.
+const LOOK_MAX: u64 = 10_000_000;
+
+/// The time for which a runtime counts as in use after one of its timers woke a task.
+const USED: u64 = 1_000_000_000;
+
+/// On a node that becomes idle, a timer is late by at most its duration divided by this.
+const LATE_PART: u64 = 16;
+
+/// A shared handle to the tokio runtime of one incarnation.
+pub(crate) struct TokioRuntime {
+    handle: Handle,
+    metrics: RuntimeMetrics,
+    driver: Mutex<Option<Waker>>,
+    /// The time at which code of the node last ran.
+    active: AtomicU64,
+    /// The time of the driver's next periodic poll.
+    next_look: AtomicU64,
+    /// The start time of the poll in progress, or 0 if there is none.
+    looking: AtomicU64,
+    /// The time until which the runtime counts as in use, even without tasks.
+    used_until: AtomicU64,
+    /// Whether [`start`] has been called.
+    is_requested: AtomicBool,
+}
+
+impl TokioRuntime {
+    /// Notes that code of the node ran, which may have woken a task or set a timer.
+    fn node_ran(&self, now: u64) {
+        self.active.store(now, Ordering::Relaxed);
+        if self.is_used(now) && self.next_look.load(Ordering::Relaxed) > now + LOOK_MIN {
+            self.wake_driver();
+        } else {
+            self.wakers_ran();
+        }
+    }
+
+    /// Wakes the driver if a task is ready. Call this after waking wakers, because one may
+    /// belong to the runtime.
+    fn wakers_ran(&self) {
+        if self.metrics.global_queue_depth() > 0 {
+            self.wake_driver();
+        }
+    }
+
+    /// Returns whether the runtime has tasks or has recently had timers.
+    fn is_used(&self, now: u64) -> bool {
+        now < self.used_until.load(Ordering::Relaxed) || self.metrics.num_alive_tasks() > 0
+    }
+
+    fn wake_driver(&self) {
+        // Keep the waker, so that the last reference to the driver is never dropped here.
+        if let Some(driver) = &*lock(&self.driver) {
+            driver.wake_by_ref();
+        }
+    }
+}
+
+/// All tokio runtimes of one world.
+#[derive(Default)]
+pub(crate) struct TokioRuntimes {
+    /// Whether there are any; most worlds have none.
+    any: AtomicBool,
+    runtimes: Mutex<Vec<Arc<TokioRuntime>>>,
+}
+
+impl TokioRuntimes {
+    /// Wakes the drivers that have ready tasks. Call this after waking wakers of any node.
+    pub(crate) fn wakers_ran(&self) {
+        if self.any.load(Ordering::Relaxed) {
+            lock(&self.runtimes)
+                .iter()
+                .for_each(|runtime| runtime.wakers_ran());
+        }
+    }
+
+    fn add(&self, runtime: Arc<TokioRuntime>) {
+        self.any.store(true, Ordering::Relaxed);
+        lock(&self.runtimes).push(runtime);
+    }
+
+    fn remove(&self, runtime: &Arc<TokioRuntime>) {
+        let mut runtimes = lock(&self.runtimes);
+        let place = runtimes
+            .iter()
+            .position(|other| Arc::ptr_eq(other, runtime));
+        let removed = place.map(|place| runtimes.remove(place));
+        drop(runtimes);
+        drop(removed);
+    }
+}
+
+/// Starts the incarnation's tokio runtime if necessary. Returns `true` for the first call.
+pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
+    create(instance);
+    let runtime = instance.tokio.get();
+    runtime.is_some_and(|runtime| !runtime.is_requested.swap(true, Ordering::Relaxed))
+}
+
+/// Starts the tokio runtime of an incarnation that runs plain tokio code, if the
+/// `libraries` feature is enabled.
+pub(super) fn start_for_program(instance: &Arc<NodeInstance>) {
+    if cfg!(feature = "libraries")
+        && instance.shared.real().is_none()
+        && instance.shared.lock().model >= SimulationModel::V2
+    {
+        create(instance);
+    }
+}
+
+/// Calls the function that creates a program's main future, which may already use a library.
+pub(crate) fn with_libraries<T>(main: impl FnOnce() -> T) -> T {
+    let instance = current().map(|runtime| runtime.0);
+    let _entered = instance.as_ref().and_then(|instance| {
+        start_for_program(instance);
+        Some(instance.tokio.get()?.handle.enter())
+    });
+    main()
+}
+
+fn create(instance: &Arc<NodeInstance>) {
+    if instance.tokio.get().is_some() || !instance.is_alive() {
+        return;
+    }
+    let parked = Arc::new(Parked::default());
+    let callback = parked.clone();
+    let runtime = Builder::new_current_thread()
+        .enable_time()
+        .on_thread_park(move || callback.now())
+        .build();
+    // Without threads and sockets, building needs no operating-system resources.
+    let Ok(runtime) = runtime else { return };
+    let shown = Arc::new(TokioRuntime {
+        handle: runtime.handle().clone(),
+        metrics: runtime.metrics(),
+        driver: Mutex::default(),
+        active: AtomicU64::new(instance.shared.now()),
+        next_look: AtomicU64::new(0),
+        looking: AtomicU64::new(0),
+        used_until: AtomicU64::new(0),
+        is_requested: AtomicBool::new(false),
+    });
+    if instance.tokio.set(shown.clone()).is_err() {
+        return;
+    }
+    instance.shared.tokio.add(shown.clone());
+    let driver = Driver {
+        instance: instance.clone(),
+        current: Some(SimRuntime(instance.clone())),
+        shown,
+        runtime: Some(runtime),
+        parked,
+        look: None,
+    };
+    // Dropping madsim's handle detaches the task; it stops with the incarnation.
+    drop(instance.handle.spawn(driver));
+}
+
+/// Runs `work` inside the incarnation's tokio runtime context, if it has one.
+pub(super) fn within<T>(instance: &NodeInstance, work: impl FnOnce() -> T) -> T {
+    let entered = instance.tokio.get().map(|tokio| tokio.handle.enter());
+    let answer = work();
+    drop(entered);
+    if let Some(tokio) = instance.tokio.get() {
+        tokio.node_ran(instance.shared.now());
+    }
+    answer
+}
+
+/// The waker of a task on a node with a tokio runtime. It detects when one of the runtime's
+/// timers wakes the task.
+struct TaskWaker {
+    task: Waker,
+    runtime: Arc<TokioRuntime>,
+}
+
+impl Wake for TaskWaker {
+    fn wake(self: Arc<Self>) {
+        self.wake_by_ref();
+    }
+
+    fn wake_by_ref(self: &Arc<Self>) {
+        let now = self.runtime.looking.load(Ordering::Relaxed);
+        if now != 0 {
+            self.runtime.used_until.store(now + USED, Ordering::Relaxed);
+        }
+        self.task.wake_by_ref();
+    }
+}
+
+/// Returns the waker to poll a task with. The wrapper is created on the first poll after
+/// the node has a tokio runtime.
+pub(super) fn task_waker<'a>(
+    instance: &NodeInstance,
+    made: &'a mut Option<Waker>,
+    task: &'a Waker,
+) -> &'a Waker {
+    let Some(runtime) = instance.tokio.get() else {
+        return task;
+    };
+    // madsim uses the same waker for the whole lifetime of a task.
+    made.get_or_insert_with(|| {
+        let (task, runtime) = (task.clone(), runtime.clone());
+        Arc::new(TaskWaker { task, runtime }).into()
+    })
+}
+
+/// A node task that drives the incarnation's tokio runtime.
+struct Driver {
+    instance: Arc<NodeInstance>,
+    /// The current runtime while tokio's tasks are polled.
+    current: Option<SimRuntime>,
+    shown: Arc<TokioRuntime>,
+    /// Taken when the driver is dropped.
+    runtime: Option<Runtime>,
+    parked: Arc<Parked>,
+    look: Option<WorldSleep>,
+}
+
+impl Future for Driver {
+    type Output = ();
+
+    fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
+        let this = &mut *self;
+        let (instance, shown) = (&this.instance, &this.shown);
+        let Some(runtime) = this.runtime.as_ref().filter(|_| instance.is_alive()) else {
+            return Poll::Pending;
+        };
+        let shared = &instance.shared;
+        *lock(&shown.driver) = Some(context.waker().clone());
+        let outer_time = shared.hold_time();
+        let now = shared.now();
+        if shown.metrics.global_queue_depth() > 0 {
+            shown.active.store(now, Ordering::Relaxed);
+        }
+        // `run_on` would mark the node as active, so it would never become idle.
+        exchange(&mut this.current);
+        shown.looking.store(now.max(1), Ordering::Relaxed);
+        let panic = contained(|| runtime.block_on(this.parked.idle(&shown.metrics)));
+        shown.looking.store(0, Ordering::Relaxed);
+        exchange(&mut this.current);
+        if let Some(panic) = panic {
+            let mut state = shared.lock();
+            if !state.ignores_lost_panics {
+                let whose = format!("a task on {} that a library started", instance.node);
+                state.end(unseen_panic(&panic.text, &whose));
+            }
+        }
+        shared.release_time(outer_time);
+        let idle = now.saturating_sub(shown.active.load(Ordering::Relaxed));
+        let next_look = now
+            + if shown.is_used(now) {
+                (idle / LATE_PART).clamp(LOOK_MIN, LOOK_MAX)
+            } else {
+                LOOK_MAX
+            };
+        shown.next_look.store(next_look, Ordering::Relaxed);
+        let look = this.look.insert(WorldSleep::new(shared.clone(), next_look));
+        if Pin::new(look).poll(context).is_ready() {
+            context.waker().wake_by_ref();
+        }
+        Poll::Pending
+    }
+}
+
+impl Drop for Driver {
+    fn drop(&mut self) {
+        self.instance.shared.tokio.remove(&self.shown);
+        // The destructors of its tasks run as code of the node.
+        if let Some(runtime) = self.runtime.take() {
+            run_on(&self.instance, || runtime.shutdown_background());
+        }
+    }
+}
+
+/// Detects when the runtime is idle.
+#[derive(Default)]
+struct Parked {
+    times: AtomicU32,
+    waiting: Mutex<Option<Waker>>,
+}
+
+impl Parked {
+    /// Called when the runtime is about to park. The wake-up keeps it from blocking.
+    fn now(&self) {
+        self.times.fetch_add(1, Ordering::Relaxed);
+        if let Some(waiting) = lock(&self.waiting).take() {
+            waiting.wake();
+        }
+    }
+
+    /// Waits until the runtime has become idle and then processed its timers. Tasks woken
+    /// by those timers also run, until it is idle again.
+    fn idle<'a>(&'a self, metrics: &'a RuntimeMetrics) -> impl Future<Output = ()> + 'a {
+        self.times.store(0, Ordering::Relaxed);
+        std::future::poll_fn(|context| {
+            let times = self.times.load(Ordering::Relaxed);
+            if times >= 2 || times == 1 && metrics.num_alive_tasks() == 0 {
+                return Poll::Ready(());
+            }
+            *lock(&self.waiting) = Some(context.waker().clone());
+            Poll::Pending
+        })
+    }
+}
+
+fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
+    mutex.lock().unwrap_or_else(PoisonError::into_inner)
+}

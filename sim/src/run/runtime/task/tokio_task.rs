@@ -1,0 +1,166 @@
+//! Tasks of plain tokio code on a simulated node.
+//!
+//! Each is a real tokio task, so its handle, errors, id and budget are tokio's. It runs
+//! alone in a [`LocalSet`] that a madsim task polls, and it uses that task's waker. The
+//! scheduler seed therefore determines when it runs, as for every other task.
+//!
+//! Such a task has no owner. It runs until it completes, is aborted, or its node stops.
+
+use std::any::Any;
+use std::cell::{OnceCell, RefCell};
+use std::future::{Future, poll_fn};
+use std::panic::{AssertUnwindSafe, Location, catch_unwind, resume_unwind};
+use std::pin::{Pin, pin};
+use std::rc::Rc;
+use std::sync::{Arc, Weak};
+use std::task::{Context, Poll, Waker};
+
+use pin_project_lite::pin_project;
+use send_wrapper::SendWrapper;
+use steadfast::Label;
+use steadfast::runtime::TaskEnd;
+use tokio::task::{Id, LocalSet};
+
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::task::start_detached;
+use crate::run::runtime::task::tokio_runtime::start_for_program;
+use crate::plan::definition::SimulationModel;
+use crate::run::panic::text_of;
+use crate::run::panic::unseen_panic;
+
+thread_local! {
+    // A task can be joined on any node, by code with no access to its node's runtime. There
+    // is at most one entry per task, and the trace limit bounds the number of tasks.
+    static SEEN_PANICS: RefCell<Vec<Id>> = const { RefCell::new(Vec::new()) };
+}
+
+/// A token held by every handle that can observe a task's result.
+pub type Interest = Arc<()>;
+
+/// Spawns a task on a node. `spawn` must add the future to the set with one of tokio's
+/// functions and return the handle.
+///
+/// The run fails if the task panics after `interest` is dropped, or if its panic is not
+/// [observed](panic_is_seen) by the end of the run.
+#[track_caller]
+pub fn spawn<F: Future, H>(
+    runtime: &SimRuntime,
+    interest: &Interest,
+    future: F,
+    spawn: impl FnOnce(&LocalSet, SimulatedFuture<F>) -> H,
+    id: impl FnOnce(&H) -> Id,
+) -> H {
+    start_for_program(&runtime.0);
+    let shared = Rc::new(Shared {
+        outer: RefCell::new(Waker::noop().clone()),
+        inner: OnceCell::new(),
+        end: RefCell::new(None),
+    });
+    let set = LocalSet::new();
+    let future = SimulatedFuture {
+        future,
+        interest: Arc::downgrade(interest),
+        shared: shared.clone(),
+    };
+    let handle = spawn(&set, future);
+    let id = id(&handle);
+    let task = SetOfOne(SendWrapper::new((set, shared)));
+    let is_seen = move || SEEN_PANICS.with_borrow(|seen| seen.contains(&id));
+    let name = Label::from("tokio task");
+    start_detached(&runtime.0, name, Location::caller(), task, is_seen);
+    handle
+}
+
+/// Marks a task's panic as observed.
+pub fn panic_is_seen(id: Id) {
+    SEEN_PANICS.with_borrow_mut(|seen| seen.push(id));
+}
+
+/// Returns the model that the node runs under.
+#[must_use]
+pub fn model(runtime: &SimRuntime) -> SimulationModel {
+    runtime.0.shared.lock().model
+}
+
+/// State shared between a task and its future.
+struct Shared {
+    /// The waker of the madsim task.
+    outer: RefCell<Waker>,
+    /// The waker of the tokio task.
+    inner: OnceCell<Waker>,
+    end: RefCell<Option<TaskEnd>>,
+}
+
+/// A set with one task, run as a madsim task. It never leaves its thread.
+struct SetOfOne(SendWrapper<(LocalSet, Rc<Shared>)>);
+
+impl Future for SetOfOne {
+    type Output = TaskEnd;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<TaskEnd> {
+        let (set, shared) = &*self.0;
+        shared.outer.borrow_mut().clone_from(context.waker());
+        // Waking the task inside the set makes it run exactly once in this poll.
+        let wake = poll_fn(|_| {
+            if let Some(task) = shared.inner.get() {
+                task.wake_by_ref();
+            }
+            Poll::Pending
+        });
+        let polled = pin!(set.run_until(wake)).poll(context);
+        shared.end.take().map_or(polled, Poll::Ready)
+    }
+}
+
+pin_project! {
+    /// A future that runs inside a tokio task but is woken through a madsim task.
+    pub struct SimulatedFuture<F> {
+        #[pin]
+        future: F,
+        interest: Weak<()>,
+        shared: Rc<Shared>,
+    }
+
+    impl<F> PinnedDrop for SimulatedFuture<F> {
+        fn drop(this: Pin<&mut Self>) {
+            this.shared.end.borrow_mut().get_or_insert(TaskEnd::Aborted);
+        }
+    }
+}
+
+impl<F: Future> Future for SimulatedFuture<F> {
+    type Output = F::Output;
+
+    fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<F::Output> {
+        let this = self.project();
+        this.shared.inner.get_or_init(|| context.waker().clone());
+        let polled = {
+            let outer = this.shared.outer.borrow();
+            let mut context = Context::from_waker(&outer);
+            catch_unwind(AssertUnwindSafe(|| this.future.poll(&mut context)))
+        };
+        let end = match &polled {
+            Ok(Poll::Pending) => return Poll::Pending,
+            Ok(Poll::Ready(_)) => TaskEnd::Returned,
+            Err(payload) => panicked(&**payload, this.interest),
+        };
+        *this.shared.end.borrow_mut() = Some(end);
+        polled.unwrap_or_else(|payload| resume_unwind(payload))
+    }
+}
+
+/// Handles a task panic, and ends the run if no handle remains to observe it.
+fn panicked(payload: &(dyn Any + Send), interest: &Weak<()>) -> TaskEnd {
+    let text = text_of(payload);
+    if interest.strong_count() == 0
+        && let Some(runtime) = SimRuntime::current()
+        && runtime.0.is_alive()
+    {
+        let mut state = runtime.0.shared.lock();
+        if !state.ignores_lost_panics {
+            let whose = format!("a task of {} whose handle was dropped", runtime.0.node);
+            state.end(unseen_panic(&text, &whose));
+        }
+    }
+    TaskEnd::Panicked(text)
+}

@@ -1,0 +1,383 @@
+//! The `Scenario` trait and a builder that implements it from closures.
+
+use std::error::Error;
+use std::future::{Future, ready};
+use std::pin::Pin;
+use std::sync::Arc;
+
+use steadfast::process::Node;
+
+use crate::check::checker::Checker;
+use crate::check::standard::standard;
+use crate::plan::definition::Plan;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::world::World;
+
+/// A boxed future that can be sent between threads.
+pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;
+
+/// A workload together with its faults and checkers.
+///
+/// A run has four phases: *boot* (every node starts), *safety* (faults are injected while
+/// [`drive`](Self::drive) runs), *liveness* (a quorum of nodes is healed and
+/// [`settle`](Self::settle) waits for it to converge) and *stop* (every running node stops
+/// gracefully).
+pub trait Scenario: Send + Sync + 'static {
+    /// Returns the name used on the command line.
+    fn name(&self) -> &'static str;
+
+    /// Returns a one-line description.
+    fn story(&self) -> &'static str;
+
+    /// Generates the plan for a seed. All randomness must derive from the seed.
+    fn plan(&self, seed: u64) -> Plan;
+
+    /// Builds the process tree of a node.
+    ///
+    /// Called on every start of every node, including restarts. The future runs as a task
+    /// of that node, so a crash drops it. Node-local state belongs in the node's processes.
+    ///
+    /// An error ends the run with a violation, unless the simulated node was paused or its
+    /// disk stalled during this boot. In that case the node restarts as soon as its disk
+    /// responds.
+    fn boot(
+        &self,
+        node: Node<SimRuntime>,
+        plan: Arc<Plan>,
+    ) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Performs the operations of the plan from outside the nodes.
+    ///
+    /// The safety phase lasts as long as the plan specifies, even if the future completes
+    /// early. If it is still pending at the end of the phase it is dropped, unless it [must
+    /// complete](Self::drive_must_end). An error ends the run with a violation.
+    fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Returns whether [`drive`](Self::drive) must complete within the safety phase. If it
+    /// does not, after a grace period of a few simulated seconds, the outcome is "stalled"
+    /// with the bound `safety`.
+    fn drive_must_end(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the safety phase ends as soon as [`drive`](Self::drive) completes,
+    /// instead of lasting as long as the plan specifies.
+    fn ends_with_drive(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the run continues after a task panic that no other task can observe.
+    fn ignores_lost_panics(&self) -> bool {
+        false
+    }
+
+    /// Returns the minimum number of nodes for which the scenario's invariants hold.
+    /// Shrinking does not go below it.
+    fn nodes_min(&self) -> u32 {
+        1
+    }
+
+    /// Returns the reason why the scenario can only run in simulation, if there is one. On
+    /// real processes, nodes share nothing but messages:
+    /// [`drive`](Self::drive) performs only the operations of its own node, and
+    /// [`settle`](Self::settle) is called on each node separately.
+    fn simulated_only(&self) -> Option<&'static str> {
+        None
+    }
+
+    /// Returns whether, on real processes, all tasks of a node must run on
+    /// one thread because the scenario compares state at a single instant. Otherwise a node
+    /// is multi-threaded.
+    fn single_threaded(&self) -> bool {
+        false
+    }
+
+    /// Returns whether the scenario supports a node count other than that of its plan,
+    /// which requires [`boot`](Self::boot) to read the count from the plan.
+    fn takes_any_nodes(&self) -> bool {
+        false
+    }
+
+    /// Completes once the healed quorum ([`World::core`]) has converged. Exceeding the
+    /// plan's liveness limit gives the outcome "stalled"; an error is a violation.
+    fn settle(&self, world: World) -> BoxFuture<'static, Result<(), String>>;
+
+    /// Returns a fresh set of checkers for a run.
+    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+        standard()
+    }
+}
+
+/// The error type of scenario and test closures: any error or message.
+pub type TestError = Box<dyn Error + Send + Sync>;
+
+type Answer<E> = BoxFuture<'static, Result<(), E>>;
+type BootFn = Box<dyn Fn(Node<SimRuntime>, Arc<Plan>) -> Answer<TestError> + Send + Sync>;
+type WorldFn = Box<dyn Fn(World) -> Answer<TestError> + Send + Sync>;
+type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
+
+/// Builds a [`Scenario`] from closures.
+///
+/// ```no_run
+/// use std::time::Duration;
+/// use steadfast::process::{Node, ProcessSpec};
+/// use steadfast_sim::trace::Capture;
+/// use steadfast_sim::{ScenarioBuilder, SimRuntime, TestError, run_plan};
+///
+/// async fn boot(node: Node<SimRuntime>) -> Result<(), TestError> {
+///     node.start(ProcessSpec::new("worker"), |_context| async {})?;
+///     Ok(())
+/// }
+///
+/// let scenario = ScenarioBuilder::new("short", "every node runs a worker for a second")
+///     .plan(|plan| plan.limits.safety = Duration::from_secs(1))
+///     .boot(|node, _plan| boot(node))
+///     .build();
+/// let run = run_plan(&*scenario, &scenario.plan(7), Capture::Nothing);
+/// println!("{:?}", run.report.outcome);
+/// ```
+#[must_use = "call `build` to create the scenario"]
+pub struct ScenarioBuilder(pub(crate) Functions);
+
+/// A scenario implemented by closures.
+pub(crate) struct Functions {
+    name: &'static str,
+    story: &'static str,
+    plan: Box<dyn Fn(&mut Plan) + Send + Sync>,
+    boot: BootFn,
+    drive: WorldFn,
+    drive_must_end: bool,
+    ends_with_drive: bool,
+    ignores_lost_panics: bool,
+    nodes_min: u32,
+    simulated_only: Option<&'static str>,
+    single_threaded: bool,
+    takes_any_nodes: bool,
+    settle: WorldFn,
+    checkers: CheckersFn,
+    more_checkers: Vec<Box<dyn Fn() -> Box<dyn Checker> + Send + Sync>>,
+}
+
+impl ScenarioBuilder {
+    /// Creates a scenario with 3 idle nodes, no faults and the standard checkers. `name` is
+    /// used on the command line, and `story` is a one-line description.
+    pub fn new(name: &'static str, story: &'static str) -> Self {
+        Self(Functions {
+            name,
+            story,
+            plan: Box::new(|_| {}),
+            boot: Box::new(|_, _| Box::pin(ready(Ok(())))),
+            drive: Box::new(|_| Box::pin(ready(Ok(())))),
+            drive_must_end: false,
+            ends_with_drive: false,
+            ignores_lost_panics: false,
+            nodes_min: 1,
+            simulated_only: None,
+            single_threaded: false,
+            takes_any_nodes: false,
+            settle: Box::new(|_| Box::pin(ready(Ok(())))),
+            checkers: Box::new(standard),
+            more_checkers: Vec::new(),
+        })
+    }
+
+    /// Sets the function that fills in the plan for a seed: nodes, operations, faults and
+    /// limits. All randomness must derive from the plan's seed.
+    pub fn plan(mut self, complete: impl Fn(&mut Plan) + Send + Sync + 'static) -> Self {
+        self.0.plan = Box::new(complete);
+        self
+    }
+
+    /// See [`Scenario::boot`].
+    pub fn boot<F>(
+        mut self,
+        boot: impl Fn(Node<SimRuntime>, Arc<Plan>) -> F + Send + Sync + 'static,
+    ) -> Self
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        self.0.boot = Box::new(move |node, plan| Box::pin(boot(node, plan)));
+        self
+    }
+
+    /// See [`Scenario::drive`].
+    pub fn drive<F>(mut self, drive: impl Fn(World) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        self.0.drive = Box::new(move |world| Box::pin(drive(world)));
+        self
+    }
+
+    /// See [`Scenario::drive_must_end`].
+    pub const fn drive_must_end(mut self, must_end: bool) -> Self {
+        self.0.drive_must_end = must_end;
+        self
+    }
+
+    /// See [`Scenario::ends_with_drive`].
+    pub const fn ends_with_drive(mut self, ends: bool) -> Self {
+        self.0.ends_with_drive = ends;
+        self
+    }
+
+    /// See [`Scenario::ignores_lost_panics`].
+    pub const fn ignores_lost_panics(mut self, ignores: bool) -> Self {
+        self.0.ignores_lost_panics = ignores;
+        self
+    }
+
+    /// Calls `prepare` on each node start, and runs the closure that it returns once the
+    /// node has [booted](Self::boot).
+    pub(crate) fn after_boot<F: FnOnce() + Send + 'static>(
+        mut self,
+        prepare: impl Fn(&SimRuntime) -> F + Send + Sync + 'static,
+    ) -> Self {
+        let boot = self.0.boot;
+        self.0.boot = Box::new(move |node, plan| {
+            let after = prepare(node.runtime());
+            let booting = boot(node, plan);
+            Box::pin(async move {
+                booting.await?;
+                after();
+                Ok(())
+            })
+        });
+        self
+    }
+
+    /// See [`Scenario::nodes_min`].
+    pub const fn nodes_min(mut self, nodes: u32) -> Self {
+        self.0.nodes_min = nodes;
+        self
+    }
+
+    /// See [`Scenario::simulated_only`].
+    pub const fn simulated_only(mut self, reason: &'static str) -> Self {
+        self.0.simulated_only = Some(reason);
+        self
+    }
+
+    /// See [`Scenario::single_threaded`].
+    pub const fn single_threaded(mut self) -> Self {
+        self.0.single_threaded = true;
+        self
+    }
+
+    /// See [`Scenario::takes_any_nodes`].
+    pub const fn takes_any_nodes(mut self) -> Self {
+        self.0.takes_any_nodes = true;
+        self
+    }
+
+    /// See [`Scenario::settle`].
+    pub fn settle<F>(mut self, settle: impl Fn(World) -> F + Send + Sync + 'static) -> Self
+    where
+        F: Future<Output = Result<(), TestError>> + Send + 'static,
+    {
+        self.0.settle = Box::new(move |world| Box::pin(settle(world)));
+        self
+    }
+
+    /// Adds a checker. `new` is called once per run.
+    pub fn checker<C: Checker + 'static>(
+        mut self,
+        new: impl Fn() -> C + Send + Sync + 'static,
+    ) -> Self {
+        self.0.more_checkers.push(Box::new(move || Box::new(new())));
+        self
+    }
+
+    /// Replaces the [standard checkers](standard()).
+    pub fn checkers(
+        mut self,
+        new: impl Fn() -> Vec<Box<dyn Checker>> + Send + Sync + 'static,
+    ) -> Self {
+        self.0.checkers = Box::new(new);
+        self
+    }
+
+    /// Builds the scenario.
+    #[must_use]
+    pub fn build(self) -> Arc<dyn Scenario> {
+        Arc::new(self.0)
+    }
+}
+
+impl Scenario for Functions {
+    fn name(&self) -> &'static str {
+        self.name
+    }
+
+    fn story(&self) -> &'static str {
+        self.story
+    }
+
+    fn plan(&self, seed: u64) -> Plan {
+        let mut plan = Plan::new(self.name, seed, 3);
+        (self.plan)(&mut plan);
+        plan
+    }
+
+    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Answer<String> {
+        with_text((self.boot)(node, plan))
+    }
+
+    fn drive(&self, world: World) -> Answer<String> {
+        with_text((self.drive)(world))
+    }
+
+    fn drive_must_end(&self) -> bool {
+        self.drive_must_end
+    }
+
+    fn ends_with_drive(&self) -> bool {
+        self.ends_with_drive
+    }
+
+    fn ignores_lost_panics(&self) -> bool {
+        self.ignores_lost_panics
+    }
+
+    fn nodes_min(&self) -> u32 {
+        self.nodes_min
+    }
+
+    fn simulated_only(&self) -> Option<&'static str> {
+        self.simulated_only
+    }
+
+    fn single_threaded(&self) -> bool {
+        self.single_threaded
+    }
+
+    fn takes_any_nodes(&self) -> bool {
+        self.takes_any_nodes
+    }
+
+    fn settle(&self, world: World) -> Answer<String> {
+        with_text((self.settle)(world))
+    }
+
+    fn checkers(&self) -> Vec<Box<dyn Checker>> {
+        let mut checkers = (self.checkers)();
+        checkers.extend(self.more_checkers.iter().map(|new| new()));
+        checkers
+    }
+}
+
+/// Maps the future's error to a string that includes its chain of causes.
+fn with_text(future: Answer<TestError>) -> Answer<String> {
+    Box::pin(async move {
+        future.await.map_err(|error| {
+            let mut text = error.to_string();
+            let mut cause = error.source();
+            while let Some(error) = cause {
+                text.push_str(": ");
+                text.push_str(&error.to_string());
+                cause = error.source();
+            }
+            text
+        })
+    })
+}

@@ -1,0 +1,246 @@
+//! Runs a scenario once in its own process.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+
+use crate::diagnose::explain::explain;
+use crate::run::isolation::isolate::Ending;
+use crate::run::isolation::isolate::IsolationError;
+use crate::run::isolation::relay::Separation;
+use crate::run::isolation::isolate::isolate;
+use crate::run::isolation::isolate::on_fresh_thread;
+use crate::record::outcome::Outcome;
+use crate::plan::definition::Plan;
+use crate::plan::definition::SimulationModel;
+use crate::diagnose::report::failure::story_lines_max;
+use crate::run::runtime::reseed::Reseed;
+use crate::run::driver::hang::busy_tasks;
+use crate::run::driver::run_plan_reseeded;
+use crate::record::run_report::Run;
+use crate::record::run_report::RunReport;
+use crate::run::scenario::Scenario;
+use crate::record::trace::recorder::Capture;
+use crate::record::trace::render::options::Options;
+use crate::record::trace::render::renderer::Renderer;
+
+/// The source of a run's plan.
+#[derive(Debug, Clone, Copy)]
+pub enum Source<'a> {
+    /// The scenario generates the plan from this seed.
+    Seed(u64),
+    /// The plan is given.
+    Plan(&'a Plan),
+}
+
+/// The data to keep from a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keep {
+    /// Only the report.
+    Report,
+    /// The report, with up to this many lines in its tail: the end of the event log if the
+    /// run passed, and otherwise the events that [led to the failure](crate::explain()).
+    Tail(usize),
+    /// The report and the whole trace.
+    Trace,
+}
+
+/// The isolation mode and timeout of runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Watchdog {
+    /// The wall-clock timeout of a run.
+    pub limit: Duration,
+    pub(crate) separation: Separation,
+    pub(crate) model: SimulationModel,
+}
+
+impl Watchdog {
+    /// Creates a watchdog that gives each run its own process and kills it after `limit`.
+    #[must_use]
+    pub const fn new(limit: Duration) -> Self {
+        Self {
+            limit,
+            separation: Separation::Process,
+            model: SimulationModel::V2,
+        }
+    }
+
+    /// Runs under `model` instead of the latest one, to replay a
+    /// [capsule](crate::Capsule::model) of an earlier release.
+    #[must_use]
+    pub const fn with_model(self, model: SimulationModel) -> Self {
+        Self { model, ..self }
+    }
+
+    pub(crate) const fn with(self, separation: Separation) -> Self {
+        Self { separation, ..self }
+    }
+}
+
+/// A run and its plan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PlannedRun {
+    /// The plan.
+    pub plan: Plan,
+    /// The run.
+    pub run: Run,
+}
+
+/// Runs a scenario once in isolation. Hangs, crashes and panics are reported as an
+/// [`Outcome`].
+///
+/// # Errors
+///
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
+pub fn run_isolated(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_apart(scenario, source, None, keep, watchdog)
+}
+
+/// Runs a plan like [`run_isolated`], optionally switching to another seed partway through.
+pub(crate) fn run_reseeded(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    reseed: Option<Reseed>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_apart(scenario, Source::Plan(plan), reseed, keep, watchdog)
+}
+
+fn run_apart(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    reseed: Option<Reseed>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    let work = || run_here(scenario, source, watchdog.model, reseed, keep);
+    let ending = match watchdog.separation {
+        Separation::Process => isolate(watchdog.limit, work)?,
+        Separation::Thread => on_fresh_thread(work)?,
+    };
+    let outcome = match ending {
+        Ending::Returned(planned) => return Ok(planned),
+        Ending::Panicked(text) => Outcome::Panicked { text, place: None },
+        Ending::TimedOut => Outcome::Stalled {
+            bound: WALL_CLOCK.to_owned(),
+            // Diagnosing the hang takes as long again.
+            live: match keep {
+                Keep::Report => Vec::new(),
+                Keep::Tail(_) | Keep::Trace => what_hangs(scenario, source, watchdog)?,
+            },
+        },
+        Ending::Signalled {
+            signal,
+            last_panics,
+        } => Outcome::Panicked {
+            text: match last_panics.as_str() {
+                "" => format!("the run's process was terminated by {signal}"),
+                panics => format!("the run's process was terminated by {signal} after {panics}"),
+            },
+            place: None,
+        },
+        Ending::Exited(code) => Outcome::Panicked {
+            text: format!("the run's process terminated with exit code {code}"),
+            place: None,
+        },
+    };
+    Ok(PlannedRun {
+        plan: plan_of(scenario, source, watchdog)?,
+        run: Run {
+            report: RunReport::lost(outcome),
+            trace: Vec::new(),
+            prefix_digests: Vec::new(),
+        },
+    })
+}
+
+/// Reruns a hung run and returns the tasks that it is stuck in.
+pub(super) fn what_hangs(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<Vec<String>, IsolationError> {
+    busy_tasks(watchdog.limit, || {
+        run_here(scenario, source, watchdog.model, None, Keep::Report);
+    })
+}
+
+/// The name of the bound that a run reports when it exceeds its wall-clock timeout.
+pub const WALL_CLOCK: &str = "wall clock";
+
+fn run_here(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    model: SimulationModel,
+    reseed: Option<Reseed>,
+    keep: Keep,
+) -> PlannedRun {
+    let plan = match source {
+        Source::Seed(seed) => scenario.plan(seed),
+        Source::Plan(plan) => plan.clone(),
+    };
+    let capture = match keep {
+        Keep::Report => Capture::Nothing,
+        // The last lines of the event log may be far apart in the trace.
+        Keep::Tail(_) | Keep::Trace => Capture::All,
+    };
+    let mut run = run_plan_reseeded(scenario, &plan, capture, model, reseed);
+    if let Keep::Tail(lines) = keep {
+        run.report.tail = match &run.report.outcome {
+            Outcome::Passed => story_tail(&run, lines),
+            outcome @ (Outcome::Violated(_)
+            | Outcome::Stalled { .. }
+            | Outcome::Diverged { .. }
+            | Outcome::Panicked { .. }) => {
+                let lines = lines.min(story_lines_max(&plan, &run.report));
+                explain(&run.trace, outcome).lines(lines)
+            }
+        };
+        run.trace = Vec::new();
+    }
+    PlannedRun { plan, run }
+}
+
+/// Returns the last lines of the run's event log.
+fn story_tail(run: &Run, lines: usize) -> Vec<String> {
+    let mut renderer = Renderer::new(Options::STORY);
+    let mut tail = VecDeque::with_capacity(lines + 1);
+    for line in run.trace.iter().filter_map(|record| renderer.line(record)) {
+        tail.push_back(line);
+        if tail.len() > lines {
+            tail.pop_front();
+        }
+    }
+    tail.into()
+}
+
+/// Recovers the plan of a run whose process died. If generating the plan is what killed it,
+/// returns an empty plan with the seed.
+fn plan_of(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<Plan, IsolationError> {
+    let seed = match source {
+        Source::Seed(seed) => seed,
+        Source::Plan(plan) => return Ok(plan.clone()),
+    };
+    let drawn = match watchdog.separation {
+        Separation::Process => isolate(watchdog.limit, || scenario.plan(seed))?,
+        Separation::Thread => on_fresh_thread(|| scenario.plan(seed))?,
+    };
+    Ok(match drawn {
+        Ending::Returned(plan) => plan,
+        Ending::Panicked(_) | Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
+            Plan::new(scenario.name(), seed, 1)
+        }
+    })
+}

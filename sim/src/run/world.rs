@@ -1,0 +1,173 @@
+//! The workload's view of a run, from outside the nodes.
+
+use std::fmt;
+use std::future::Future;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::Poll;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::process::Node;
+use steadfast::runtime::{Incarnation, NodeId};
+
+use crate::plan::definition::Plan;
+use crate::run::runtime::shared::Shared;
+use crate::run::runtime::node::instance::SimRuntime;
+use crate::run::runtime::clock::sleep::WorldSleep;
+use crate::run::runtime::state::nanoseconds;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// A handle to the simulated world. Cheap to clone.
+#[derive(Clone)]
+pub struct World(Arc<Shared>);
+
+impl World {
+    /// The polling interval of [`until`](Self::until), in simulated time.
+    pub const POLL_INTERVAL: Duration = Duration::from_millis(1);
+
+    pub(crate) const fn new(shared: Arc<Shared>) -> Self {
+        Self(shared)
+    }
+
+    pub(crate) fn shared(&self) -> Arc<Shared> {
+        Arc::clone(&self.0)
+    }
+
+    /// Returns the run's value of type `T`, which is shared by the workload and all nodes.
+    /// See [`SimRuntime::shared_state`].
+    #[must_use]
+    pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.0.board.get()
+    }
+
+    /// Renamed to [`shared_state`](Self::shared_state).
+    #[deprecated(note = "renamed to `shared_state`")]
+    #[must_use]
+    pub fn board<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        self.shared_state()
+    }
+
+    /// Returns the plan of the run.
+    #[must_use]
+    pub fn plan(&self) -> &Arc<Plan> {
+        &self.0.plan
+    }
+
+    /// Returns the simulated time since the start of the run. Nodes cannot observe this
+    /// clock.
+    #[must_use]
+    pub fn time(&self) -> Duration {
+        Duration::from_nanos(self.0.now())
+    }
+
+    /// Waits for `duration` of simulated time.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the timer.
+    pub fn sleep(&self, duration: Duration) -> impl Future<Output = ()> + Send + use<> {
+        self.sleep_until(self.time().saturating_add(duration))
+    }
+
+    /// Waits until `time`, measured in simulated time from the start of the run. Completes
+    /// immediately if that time has passed.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future cancels the timer.
+    pub fn sleep_until(&self, time: Duration) -> impl Future<Output = ()> + Send + use<> {
+        let deadline = nanoseconds(time);
+        WorldSleep::new(self.0.clone(), deadline)
+    }
+
+    /// Waits until `condition` holds, for at most `limit` of simulated time, and returns
+    /// whether it held. The condition is evaluated immediately, then every
+    /// [`POLL_INTERVAL`](Self::POLL_INTERVAL), and once more at the deadline.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future has no effect.
+    pub async fn until(&self, limit: Duration, mut condition: impl FnMut() -> bool) -> bool {
+        let deadline = self.time().saturating_add(limit);
+        loop {
+            if condition() {
+                return true;
+            }
+            let now = self.time();
+            if now >= deadline {
+                return false;
+            }
+            let next = now.saturating_add(Self::POLL_INTERVAL);
+            self.sleep_until(next.min(deadline)).await;
+        }
+    }
+
+    /// Awaits `call` with a timeout of `limit` in simulated time. Returns `None` on
+    /// timeout.
+    ///
+    /// Use this for every call into a node from outside: a crashed node never responds, and
+    /// timeouts on its own clock never fire.
+    ///
+    /// # Cancel safety
+    ///
+    /// Dropping the future drops the call.
+    pub async fn within<T>(&self, limit: Duration, call: impl Future<Output = T>) -> Option<T> {
+        let (mut call, mut late) = (pin!(call), pin!(self.sleep(limit)));
+        std::future::poll_fn(|context| match call.as_mut().poll(context) {
+            Poll::Ready(answer) => Poll::Ready(Some(answer)),
+            Poll::Pending => late.as_mut().poll(context).map(|()| None),
+        })
+        .await
+    }
+
+    /// Returns the process tree of the node's current incarnation, or `None` if the node is
+    /// down. The node can crash at any time, after which operations on the returned handle
+    /// have no effect.
+    #[must_use]
+    pub fn node(&self, node: NodeId) -> Option<Node<SimRuntime>> {
+        self.0.lock().find(node)?.processes.clone()
+    }
+
+    /// Returns the node's most recently started incarnation, or `None` if the node has
+    /// never started or does not exist.
+    #[must_use]
+    pub fn incarnation(&self, node: NodeId) -> Option<Incarnation> {
+        let last = self.0.lock().find(node)?.incarnation;
+        (last > 0).then_some(Incarnation(last))
+    }
+
+    /// Returns whether the node is up. A paused node counts as up.
+    #[must_use]
+    pub fn is_up(&self, node: NodeId) -> bool {
+        let state = self.0.lock();
+        state.find(node).is_some_and(|node| node.instance.is_some())
+    }
+
+    /// Returns the quorum that was healed for the liveness phase, in ascending order. Empty
+    /// before that phase.
+    #[must_use]
+    pub fn core(&self) -> Vec<NodeId> {
+        self.0.lock().injector.core()
+    }
+
+    /// Records a note in the trace. Scenario checkers can read notes, and faults can be
+    /// triggered by them.
+    pub fn note(&self, text: impl Into<Label>) {
+        let text = text.into();
+        let now = self.0.now();
+        let event = TraceEvent::Run(RunEvent::Note { text });
+        self.0.lock().record(now, None, event);
+    }
+}
+
+impl fmt::Debug for World {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.debug_struct("World")
+            .field("scenario", &self.0.plan.scenario)
+            .field("seed", &self.0.plan.seed)
+            .field("time", &self.time())
+            .finish()
+    }
+}

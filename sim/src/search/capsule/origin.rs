@@ -1,0 +1,114 @@
+//! The part of a capsule that keeps a shrunk failure useful after the program changes.
+
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+
+use crate::diagnose::explain::explain;
+use crate::plan::definition::Plan;
+use crate::record::run_report::Run;
+use crate::run::scenario::Scenario;
+use crate::run::watchdog::Keep;
+use crate::run::watchdog::PlannedRun;
+use crate::run::watchdog::Source;
+use crate::run::watchdog::Watchdog;
+use crate::run::watchdog::run_isolated;
+use crate::record::trace::render::options::Domain;
+use crate::record::trace::render::renderer::domain;
+use crate::plan::event::kind::EventKind;
+use crate::plan::event::FaultEvent;
+use crate::plan::event::NetEvent;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// The maximum number of preconditions in a capsule.
+const PRECONDITIONS_MAX: usize = 32;
+
+/// The maximum number of characters that identify a note.
+const NOTE_CHARS_MAX: usize = 60;
+
+/// The plan of a failure before it was shrunk, and the events that the failure depended on.
+///
+/// A shrunk plan only just fails, so a small change to the program can make it pass while
+/// the bug remains. [`replay`](crate::replay()) and [`Test::replay`](crate::Test::replay)
+/// therefore also run the original plan, and warn if the events no longer occur. It is
+/// stored in the `origin` section of a capsule file.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct CapsuleOrigin {
+    pub(crate) plan: Plan,
+    /// The [`preconditions`] among the events that led to the shrunk failure.
+    pub(crate) depends_on: BTreeSet<String>,
+}
+
+impl CapsuleOrigin {
+    /// Creates the origin of the failure `shrunk`, which was shrunk from `original`.
+    ///
+    /// Repeats the run to read its trace, so the calling process must be single-threaded,
+    /// as for [`run_isolated`]. If there is no trace, the origin holds only the plan.
+    #[must_use]
+    pub fn new(
+        scenario: &dyn Scenario,
+        original: Plan,
+        shrunk: &PlannedRun,
+        watchdog: Watchdog,
+    ) -> Self {
+        let traced = shrunk.run.report.known_digest().and_then(|_| {
+            run_isolated(scenario, Source::Plan(&shrunk.plan), Keep::Trace, watchdog).ok()
+        });
+        Self::of_run(original, &traced.as_ref().unwrap_or(shrunk).run)
+    }
+
+    /// Creates the origin from a failed run with its trace.
+    pub(crate) fn of_run(original: Plan, run: &Run) -> Self {
+        let explanation = explain(&run.trace, &run.report.outcome);
+        let is_relevant = |record: &Record| {
+            matches!(record.event, TraceEvent::Net(NetEvent::Delivered { .. }))
+                || explanation.records().binary_search(&record.index).is_ok()
+        };
+        let depends_on = preconditions(run, is_relevant).into_iter();
+        Self {
+            plan: original,
+            depends_on: depends_on.take(PRECONDITIONS_MAX).collect(),
+        }
+    }
+}
+
+/// Returns the effective faults of a run, and the kinds of relevant events that preceded
+/// each, such as `disk.append before crash`. Later events are omitted, because a fix of the
+/// bug changes them.
+pub(crate) fn preconditions(run: &Run, is_relevant: impl Fn(&Record) -> bool) -> BTreeSet<String> {
+    let (mut kinds, mut notes) = (BTreeSet::new(), BTreeSet::new());
+    let mut preconditions = BTreeSet::new();
+    for record in &run.trace {
+        if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
+            let episode = run.report.episodes.get(episode as usize);
+            if let Some(fault) = episode.filter(|it| it.effective).map(|it| &it.fault) {
+                let events = kinds
+                    .iter()
+                    .copied()
+                    .chain(notes.iter().map(String::as_str));
+                preconditions.extend(events.map(|event| format!("{event} before {fault}")));
+                preconditions.insert(format!("an effective {fault}"));
+            }
+        } else if is_relevant(record) {
+            if let TraceEvent::Run(RunEvent::Note { text }) = &record.event {
+                notes.extend(note_pattern(text));
+            } else if ![Domain::Run, Domain::Task, Domain::Fault].contains(&domain(&record.event)) {
+                kinds.insert(EventKind::of(&record.event).name());
+            }
+        }
+    }
+    preconditions
+}
+
+/// Returns the start of a note with `#` in place of each number, or `None` if the note
+/// holds machine-readable data.
+fn note_pattern(text: &str) -> Option<String> {
+    let mask = |char: char| if char.is_ascii_digit() { '#' } else { char };
+    let mut chars: Vec<_> = text.chars().map(mask).collect();
+    chars.dedup_by(|next, last| (*next, *last) == ('#', '#'));
+    let pattern: String = chars.into_iter().take(NOTE_CHARS_MAX).collect();
+    (!text.contains('{')).then(|| format!("note `{pattern}`"))
+}

@@ -1,0 +1,191 @@
+//! The coverage of one run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use steadfast::runtime::NodeId;
+
+use crate::search::coverage::features::Features;
+use crate::search::coverage::node_phases::NodePhases;
+use crate::search::coverage::protocol_phase::ProtocolPhase;
+use crate::plan::fault::extended::ExtendedFault;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Target;
+use crate::plan::event::kind::EventKind;
+use crate::plan::event::FaultEvent;
+use crate::plan::event::NodeEvent;
+use crate::plan::event::Record;
+use crate::plan::event::RunEvent;
+use crate::plan::event::TraceEvent;
+
+/// The coverage of one run, computed from its trace.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RunCoverage {
+    /// The effective faults, as episode, fault name and the phase of an affected node. Each
+    /// episode counts once per phase, at its first effect.
+    pub struck: BTreeSet<(u32, String, ProtocolPhase)>,
+    /// The phases that any node was in while faults could start.
+    pub phases: BTreeSet<ProtocolPhase>,
+    /// The names of the event kinds that occurred.
+    pub events: BTreeSet<String>,
+    /// The trace's feature IDs, ascending. An ID that no earlier run had indicates new
+    /// coverage.
+    pub features: Vec<u16>,
+}
+
+/// An active episode.
+struct Holding {
+    fault: Fault,
+    target: Target,
+    /// The phases of its nodes when it started. A crash clears them before it becomes
+    /// effective.
+    phases: BTreeSet<ProtocolPhase>,
+}
+
+impl RunCoverage {
+    /// Computes the coverage of a complete trace.
+    #[must_use]
+    pub fn of(trace: &[Record]) -> Self {
+        let mut reader = Reader {
+            coverage: Self::default(),
+            features: Features::new(),
+            nodes: BTreeMap::new(),
+            holding: BTreeMap::new(),
+            wrong: BTreeMap::new(),
+            is_healed: false,
+        };
+        let mut events = BTreeSet::new();
+        for record in trace {
+            events.insert(EventKind::of(&record.event));
+            match record.node {
+                Some(node) => reader.observe_node(node, &record.event),
+                None => reader.observe_world(&record.event),
+            }
+        }
+        let Reader {
+            mut coverage,
+            features,
+            ..
+        } = reader;
+        coverage.events = events.iter().map(EventKind::to_string).collect();
+        coverage.features = features.into_list();
+        coverage
+    }
+}
+
+/// The state of a pass over a trace.
+struct Reader {
+    coverage: RunCoverage,
+    features: Features,
+    nodes: BTreeMap<NodeId, NodePhases>,
+    holding: BTreeMap<u32, Holding>,
+    /// The bit set of active fault classes for each node.
+    wrong: BTreeMap<NodeId, u64>,
+    is_healed: bool,
+}
+
+impl Reader {
+    fn observe_node(&mut self, node: NodeId, event: &TraceEvent) {
+        let faults = self.wrong.get(&node).copied().unwrap_or(0);
+        self.features.observe(Some(node), event, faults);
+        // These events make up most of a trace and change no phase.
+        if matches!(event, TraceEvent::Net(_) | TraceEvent::Task(_)) {
+            return;
+        }
+        let phases = self.nodes.entry(node).or_default();
+        phases.observe(event);
+        if !self.is_healed {
+            self.coverage.phases.extend(phases.now());
+        }
+        if matches!(event, TraceEvent::Node(NodeEvent::Started { .. })) {
+            self.wrong.insert(node, faults_on(node, &self.holding));
+        }
+    }
+
+    fn observe_world(&mut self, event: &TraceEvent) {
+        self.features.observe(None, event, 0);
+        match event {
+            // No fault starts after this point.
+            TraceEvent::Run(RunEvent::CoreHealed { .. }) => self.is_healed = true,
+            TraceEvent::Fault(FaultEvent::Fired {
+                episode,
+                fault,
+                target,
+            }) => {
+                let begun = Holding {
+                    fault: *fault,
+                    target: target.clone(),
+                    phases: phases_of(target, &self.nodes),
+                };
+                self.holding.insert(*episode, begun);
+                self.look_what_is_wrong();
+            }
+            TraceEvent::Fault(FaultEvent::Effective { episode }) => self.strike(*episode),
+            TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
+                self.holding.remove(episode);
+                self.look_what_is_wrong();
+            }
+            TraceEvent::Fault(FaultEvent::Armed { .. })
+            | TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => {}
+        }
+    }
+
+    /// Records the first effect of an episode.
+    fn strike(&mut self, episode: u32) {
+        let Some(held) = self.holding.get(&episode) else {
+            return;
+        };
+        let phases = if matches!(held.fault, Fault::Crash { .. }) {
+            held.phases.clone()
+        } else {
+            phases_of(&held.target, &self.nodes)
+        };
+        let word = held.fault.word_on(&held.target);
+        let struck = phases.into_iter();
+        let struck = struck.map(|phase| (episode, word.to_owned(), phase));
+        self.coverage.struck.extend(struck);
+    }
+
+    fn look_what_is_wrong(&mut self) {
+        let nodes = self.nodes.keys();
+        let wrong = nodes.map(|node| (*node, faults_on(*node, &self.holding)));
+        self.wrong = wrong.collect();
+    }
+}
+
+/// Returns the phases of the nodes that a fault targets.
+fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
+    let named = target.nodes();
+    let struck = nodes
+        .iter()
+        .filter(|(node, _)| *target == Target::All || named.contains(node));
+    struck.flat_map(|(_, phases)| phases.now()).collect()
+}
+
+/// Returns a bit set of the fault classes that are active on a node.
+fn faults_on(node: NodeId, holding: &BTreeMap<u32, Holding>) -> u64 {
+    let on_node = holding
+        .values()
+        .filter(|held| held.target == Target::All || held.target.nodes().contains(&node));
+    on_node.fold(0, |bits, held| {
+        bits | 1
+            << match held.fault {
+                _ if held.target.is_disk() => 0,
+                _ if held.fault.extended().is_some_and(ExtendedFault::is_on_disk) => 0,
+                Fault::Cut { .. } | Fault::Drop { .. } => 1,
+                Fault::Delay(_) | Fault::Hold | Fault::Duplicate { .. } | Fault::Reorder { .. } => {
+                    2
+                }
+                Fault::Crash { .. } => 3,
+                Fault::Pause | Fault::Slow { .. } => 4,
+                Fault::ClockOffset { .. } | Fault::ClockDrift { .. } => 5,
+                Fault::TornTail | Fault::DiskError { .. } | Fault::DiskFull => 0,
+            }
+    })
+}

@@ -1,0 +1,107 @@
+//! Tests of run coverage.
+
+use std::time::Duration;
+
+use steadfast::runtime::{FileName, NodeId, Storage};
+
+use crate::search::coverage::total::Coverage;
+use crate::search::coverage::protocol_phase::ProtocolPhase;
+use crate::search::coverage::run_coverage::RunCoverage;
+use crate::plan::fault::episode::Episode;
+use crate::plan::fault::kind::Fault;
+use crate::plan::fault::episode::Start;
+use crate::plan::fault::episode::Target;
+use crate::plan::fault::episode::Trigger;
+use crate::plan::definition::Plan;
+use crate::run::script::script;
+use crate::record::run_report::Run;
+
+/// Node 1 replaces a file twice and syncs it each time.
+fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
+    let script = script().drive(|world| async move {
+        let file = FileName::new("copy")?;
+        for _ in 0..2 {
+            world.sleep(Duration::from_millis(100)).await;
+            if let Some(node) = world.node(NodeId(1)) {
+                node.runtime().replace(&file, b"text").await?;
+                node.runtime().sync(&file).await?;
+            }
+        }
+        Ok(())
+    });
+    let mut plan = Plan::new("script", 1, 2);
+    plan.limits.safety = Duration::from_secs(1);
+    plan.episodes.extend(episodes);
+    script.run(&plan)
+}
+
+fn crash(event: &str, count: u32) -> Episode {
+    Episode {
+        fault: Fault::Crash { wipe_disk: false },
+        target: Target::Node(NodeId(1)),
+        start: Start::On {
+            event: Trigger::event(event),
+            count,
+        },
+        duration: Some(Duration::from_millis(20)),
+    }
+}
+
+fn struck(run: &Run) -> Vec<ProtocolPhase> {
+    let coverage = RunCoverage::of(&run.trace);
+    coverage.struck.iter().map(|(_, _, phase)| *phase).collect()
+}
+
+#[test]
+fn a_crash_counts_for_what_its_node_was_doing_before_it() {
+    let during = run([crash("disk.replace", 1)]);
+    assert!(struck(&during).contains(&ProtocolPhase::Replacing));
+    let after = run([crash("disk.sync", 1)]);
+    assert!(!struck(&after).contains(&ProtocolPhase::Replacing));
+    assert!(!struck(&after).is_empty());
+}
+
+#[test]
+fn the_sum_of_runs_has_cells_that_could_be_filled_and_events_that_never_happened() {
+    let mut coverage = Coverage::new();
+    let mut add = |run: &Run| coverage.add("script", &run.report, &RunCoverage::of(&run.trace));
+    add(&run([crash("disk.sync", 2)]));
+    let cell = |coverage: &Coverage, phase| {
+        let mut cells = coverage.cells().into_iter();
+        cells.find(|cell| cell.fault == "crash" && cell.phase == phase)
+    };
+    let empty = cell(&coverage, ProtocolPhase::Replacing).unwrap();
+    assert_eq!(
+        (empty.effective, &*empty.possible_in),
+        (0, &["script".to_owned()][..])
+    );
+    coverage.add("script", &run([]).report, &RunCoverage::default());
+    let filling = run([crash("disk.replace", 2)]);
+    coverage.add("script", &filling.report, &RunCoverage::of(&filling.trace));
+    assert_eq!(
+        cell(&coverage, ProtocolPhase::Replacing).unwrap().effective,
+        1
+    );
+    let never = cell(&coverage, ProtocolPhase::Electing).unwrap();
+    assert!(never.effective == 0 && never.possible_in.is_empty());
+    let unseen = coverage.events_never_seen();
+    let unseen: Vec<_> = unseen.iter().map(|kind| kind.name()).collect();
+    assert!(unseen.contains(&"store.led") && !unseen.contains(&"disk.replace"));
+    assert_eq!(coverage.runs(), 3);
+}
+
+#[test]
+fn the_same_trace_has_the_same_features_and_another_one_has_others() {
+    let features = |run: &Run| RunCoverage::of(&run.trace).features;
+    let calm = features(&run([]));
+    assert!(!calm.is_empty() && calm.is_sorted());
+    assert_eq!(calm, features(&run([])));
+    let struck = features(&run([crash("disk.replace", 1)]));
+    assert!(
+        struck
+            .iter()
+            .filter(|feature| !calm.contains(feature))
+            .count()
+            > 3
+    );
+}

@@ -1,0 +1,120 @@
+//! Chooses the next plan based on coverage feedback.
+
+use std::collections::VecDeque;
+
+use serde::{Deserialize, Serialize};
+
+use crate::search::guided::mutation::mutate;
+use crate::search::coverage::run_coverage::RunCoverage;
+use crate::plan::key::Key;
+use crate::plan::definition::Plan;
+use crate::run::watchdog::PlannedRun;
+
+/// Maximum number of plans in the corpus.
+const KEPT_MAX: usize = 256;
+
+/// Number of plans generated from seeds before mutation starts.
+const FIRST_DRAWN: u64 = 16;
+
+/// Probability of generating a plan from the next seed instead of by mutation.
+const DRAWN: f64 = 0.4;
+
+/// The next plan to run.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub enum Choice {
+    /// The plan that the scenario generates from this seed.
+    Seed(u64),
+    /// A mutated plan, which no seed generates.
+    Plan(Box<Plan>),
+}
+
+/// Chooses plans for one scenario. The choices are determined by the first seed and the
+/// sequence of results passed to it.
+#[derive(Debug, Clone)]
+pub struct Guide {
+    key: Key,
+    next_seed: u64,
+    chosen: u64,
+    learnt: u64,
+    /// Bit set of the features seen in any run.
+    seen: Vec<u64>,
+    features: u64,
+    /// The last run with a new feature, counted from 1.
+    last_new: u64,
+    kept: VecDeque<Plan>,
+}
+
+impl Guide {
+    /// Creates a guide that starts with the plan for `first_seed`.
+    #[must_use]
+    pub fn new(first_seed: u64) -> Self {
+        Self {
+            key: Key::new(first_seed, "guide"),
+            next_seed: first_seed,
+            chosen: 0,
+            learnt: 0,
+            seen: vec![0; (usize::from(u16::MAX) + 1) / 64],
+            features: 0,
+            last_new: 0,
+            kept: VecDeque::new(),
+        }
+    }
+
+    /// Returns the next plan to run.
+    pub fn choose(&mut self) -> Choice {
+        let key = self.key.with(self.chosen);
+        self.chosen += 1;
+        if self.kept.is_empty() || self.chosen <= FIRST_DRAWN || key.chance(DRAWN) {
+            self.next_seed += 1;
+            return Choice::Seed(self.next_seed - 1);
+        }
+        let plan = self.any_kept(key.with_text("plan"));
+        let other = self.any_kept(key.with_text("other"));
+        Choice::Plan(Box::new(mutate(plan, other, key)))
+    }
+
+    /// Picks a plan from the corpus, biased towards recent ones.
+    fn any_kept(&self, key: Key) -> &Plan {
+        let back = key.unit().powi(2) * self.kept.len() as f64;
+        &self.kept[self.kept.len() - 1 - (back as usize).min(self.kept.len() - 1)]
+    }
+
+    /// Records the coverage of a run and returns the number of new features.
+    pub fn learn(&mut self, planned: &PlannedRun, coverage: &RunCoverage) -> u64 {
+        self.learnt += 1;
+        let mut new = 0;
+        for feature in &coverage.features {
+            let (word, bit) = (usize::from(*feature) / 64, 1 << (feature % 64));
+            new += u64::from(self.seen[word] & bit == 0);
+            self.seen[word] |= bit;
+        }
+        if new > 0 {
+            self.features += new;
+            self.last_new = self.learnt;
+            if self.kept.len() == KEPT_MAX {
+                self.kept.pop_front();
+            }
+            self.kept.push_back(planned.plan.clone());
+        }
+        new
+    }
+
+    /// Returns the number of distinct features seen.
+    #[must_use]
+    pub const fn features(&self) -> u64 {
+        self.features
+    }
+
+    /// Returns the number of runs since the last one with a new feature.
+    #[must_use]
+    pub const fn runs_without_new_coverage(&self) -> u64 {
+        self.learnt - self.last_new
+    }
+
+    /// Renamed to [`runs_without_new_coverage`](Self::runs_without_new_coverage).
+    #[deprecated(note = "renamed to `runs_without_new_coverage`")]
+    #[must_use]
+    pub const fn runs_without_news(&self) -> u64 {
+        self.runs_without_new_coverage()
+    }
+}

@@ -1,0 +1,25 @@
+//! Many runs of a scenario: finding failures, and reducing them to their cause.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `capsule` | files that replay one run |
+//! | `comparison` | repeating a failed run to check that it is deterministic |
+//! | `coverage`, `guided` | the features that runs reach, and plans that reach new ones |
+//! | `sweep` | parallel runs over many seeds |
+//! | `shrink` | minimization of failing plans |
+//! | `strategy` | proptest strategies for plans |
+//! | `curve`, `nearest` | when a failure became inevitable, and the most similar passing run |
+
+pub(crate) mod capsule;
+mod comparison;
+pub mod coverage;
+mod curve;
+pub mod guided;
+mod nearest;
+pub mod shrink;
+#[cfg(any(test, feature = "proptest"))]
+pub mod strategy;
+pub mod sweep;
+
+pub use curve::{CurvePoint, chance_after, curve, steepest};
+pub use nearest::{Nearest, nearest_passing};

@@ -1,0 +1,201 @@
+//! The driver of a sweep.
+
+use std::error::Error;
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use serde::{Deserialize, Serialize};
+
+use crate::search::comparison::compare;
+use crate::run::watchdog::Keep;
+use crate::run::watchdog::PlannedRun;
+use crate::run::watchdog::Source;
+use crate::run::watchdog::WALL_CLOCK;
+use crate::run::watchdog::Watchdog;
+use crate::run::watchdog::run_isolated;
+use crate::run::watchdog::what_hangs;
+use crate::search::sweep::pool::Pool;
+use crate::search::sweep::pool::PoolError;
+use crate::search::sweep::seeds::Seeds;
+use crate::run::isolation::isolate::IsolationError;
+use crate::run::isolation::relay::Separation;
+use crate::record::outcome::Outcome;
+use crate::run::scenario::Scenario;
+
+/// The number of explanation lines for a failed run.
+const TAIL_LINES: usize = 30;
+
+/// A set of scenarios to run with many seeds on a pool of workers.
+pub struct Sweep {
+    pub(super) scenarios: Vec<Arc<dyn Scenario>>,
+    pub(super) workers: usize,
+    pub(super) watchdog: Watchdog,
+    pub(super) stop: Arc<AtomicBool>,
+}
+
+/// A search for a failing seed: consecutive seeds of one scenario, run until one fails.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Hunt {
+    /// The index of the scenario in the sweep.
+    pub scenario: usize,
+    /// The first seed.
+    pub first: u64,
+    /// The maximum number of seeds to run. At least one is always run.
+    pub seeds_max: u64,
+}
+
+/// The result of one seed. The report's tail is empty if the run passed.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct SeedResult {
+    /// The index of the scenario in the sweep.
+    pub scenario: usize,
+    /// The seed.
+    pub seed: u64,
+    /// The run, without its trace.
+    pub planned: PlannedRun,
+}
+
+impl Sweep {
+    /// The maximum number of workers.
+    pub const WORKERS_MAX: usize = 256;
+
+    /// Creates a sweep over these scenarios. `workers` is clamped to the range from 1 to
+    /// [`Sweep::WORKERS_MAX`].
+    #[must_use]
+    pub fn new(scenarios: Vec<Arc<dyn Scenario>>, workers: usize, watchdog: Watchdog) -> Self {
+        Self {
+            scenarios,
+            workers: workers.clamp(1, Self::WORKERS_MAX),
+            watchdog,
+            stop: Arc::default(),
+        }
+    }
+
+    /// Stops the sweep without an error soon after `stop` is set. Runs in progress are
+    /// abandoned.
+    #[must_use]
+    pub fn stopped_by(self, stop: Arc<AtomicBool>) -> Self {
+        Self { stop, ..self }
+    }
+
+    /// Runs every scenario with every seed. `take` receives the results in scenario and
+    /// seed order, and may stop the sweep. `tick` is called for each result as it arrives.
+    /// The calling process must be single-threaded.
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
+    pub fn run(
+        &self,
+        seeds: Seeds,
+        tick: impl FnMut(&SeedResult),
+        take: impl FnMut(SeedResult) -> ControlFlow<()>,
+    ) -> Result<(), PoolError> {
+        let hunts = (0..self.scenarios.len()).flat_map(|scenario| {
+            seeds.range().map(move |first| Hunt {
+                scenario,
+                first,
+                seeds_max: 1,
+            })
+        });
+        self.hunt(hunts, tick, take)
+    }
+
+    /// Runs searches for failing seeds. The result of each search is its first failing run,
+    /// or its last run if all passed. Otherwise behaves like [`Sweep::run`].
+    ///
+    /// # Errors
+    ///
+    /// Returns a [`PoolError`] if a worker cannot be started or fails.
+    pub fn hunt(
+        &self,
+        hunts: impl IntoIterator<Item = Hunt>,
+        tick: impl FnMut(&SeedResult),
+        take: impl FnMut(SeedResult) -> ControlFlow<()>,
+    ) -> Result<(), PoolError> {
+        let pool = Pool::fork(self.workers, |hunt| {
+            self.follow(hunt).map_err(|error| chain(&error))
+        })?;
+        pool.stopped_by(self.stop.clone())
+            .run(hunts.into_iter(), tick, take)
+    }
+
+    pub(super) fn is_stopped(&self) -> bool {
+        self.stop.load(Ordering::Relaxed)
+    }
+
+    /// Performs one search in a worker.
+    fn follow(&self, hunt: Hunt) -> Result<SeedResult, IsolationError> {
+        let scenario = &*self.scenarios[hunt.scenario];
+        let mut seed = hunt.first;
+        let last = hunt.first.saturating_add(hunt.seeds_max.saturating_sub(1));
+        loop {
+            let planned = run_seed(scenario, seed, self.watchdog)?;
+            if seed == last || planned.run.report.outcome != Outcome::Passed {
+                return Ok(SeedResult {
+                    scenario: hunt.scenario,
+                    seed,
+                    planned,
+                });
+            }
+            seed += 1;
+        }
+    }
+}
+
+/// Runs one seed. If it fails, runs it again to capture an explanation and to check that
+/// the failure is deterministic.
+///
+/// # Errors
+///
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
+pub fn run_seed(
+    scenario: &dyn Scenario,
+    seed: u64,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_source(scenario, Source::Seed(seed), watchdog)
+}
+
+/// Runs a seed or a plan like [`run_seed`].
+pub(crate) fn run_source(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    let mut first = run_isolated(scenario, source, Keep::Report, watchdog)?;
+    let report = &mut first.run.report;
+    if let Outcome::Stalled { bound, live } = &mut report.outcome
+        && bound == WALL_CLOCK
+    {
+        *live = what_hangs(scenario, source, watchdog)?;
+    }
+    // A run that was killed or crashed would do the same again, and take as long.
+    if report.outcome == Outcome::Passed || report.known_digest().is_none() {
+        return Ok(first);
+    }
+    let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog)?;
+    match compare(&first, &second) {
+        None => Ok(second),
+        // On threads, process-wide state may legitimately differ in the second run.
+        Some(_) if watchdog.separation == Separation::Thread => Ok(first),
+        Some(diverged) => {
+            second.run.report.outcome = diverged;
+            Ok(second)
+        }
+    }
+}
+
+/// Formats an error with its chain of causes.
+pub(super) fn chain(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        text.push_str(": ");
+        text.push_str(&error.to_string());
+        cause = error.source();
+    }
+    text
+}

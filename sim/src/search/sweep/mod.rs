@@ -1,0 +1,27 @@
+//! Sweeps: parallel runs of many scenarios with many seeds.
+//!
+//! Workers are forked at the start. Each receives seeds over a pipe and forks a child for
+//! every run. Results are delivered in scenario and seed order regardless of the number of
+//! workers. The reorder buffer is bounded, so memory use does not grow with the number of
+//! seeds.
+
+mod figures;
+mod guided;
+mod pool;
+mod seeds;
+mod sweep_digest;
+mod driver;
+#[cfg(test)]
+mod tests;
+
+pub use figures::{FaultFigures, Figures, ScenarioFigures};
+pub use guided::{CoveredResult, Exploration, Explored};
+pub(crate) use pool::Pool;
+pub use pool::PoolError;
+pub use seeds::{Seeds, SeedsError};
+pub use sweep_digest::SweepDigest;
+pub(crate) use driver::run_source;
+pub use driver::{Hunt, SeedResult, Sweep, run_seed};
+
+pub use super::comparison::{compare, compare_with_capsule};
+pub use crate::run::{Keep, PlannedRun, Source, WALL_CLOCK, Watchdog, run_isolated};

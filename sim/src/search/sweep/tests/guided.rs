@@ -1,0 +1,100 @@
+//! The results of a guided sweep do not depend on the number of workers.
+
+use std::ops::ControlFlow;
+use std::sync::Arc;
+use std::time::Duration;
+
+use crate::run::watchdog::Watchdog;
+use crate::search::sweep::tests::scripted::Deed;
+use crate::search::sweep::tests::scripted::Scripted;
+use crate::run::isolation::relay::relay;
+use crate::record::outcome::Outcome;
+use crate::run::scenario::Scenario;
+use crate::search::sweep::guided::CoveredResult;
+use crate::search::sweep::guided::Exploration;
+use crate::search::sweep::guided::Explored;
+use crate::search::sweep::driver::Hunt;
+use crate::search::sweep::seeds::Seeds;
+use crate::search::sweep::driver::Sweep;
+
+fn sweep(deed: Deed, workers: usize) -> Sweep {
+    let scenario: Arc<dyn Scenario> = Arc::new(Scripted(deed));
+    Sweep::new(
+        vec![scenario; 2],
+        workers,
+        Watchdog::new(Duration::from_secs(60)),
+    )
+}
+
+fn explore(exploration: Exploration, workers: usize) -> (Vec<CoveredResult>, Vec<Explored>) {
+    relay(|_| {
+        let mut results = Vec::new();
+        let take = |result| {
+            results.push(result);
+            ControlFlow::Continue(())
+        };
+        let seeds = Seeds::new(5..85).unwrap();
+        let sweep = sweep(Deed::FailSometimes, workers);
+        let explored = sweep.explore(exploration, seeds, |_| (), take).unwrap();
+        (results, explored)
+    })
+    .unwrap()
+}
+
+#[test]
+fn guided_runs_are_the_same_with_any_number_of_workers() {
+    let (results, explored) = explore(Exploration::guided(), 1);
+    assert_eq!(
+        explore(Exploration::guided(), 3),
+        (results.clone(), explored.clone())
+    );
+    assert_eq!(
+        explored.iter().map(|one| one.runs).collect::<Vec<_>>(),
+        [80, 80]
+    );
+    let drawn = results.iter().filter(|result| result.is_drawn).count();
+    assert!((60..140).contains(&drawn), "{drawn}");
+    for result in &results {
+        let planned = &result.result.planned;
+        let fails = planned.plan.seed % 3 == 2;
+        assert_eq!(planned.run.report.outcome != Outcome::Passed, fails);
+        // A failed run is reported as in any other sweep.
+        assert_eq!(!planned.run.report.tail.is_empty(), fails);
+        assert!(!result.coverage.features.is_empty());
+    }
+}
+
+#[test]
+fn a_sweep_until_nothing_is_new_ends_before_its_seeds_do() {
+    let (results, explored) = explore(Exploration::of_seeds().until_stable(30), 2);
+    assert!(
+        explored.iter().all(|one| one.is_stable && one.runs < 80),
+        "{explored:?}"
+    );
+    assert_eq!(
+        results.len() as u64,
+        explored.iter().map(|one| one.runs).sum::<u64>()
+    );
+    assert!(results.iter().all(|result| result.is_drawn));
+}
+
+#[test]
+fn a_guided_hunt_ends_with_the_first_failure_and_tells_how_many_runs_it_took() {
+    let (run, seed) = relay(|_| {
+        let hunt = Hunt {
+            scenario: 1,
+            first: 3,
+            seeds_max: 50,
+        };
+        let mut found = None;
+        let take = |result: CoveredResult| {
+            found = Some((result.run, result.result.seed));
+            ControlFlow::Continue(())
+        };
+        let sweep = sweep(Deed::FailSometimes, 1);
+        sweep.hunt_guided([hunt], |_| (), take).unwrap();
+        found.unwrap()
+    })
+    .unwrap();
+    assert_eq!((run, seed), (3, 5));
+}
