@@ -95,8 +95,14 @@ pub use testing::{
 };
 
 // Private aliases for imports.
-use {plan as keyed, record as build, record as outcome, record as run_report};
-use {run as scenario, run as world, run::runtime, search::capsule};
+use plan as keyed;
+use record as build;
+use record as outcome;
+use record as run_report;
+use run as scenario;
+use run as world;
+use run::runtime;
+use search::capsule;
 
 // The items of the following modules come from more than one layer, or from a private module.
 
@@ -115,7 +121,6 @@ pub mod explain {
     /// Renamed to [`Divergence`].
     #[deprecated(note = "renamed to `Divergence`")]
     pub type Parting = Divergence;
-
 }
 
 /// Path-based access to the files of a simulated node, for programs that do not use
@@ -172,12 +177,14 @@ pub mod history {
     //! to key `k`, events of the process `nemesis` are skipped, and `ok` echoes the
     //! invocation's value unless there is a result.
 
-    pub use crate::record::history::{Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits, HistoryOf, Invocation, Moment, Operation, Outcome, Value, Vocabulary, read};
+    pub use crate::record::history::{
+        Completion, EventError, Format, History, HistoryError, HistoryFile, HistoryLimits,
+        HistoryOf, Invocation, Moment, Operation, Outcome, Value, Vocabulary, read,
+    };
     pub(crate) use crate::record::history::{Entry, Kind, enter, event_of_note, history_of};
     pub use crate::run::{HistoryRecorder, RecordedCall};
 
     /// Renamed to [`Invocation`].
     #[deprecated(note = "renamed to `Invocation`")]
     pub type Said<'a> = Invocation<'a>;
-
 }

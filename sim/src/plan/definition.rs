@@ -6,10 +6,9 @@ use serde::{Deserialize, Serialize};
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::event::kind::EventKind;
+use super::event::{EventKind, KindSet};
+use super::fault::{Episode, Fault, Start, split_event};
+use super::topology::Topology;
 
 /// The complete input of a run. A plan is plain data that can be printed, stored, edited
 /// and shrunk.
@@ -47,38 +46,6 @@ pub enum SimulationModel {
     /// reads from sockets, and clock faults affect every clock of a node.
     #[default]
     V2,
-}
-
-/// The nodes of a run and the behavior of the network in the absence of faults.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Topology {
-    /// The number of nodes, named `n1` to `nN`. At most [`Topology::NODES_MAX`].
-    pub nodes: u32,
-    /// The minimum message delay.
-    pub delay_min: Duration,
-    /// The maximum message delay. Delays are uniformly distributed between the two bounds.
-    pub delay_max: Duration,
-}
-
-impl Topology {
-    /// The maximum number of nodes in a run.
-    pub const NODES_MAX: u32 = 1_000;
-
-    /// Creates a topology of `nodes` nodes with message delays of 0.5 to 2 milliseconds.
-    #[must_use]
-    pub const fn new(nodes: u32) -> Self {
-        Self {
-            nodes,
-            delay_min: Duration::from_micros(500),
-            delay_max: Duration::from_millis(2),
-        }
-    }
-
-    /// Returns the ids of all nodes in ascending order.
-    pub fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
-        (1..=self.nodes).map(NodeId)
-    }
 }
 
 /// One step of a scenario's workload. The scenario defines the meaning of the action.
@@ -209,11 +176,12 @@ impl Plan {
                     range: "Hold or Delay; other faults must target the node",
                 });
             }
-            let events = episode.start.check_events();
-            events.map_err(|name| PlanError::UnknownEvent {
-                episode: index,
-                name,
-            })?;
+            if let Some(name) = unknown_event(&episode.start) {
+                return Err(PlanError::UnknownEvent {
+                    episode: index,
+                    name: name.to_owned(),
+                });
+            }
             if episode.target.needs_event() && matches!(episode.start, Start::At(_)) {
                 return Err(PlanError::OutOfRange {
                     what: format!("episode {index}: its start"),
@@ -245,6 +213,16 @@ impl Plan {
             })
         }
     }
+}
+
+/// Returns the first event name in `start` that matches no event kind.
+fn unknown_event(start: &Start) -> Option<&str> {
+    let (first, last) = start.events()?;
+    let mut names = [first]
+        .into_iter()
+        .chain(last)
+        .map(|event| split_event(event).0);
+    names.find(|name| KindSet::named(name).is_empty())
 }
 
 /// Returns a hint that lists the events in the domain of `name`, or all domains if that

@@ -12,6 +12,8 @@ mod definition;
 pub(crate) mod event;
 pub mod fault;
 mod key;
+mod topology;
 
-pub use definition::{Limits, Operation, Plan, PlanError, SimulationModel, Topology};
+pub use definition::{Limits, Operation, Plan, PlanError, SimulationModel};
 pub use key::Key;
+pub use topology::Topology;

@@ -8,7 +8,7 @@ use std::path::PathBuf;
 use serde::{Deserialize, Serialize};
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::record::trace::digest::Digest;
+use super::trace::Digest;
 
 /// The identity of an executable.
 ///

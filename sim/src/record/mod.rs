@@ -18,5 +18,6 @@ pub mod trace;
 
 pub use build::Build;
 pub use decode::DecodedText;
-pub use outcome::{Outcome, Violation};
-pub use run_report::{EpisodeReport, Run, RunReport};
+pub(crate) use outcome::WAITING_FOR;
+pub use outcome::{Outcome, Violation, WALL_CLOCK};
+pub use run_report::{EpisodeReport, PlannedRun, Run, RunReport};

@@ -4,6 +4,12 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+/// The name of the bound that a run reports when it exceeds its wall-clock timeout.
+pub const WALL_CLOCK: &str = "wall clock";
+
+/// Separates a task's name from its waits in a line of [`Outcome::Stalled`].
+pub(crate) const WAITING_FOR: &str = " is waiting for ";
+
 /// The outcome of a run. Every run has exactly one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub enum Outcome {

@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::record::outcome::Outcome;
-use crate::record::outcome::Violation;
-use crate::record::trace::digest::Digest;
-use crate::plan::event::Record;
+use super::outcome::{Outcome, Violation};
+use super::trace::{Digest, Record};
+use crate::plan::Plan;
 
 /// A finished run: its report and the captured part of its trace.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -82,4 +81,13 @@ pub struct EpisodeReport {
     pub effective: bool,
     /// Whether the episode ended before the run did.
     pub healed: bool,
+}
+
+/// A run and its plan.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+pub struct PlannedRun {
+    /// The plan.
+    pub plan: Plan,
+    /// The run.
+    pub run: Run,
 }

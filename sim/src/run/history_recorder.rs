@@ -5,19 +5,11 @@ use std::sync::Arc;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::record::history::entry::Entry;
-use crate::record::history::entry::Kind;
-use crate::record::history::format::Line;
-use super::json;
-use crate::record::history::value::Value;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
-use crate::run::world::World;
-
-/// The prefix of an event's note. The history's name and the JSON line follow.
-const PREFIX: &str = "history ";
+use super::runtime::{Shared, SimRuntime};
+use super::world::World;
+use crate::history::{Entry, Kind, Value};
+use crate::record::history::note_of;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// Records a history in the trace as notes of the form `history NAME {…}`, where the braces
 /// are a line in the [native JSON format](crate::history). Written to a file, those lines form a
@@ -93,7 +85,7 @@ impl HistoryRecorder {
             return;
         }
         let node: Option<NodeId> = self.node.as_ref().map(|node| node.0.node);
-        let text = format!("{PREFIX}{} {}", self.name, json::write(entry, error)).into();
+        let text = note_of(&self.name, entry, error).into();
         let now = self.shared.now();
         let event = TraceEvent::Run(RunEvent::Note { text });
         self.shared.lock().record(now, node, event);
@@ -147,24 +139,5 @@ impl RecordedCall {
             by_jepsen: false,
         };
         self.recorder.write(&entry, error);
-    }
-}
-
-/// Returns the name of the history that a note belongs to.
-pub(crate) fn history_of(note: &str) -> Option<&str> {
-    let (name, _) = note.strip_prefix(PREFIX)?.split_once(' ')?;
-    Some(name)
-}
-
-/// Parses the event in a note, if the note belongs to the named history.
-pub(crate) fn event_of_note(note: &str, name: &str) -> Option<Result<Entry, String>> {
-    let line = note
-        .strip_prefix(PREFIX)?
-        .strip_prefix(name)?
-        .strip_prefix(' ')?;
-    match json::parse(line, false) {
-        Ok(Line::Event(entry)) => Some(Ok(entry)),
-        Ok(Line::Skipped) => None,
-        Err(fault) => Some(Err(fault.reason)),
     }
 }

@@ -9,15 +9,14 @@ use std::time::Duration;
 use send_wrapper::SendWrapper;
 use steadfast::runtime::TaskEnd;
 
-use crate::run::runtime::node::instance::SimRuntime;
-pub use super::runtime::asked_to_end;
-use crate::run::runtime::task::portable_path;
-use crate::run::runtime::task::start_detached;
+use super::panic::{catch, portable_path};
+use super::runtime::{SimRuntime, start_detached};
+use crate::record::Outcome;
+
+pub use super::runtime::{asked_to_end, violate};
 #[cfg(all(target_os = "linux", target_env = "gnu"))]
 pub use crate::isolation::replace_getaddrinfo;
 pub use crate::isolation::{call_site, warn_once};
-use crate::record::outcome::Outcome;
-use crate::run::panic::catch;
 
 /// Spawns a task that stands for a thread of the node's program. It ends with the node at
 /// the latest. A panic ends the run.
@@ -64,13 +63,4 @@ pub fn fail_with_panic(runtime: &SimRuntime, text: String, place: Option<&str>) 
     let place = place.map(|place| portable_path(place).to_owned());
     let outcome = Outcome::Panicked { text, place };
     runtime.0.shared.lock().end(outcome);
-}
-
-/// Ends the run with a violation, whether or not a fault is active.
-pub fn violate(runtime: &SimRuntime, invariant: &str, detail: String) {
-    let shared = &runtime.0.shared;
-    let now = shared.now();
-    let mut state = shared.lock();
-    state.journal.violate(now, "host", invariant, detail);
-    state.call_attention();
 }

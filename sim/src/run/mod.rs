@@ -34,9 +34,11 @@ mod world;
 
 pub use driver::run_plan;
 pub use history_recorder::{HistoryRecorder, RecordedCall};
+pub(crate) use os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 pub(crate) use panic::{Quiet, catch};
 pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 #[cfg(test)]
 pub(crate) use script::script;
-pub use watchdog::{Keep, PlannedRun, Source, WALL_CLOCK, Watchdog, run_isolated};
+pub use watchdog::{Keep, Source, Watchdog, run_isolated};
+pub(crate) use watchdog::{run_reseeded, what_hangs};
 pub use world::World;

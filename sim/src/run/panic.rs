@@ -6,9 +6,8 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::Once;
 
-use crate::run::os::panic_message::keep_panic_message;
-use crate::record::outcome::Outcome;
-use crate::run::runtime::task::portable_path;
+use super::os::keep_panic_message;
+use crate::record::Outcome;
 
 // The panic hook is process-wide and takes no context, so whether a thread is inside a run,
 // and its last panic, must be thread-local.
@@ -146,5 +145,46 @@ pub(crate) fn text_of(payload: &(dyn Any + Send)) -> String {
         text.clone()
     } else {
         "a panic without text".to_owned()
+    }
+}
+
+/// Returns the machine-independent part of a source path: a relative path unchanged, or an
+/// absolute path starting from its package directory.
+pub(crate) fn portable_path(path: &str) -> &str {
+    if !path.starts_with('/') && !path.contains(":\\") {
+        return path;
+    }
+    let folders = ["/src/", "/tests/", "/benches/", "/examples/"];
+    let start = folders.iter().filter_map(|folder| path.rfind(folder)).max();
+    let package = start.map(|start| {
+        path[..start]
+            .rfind('/')
+            .map_or(start + 1, |slash| slash + 1)
+    });
+    match package {
+        Some(package) => &path[package..],
+        None => path.rsplit(['/', '\\']).next().unwrap_or(path),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn places_hold_no_path_of_a_machine() {
+        let cases = [
+            ("core/src/process/node.rs", "core/src/process/node.rs"),
+            ("/home/a/project/src/lib.rs", "project/src/lib.rs"),
+            (
+                "/x/registry/src/index-1/foo-1.2.3/src/a/b.rs",
+                "foo-1.2.3/src/a/b.rs",
+            ),
+            ("/x/main.rs", "main.rs"),
+            ("C:\\x\\main.rs", "main.rs"),
+        ];
+        for (path, portable) in cases {
+            assert_eq!(portable_path(path), portable);
+        }
     }
 }

@@ -7,11 +7,10 @@ use std::sync::Arc;
 
 use steadfast::process::Node;
 
-use crate::check::checker::Checker;
-use crate::check::standard::standard;
-use crate::plan::definition::Plan;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::world::World;
+use super::runtime::SimRuntime;
+use super::world::World;
+use crate::check::{Checker, standard};
+use crate::plan::Plan;
 
 /// A boxed future that can be sent between threads.
 pub type BoxFuture<'a, T> = Pin<Box<dyn Future<Output = T> + Send + 'a>>;

@@ -5,13 +5,12 @@ use std::future::Future;
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
-use crate::run::driver::run_plan;
-use crate::plan::definition::Plan;
-use crate::record::run_report::Run;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::scenario::ScenarioBuilder;
-use crate::record::trace::recorder::Capture;
-use crate::plan::event::Record;
+use super::driver::run_plan;
+use super::runtime::SimRuntime;
+use super::scenario::ScenarioBuilder;
+use crate::plan::Plan;
+use crate::record::Run;
+use crate::trace::{Capture, Record};
 
 /// Returns a scenario builder with no checkers.
 pub(crate) fn script() -> ScenarioBuilder {

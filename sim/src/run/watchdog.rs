@@ -3,27 +3,16 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use serde::{Deserialize, Serialize};
-
-use crate::diagnose::explain::explain;
-use crate::run::isolation::isolate::Ending;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::isolation::relay::Separation;
-use crate::run::isolation::isolate::isolate;
-use crate::run::isolation::isolate::on_fresh_thread;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::plan::definition::SimulationModel;
-use crate::diagnose::report::failure::story_lines_max;
-use crate::run::runtime::reseed::Reseed;
-use crate::run::driver::hang::busy_tasks;
-use crate::run::driver::run_plan_reseeded;
-use crate::record::run_report::Run;
-use crate::record::run_report::RunReport;
-use crate::run::scenario::Scenario;
-use crate::record::trace::recorder::Capture;
-use crate::record::trace::render::options::Options;
-use crate::record::trace::render::renderer::Renderer;
+use super::driver::{busy_tasks, run_plan_reseeded};
+use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
+use super::runtime::Reseed;
+use super::scenario::Scenario;
+use crate::explain::explain;
+use crate::plan::{Plan, SimulationModel};
+use crate::record::{Outcome, PlannedRun, Run, RunReport, WALL_CLOCK};
+use crate::report::story_lines_max;
+use crate::trace::Capture;
+use crate::trace::render::{Options, Renderer};
 
 /// The source of a run's plan.
 #[derive(Debug, Clone, Copy)]
@@ -76,15 +65,6 @@ impl Watchdog {
     pub(crate) const fn with(self, separation: Separation) -> Self {
         Self { separation, ..self }
     }
-}
-
-/// A run and its plan.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub struct PlannedRun {
-    /// The plan.
-    pub plan: Plan,
-    /// The run.
-    pub run: Run,
 }
 
 /// Runs a scenario once in isolation. Hangs, crashes and panics are reported as an
@@ -163,7 +143,7 @@ fn run_apart(
 }
 
 /// Reruns a hung run and returns the tasks that it is stuck in.
-pub(super) fn what_hangs(
+pub(crate) fn what_hangs(
     scenario: &dyn Scenario,
     source: Source<'_>,
     watchdog: Watchdog,
@@ -172,9 +152,6 @@ pub(super) fn what_hangs(
         run_here(scenario, source, watchdog.model, None, Keep::Report);
     })
 }
-
-/// The name of the bound that a run reports when it exceeds its wall-clock timeout.
-pub const WALL_CLOCK: &str = "wall clock";
 
 fn run_here(
     scenario: &dyn Scenario,

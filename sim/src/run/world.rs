@@ -11,13 +11,9 @@ use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::plan::definition::Plan;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::clock::sleep::WorldSleep;
-use crate::run::runtime::state::nanoseconds;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::runtime::{Shared, SimRuntime, WorldSleep, nanoseconds};
+use crate::plan::Plan;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// A handle to the simulated world. Cheap to clone.
 #[derive(Clone)]

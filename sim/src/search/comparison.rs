@@ -1,13 +1,57 @@
-//! Checks whether two runs of one plan were identical.
+//! Repeats failed runs, and checks whether two runs of one plan were identical.
 
-use crate::run::watchdog::PlannedRun;
-use crate::search::capsule::file::Capsule;
-use crate::record::outcome::Outcome;
-use crate::record::run_report::RunReport;
-use crate::record::trace::digest::Digest;
-use crate::record::trace::recorder::Recorder;
-use crate::record::trace::difference::first_difference;
-use crate::record::trace::recorder::first_differing_prefix;
+use super::capsule::Capsule;
+use crate::isolation::{IsolationError, Separation};
+use crate::record::{Outcome, PlannedRun, RunReport, WALL_CLOCK};
+use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated, what_hangs};
+use crate::trace::{Digest, Recorder, first_difference, first_differing_prefix};
+
+/// The number of explanation lines for a failed run.
+const TAIL_LINES: usize = 30;
+
+/// Runs one seed. If it fails, runs it again to capture an explanation and to check that
+/// the failure is deterministic.
+///
+/// # Errors
+///
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
+pub fn run_seed(
+    scenario: &dyn Scenario,
+    seed: u64,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_source(scenario, Source::Seed(seed), watchdog)
+}
+
+/// Runs a seed or a plan like [`run_seed`].
+pub(crate) fn run_source(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    let mut first = run_isolated(scenario, source, Keep::Report, watchdog)?;
+    let report = &mut first.run.report;
+    if let Outcome::Stalled { bound, live } = &mut report.outcome
+        && bound == WALL_CLOCK
+    {
+        *live = what_hangs(scenario, source, watchdog)?;
+    }
+    // A run that was killed or crashed would do the same again, and take as long.
+    if report.outcome == Outcome::Passed || report.known_digest().is_none() {
+        return Ok(first);
+    }
+    let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog)?;
+    match compare(&first, &second) {
+        None => Ok(second),
+        // On threads, process-wide state may legitimately differ in the second run.
+        Some(_) if watchdog.separation == Separation::Thread => Ok(first),
+        Some(diverged) => {
+            second.run.report.outcome = diverged;
+            Ok(second)
+        }
+    }
+}
 
 /// Compares two runs. Returns `None` if they have the same digest and outcome, and
 /// [`Outcome::Diverged`] otherwise. The outcome identifies the first differing event if

@@ -2,15 +2,11 @@
 
 use std::time::Duration;
 
+use crate::isolation::{IsolationError, Stopwatch};
+use crate::record::PlannedRun;
+use crate::run::runtime::Reseed;
+use crate::run::{Keep, Scenario, Watchdog, run_reseeded};
 use crate::search::nearest::end;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::os::stopwatch::Stopwatch;
-use crate::run::runtime::reseed::Reseed;
-use crate::run::scenario::Scenario;
-use crate::run::watchdog::Keep;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Watchdog;
-use crate::run::watchdog::run_reseeded;
 
 /// Number of evenly spaced intervals to sample, and of extra samples where the curve is
 /// steepest.

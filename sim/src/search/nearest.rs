@@ -1,21 +1,16 @@
 //! Finds the passing run that is most similar to a failed run.
 
-use crate::diagnose::explain::explain;
 use std::time::Duration;
 
-use crate::plan::fault::episode::Start;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::os::stopwatch::Stopwatch;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::diagnose::report::plan::describe_episode;
-use crate::run::runtime::reseed::Reseed;
-use crate::run::scenario::Scenario;
-use crate::run::watchdog::Keep;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Watchdog;
-use crate::run::watchdog::run_reseeded;
-use crate::plan::event::Record;
+use crate::explain::explain;
+use crate::fault::Start;
+use crate::isolation::{IsolationError, Stopwatch};
+use crate::plan::Plan;
+use crate::record::{Outcome, PlannedRun};
+use crate::report::describe_episode;
+use crate::run::runtime::Reseed;
+use crate::run::{Keep, Scenario, Watchdog, run_reseeded};
+use crate::trace::Record;
 
 /// Maximum number of episodes and operations to try removing, one at a time.
 const CHANGES_MAX: usize = 60;

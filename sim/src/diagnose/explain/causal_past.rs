@@ -4,10 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
+use crate::trace::{MessageId, NetEvent, Record, TraceEvent};
 
 /// Returns, for each node, the position of its last record that happens before the record
 /// at `end`, through a message or a chain of messages. This takes one backward pass. The
@@ -45,8 +42,7 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
-    use crate::record::trace::clock::Clocks;
-    use crate::plan::event::RunEvent;
+    use crate::trace::{Clocks, RunEvent};
 
     fn trace(events: &[(u32, u32, u32, bool)]) -> Vec<Record> {
         let record = |(index, (on, from, to, sent)): (usize, &(u32, u32, u32, bool))| {

@@ -1,15 +1,8 @@
 //! Finds where two traces diverge, with context before and after.
 
-use crate::diagnose::explain::explanation::line;
-use crate::record::trace::render::options::Domain;
-use crate::record::trace::render::options::Domains;
-use crate::record::trace::render::options::Options;
-use crate::record::trace::render::renderer::Renderer;
-use crate::record::trace::render::renderer::domain;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
+use super::explanation::line;
+use crate::trace::render::{Domain, Domains, Options, Renderer, domain};
+use crate::trace::{DiskEvent, FaultEvent, Record, TraceEvent};
 
 /// Number of records shown before and after the divergence.
 const BEFORE_MAX: usize = 3;
@@ -102,7 +95,7 @@ pub fn story_between(records: &[Record], from: u64, to: u64, max: usize) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::event::RunEvent;
+    use crate::trace::RunEvent;
 
     fn trace(notes: &[&str]) -> Vec<Record> {
         let record = |(index, text): (u64, &&str)| Record {

@@ -4,19 +4,11 @@ use std::collections::BTreeMap;
 
 use steadfast::Label;
 
-use crate::diagnose::explain::relevance::Ranked;
-use crate::check::note::Claims;
-use crate::record::history::entry::Kind;
-use crate::run::history_recorder::event_of_note;
-use crate::run::history_recorder::history_of;
-use crate::record::trace::render::options::Domain;
-use crate::record::trace::render::options::Domains;
-use crate::record::trace::render::options::Options;
-use crate::record::trace::render::renderer::Renderer;
-use crate::record::trace::render::renderer::domain;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::relevance::Ranked;
+use crate::check::Claims;
+use crate::history::{Kind, event_of_note, history_of};
+use crate::trace::render::{Domain, Domains, Options, Renderer, domain};
+use crate::trace::{Record, RunEvent, TraceEvent};
 
 /// Maximum number of records in an explanation.
 const RECORDS_MAX: usize = 64;

@@ -6,10 +6,9 @@ use steadfast::failure::FailureId;
 use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::diagnose::explain::subject::Kind;
-use crate::diagnose::explain::subject::Subject;
-use crate::record::outcome::Outcome;
-use crate::plan::event::TaskId;
+use super::subject::{Kind, Subject};
+use crate::record::Outcome;
+use crate::trace::TaskId;
 
 /// Maximum number of bytes of a message that are scanned.
 const TEXT_MAX: usize = 16 * 1024;

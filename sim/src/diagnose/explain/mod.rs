@@ -4,33 +4,29 @@
 //! `relevance` ranks the records by both, or `step` does if the failure names a workload step.
 //! `pending`, `origins` and `causal_past` add remarks, and `explanation` renders the result.
 
+mod causal_past;
+mod divergence;
 mod explanation;
 mod mentions;
 mod origins;
-mod divergence;
-mod causal_past;
+mod pending;
 mod relevance;
 mod step;
 mod subject;
 #[cfg(test)]
 mod tests;
-mod pending;
 
 use std::collections::BTreeMap;
 
 use self::mentions::Mentions;
+use crate::history::history_of;
+use crate::record::Outcome;
+use crate::trace::{Record, RunEvent, TraceEvent};
 
-use crate::run::history_recorder::history_of;
-use crate::record::outcome::Outcome;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
-
-pub use explanation::Explanation;
 pub use divergence::{Divergence, parting, story_between};
+pub use explanation::Explanation;
 #[doc(hidden)]
 pub use step::objects;
-
 
 /// Selects the records that led to the outcome of a run. The trace may be partial.
 ///

@@ -1,16 +1,9 @@
 //! Finds records that a failure does not mention but that caused what it mentions.
 
-use crate::diagnose::explain::mentions::Mentions;
-use crate::diagnose::explain::subject::Subject;
-use crate::record::history::entry::Entry;
-use crate::record::history::entry::Kind;
-use crate::record::history::value::Value;
-use crate::run::history_recorder::event_of_note;
-use crate::run::history_recorder::history_of;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TraceEvent;
+use super::mentions::Mentions;
+use super::subject::Subject;
+use crate::history::{Entry, Kind, Value, event_of_note, history_of};
+use crate::trace::{Record, RunEvent, TaskEvent, TraceEvent};
 
 /// Returns the positions of such records up to `end`, each with a remark.
 pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Vec<(usize, String)> {

@@ -9,16 +9,9 @@ use steadfast::event::{
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 
-use crate::diagnose::explain::subject::Kind;
-use crate::diagnose::explain::subject::Subject;
-use crate::diagnose::explain::subject::coordination as coordination_subjects;
-use crate::run::history_recorder::event_of_note;
-use crate::run::history_recorder::history_of;
-use crate::plan::event::NetEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::subject::{Kind, Subject, coordination as coordination_subjects};
+use crate::history::{event_of_note, history_of};
+use crate::trace::{NetEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// Minimum silence before the end of the run for a node's last message to be relevant, in
 /// nanoseconds.

@@ -9,17 +9,10 @@ use steadfast::event::{
 use steadfast::failure::Severity;
 use steadfast::runtime::NodeId;
 
-use crate::diagnose::explain::mentions::Mentions;
-use crate::diagnose::explain::subject::Subject;
-use crate::diagnose::explain::subject::subjects;
-use crate::plan::fault::kind::Fault;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Phase;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::mentions::Mentions;
+use super::subject::{Subject, subjects};
+use crate::fault::Fault;
+use crate::trace::{DiskEvent, FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Weight of the other subjects of the most relevant records. Subjects that the failure
 /// mentions have a weight of up to 100.

@@ -5,15 +5,10 @@
 
 use steadfast::event::{Event, FailureEvent, StoreEvent};
 
-use crate::diagnose::explain::relevance::Ranked;
-use crate::diagnose::explain::subject::Kind;
-use crate::diagnose::explain::subject::Subject;
-use crate::diagnose::explain::subject::subjects;
-use crate::check::note::Claims;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::relevance::Ranked;
+use super::subject::{Kind, Subject, subjects};
+use crate::check::Claims;
+use crate::trace::{FaultEvent, Record, RunEvent, TraceEvent};
 
 /// Prefix of notes that state an expectation. They describe the test, not the system.
 const EXPECTATION: &str = "expected: ";

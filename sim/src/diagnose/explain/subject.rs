@@ -10,16 +10,10 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 
-use crate::check::note::Claims;
-use crate::run::history_recorder::history_of;
-use crate::record::trace::subject::subject as supervisor_and_child;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TaskId;
-use crate::plan::event::TraceEvent;
+use crate::check::Claims;
+use crate::history::history_of;
+use crate::trace::subject::subject as supervisor_and_child;
+use crate::trace::{DiskEvent, NodeEvent, Record, RunEvent, TaskEvent, TaskId, TraceEvent};
 
 /// The kinds of named entities.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

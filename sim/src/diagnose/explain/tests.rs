@@ -7,15 +7,9 @@ use steadfast::event::{CoordinationEvent, Event, LockEvent, SessionEvent};
 use steadfast::runtime::{FileName, Incarnation, NodeId, Port};
 use steadfast::store::{LeaseId, Revision};
 
-use crate::diagnose::explain::explain;
-use crate::record::outcome::Outcome;
-use crate::record::outcome::Violation;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
+use super::explain;
+use crate::record::{Outcome, Violation};
+use crate::trace::{DiskEvent, MessageId, NetEvent, NodeEvent, Record, TraceEvent};
 
 fn message(ordinal: u64) -> TraceEvent {
     TraceEvent::Net(NetEvent::Sent {

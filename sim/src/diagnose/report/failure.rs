@@ -3,18 +3,12 @@
 use std::fmt;
 use std::path::Path;
 
-use crate::diagnose::report::plan::describe_episode;
-use crate::diagnose::report::plan::describe_plan;
-use crate::diagnose::report::promise::promise;
-use crate::plan::fault::kind::Fault;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::record::run_report::EpisodeReport;
-use crate::record::run_report::RunReport;
-use crate::run::runtime::task::live_tasks::WAITING_FOR;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::WALL_CLOCK;
-use crate::record::trace::recorder::Recorder;
+use super::plan::{describe_episode, describe_plan};
+use super::promise::promise;
+use crate::fault::Fault;
+use crate::plan::Plan;
+use crate::record::{EpisodeReport, Outcome, PlannedRun, RunReport, WAITING_FOR, WALL_CLOCK};
+use crate::trace::Recorder;
 
 /// Maximum number of lines in a failure report.
 pub const LINES_MAX: usize = 40;

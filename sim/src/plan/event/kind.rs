@@ -9,13 +9,7 @@ use steadfast::event::{
 };
 use steadfast::runtime::StorageOperation;
 
-use crate::plan::event::DiskEvent;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NetEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TraceEvent as T;
+use super::{DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent as T};
 
 /// The kind of a record's event, such as `store.led`.
 ///

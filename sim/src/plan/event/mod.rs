@@ -1,8 +1,8 @@
-//! The event types of a trace: those that the library emits and those of the simulator.
+//! The events that a run can record: those that the library emits and those of the simulator.
+//! Triggers refer to them by the names in `kind`.
 
 mod kind;
 
-use std::collections::BTreeMap;
 use std::fmt;
 use std::time::Duration;
 
@@ -11,32 +11,10 @@ use steadfast::Label;
 use steadfast::event::Event;
 use steadfast::runtime::{FileName, Incarnation, NodeId, Port, StorageOperation};
 
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Target;
+use super::fault::{Fault, Target};
 
 pub use kind::EventKind;
 pub(crate) use kind::{Kind, KindSet};
-
-/// The causal history of an event, as a number of records per node. Missing nodes count
-/// as 0. Clocks are derived from the trace afterwards (a delivery inherits the clock of its
-/// send), so they add no cost to a run.
-#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[serde(transparent)]
-pub struct VectorClock(pub BTreeMap<NodeId, u64>);
-
-/// One entry of a trace.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub struct Record {
-    /// The position in the trace, starting at 0.
-    pub index: u64,
-    /// Simulated time since the start of the run, in nanoseconds.
-    pub time: u64,
-    /// The node on which the event occurred, or `None` if it occurred outside any node.
-    pub node: Option<NodeId>,
-    /// The event.
-    pub event: TraceEvent,
-}
 
 /// An event in a trace, grouped by source.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

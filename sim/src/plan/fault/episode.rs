@@ -4,11 +4,10 @@ use std::ops::Range;
 use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
-use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::trigger::Awaited;
+use super::kind::Fault;
+use super::trigger::Trigger;
 
 /// A fault interval: one fault that is active for some time. For each episode, a run
 /// reports whether it was armed, fired, was effective (changed something) and was healed.
@@ -255,7 +254,7 @@ impl Episode {
 
     /// Returns whether neither a duration nor an event ends the episode.
     pub(crate) fn is_permanent(&self) -> bool {
-        self.duration.is_none() && !matches!(Awaited::of(&self.start), Ok((_, Some(_))))
+        self.duration.is_none() && !matches!(self.start.events(), Some((_, Some(_))))
     }
 
     /// Returns whether the episode affects messages rather than nodes or disks.
@@ -278,35 +277,12 @@ pub enum Start {
     },
 }
 
-/// An event that starts an episode. For any other trace event, use [`Trigger::event`].
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub enum Trigger {
-    /// A supervisor scheduled a restart.
-    Restart,
-    /// The child with this id was started.
-    ChildStarted(Label),
-    /// A supervisor began stopping.
-    SupervisorStopping,
-    /// A process exited abnormally.
-    AbnormalExit,
-    /// A node started, including its first start.
-    NodeStarted(NodeId),
-    /// A message was sent on this link.
-    MessageSent {
-        /// The sender.
-        from: NodeId,
-        /// The receiver.
-        to: NodeId,
-    },
-    /// A node became the leader of a replicated store.
-    Led,
-    /// The leader of a replicated store persisted entries, none of which is committed yet.
-    LeaderStored,
-    /// A follower persisted entries. They may be committed without the leader knowing yet.
-    FollowerStored,
-    /// The leader applied entries. They are committed, but responses may not have been sent
-    /// yet.
-    LeaderApplied,
-    /// The workload recorded a note that starts with this text.
-    Note(Label),
+impl Start {
+    /// See [`Trigger::events`].
+    pub(crate) fn events(&self) -> Option<(&str, Option<&str>)> {
+        match self {
+            Self::At(_) => None,
+            Self::On { event, .. } => event.events(),
+        }
+    }
 }

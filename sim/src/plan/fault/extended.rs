@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::fault::kind::Fault;
+use super::kind::Fault;
 
 /// A fault from the set that can grow in later releases. Convert it into a [`Fault`] to use
 /// it in an episode, with any target and trigger.

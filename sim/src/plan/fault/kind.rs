@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::fault::episode::Target;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::stored::StoredFault;
+use super::episode::Target;
+use super::extended::ExtendedFault;
+use super::stored::StoredFault;
 
 /// The distribution of the latency that [`Fault::Delay`] adds to messages or disk
 /// operations.

@@ -7,8 +7,10 @@ mod stored;
 mod swarm;
 mod trigger;
 
-pub(crate) use episode::node_words;
-pub use episode::{Episode, Start, Target, Trigger};
+pub use episode::{Episode, Start, Target};
+pub(crate) use episode::{Places, node_words};
 pub use extended::{Corruption, ExtendedFault, ExtendedFaultKind};
 pub use kind::{Delay, Fault};
 pub use swarm::{FaultKind, Swarm};
+pub use trigger::Trigger;
+pub(crate) use trigger::split_event;

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::kind::Fault;
+use super::extended::ExtendedFault;
+use super::kind::{Delay, Fault};
 
 /// Defines [`StoredFault`] and its conversions from one list of variants.
 macro_rules! stored_fault {

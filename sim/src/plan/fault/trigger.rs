@@ -1,22 +1,47 @@
-//! Matching of trace events against episode triggers.
+//! The events that start and end episodes.
 
+use serde::{Deserialize, Serialize};
 use steadfast::Label;
-use steadfast::event::{Event, ProcessEvent};
 use steadfast::runtime::NodeId;
-
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Trigger;
-use crate::run::injector::event_subject::name;
-use crate::plan::event::kind::Kind;
-use crate::plan::event::kind::KindSet;
-use crate::plan::event::NetEvent;
-use crate::plan::event::TraceEvent;
 
 /// The prefix that distinguishes an event trigger from the text of a note trigger.
 const MARK: &str = "@event ";
 
 /// The separator between the start event and the end event.
 const UNTIL: &str = " until ";
+
+/// An event that starts an episode. For any other trace event, use [`Trigger::event`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Trigger {
+    /// A supervisor scheduled a restart.
+    Restart,
+    /// The child with this id was started.
+    ChildStarted(Label),
+    /// A supervisor began stopping.
+    SupervisorStopping,
+    /// A process exited abnormally.
+    AbnormalExit,
+    /// A node started, including its first start.
+    NodeStarted(NodeId),
+    /// A message was sent on this link.
+    MessageSent {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+    },
+    /// A node became the leader of a replicated store.
+    Led,
+    /// The leader of a replicated store persisted entries, none of which is committed yet.
+    LeaderStored,
+    /// A follower persisted entries. They may be committed without the leader knowing yet.
+    FollowerStored,
+    /// The leader applied entries. They are committed, but responses may not have been sent
+    /// yet.
+    LeaderApplied,
+    /// The workload recorded a note that starts with this text.
+    Note(Label),
+}
 
 impl Trigger {
     /// Creates a trigger for any trace event, given the [name](crate::trace::EventKind) of
@@ -62,6 +87,16 @@ impl Trigger {
         Self::Note(format!("{MARK}{first}{UNTIL}{last}").into())
     }
 
+    /// Returns the start event and the optional end event of a trigger created by
+    /// [`event`](Self::event) or [`between`](Self::between).
+    pub(crate) fn events(&self) -> Option<(&str, Option<&str>)> {
+        let events = self.event_words()?;
+        Some(match events.split_once(UNTIL) {
+            Some((first, last)) => (first, Some(last)),
+            None => (events, None),
+        })
+    }
+
     /// Returns the event specification of a trigger created by [`event`](Self::event) or
     /// [`between`](Self::between).
     pub(crate) fn event_words(&self) -> Option<&str> {
@@ -81,98 +116,8 @@ impl Trigger {
     }
 }
 
-impl Start {
-    /// Checks that all event names exist. The error holds the first unknown name.
-    pub(crate) fn check_events(&self) -> Result<(), String> {
-        Awaited::of(self).map(drop)
-    }
-}
-
-/// A pattern for an awaited event.
-#[derive(Debug, Clone, PartialEq)]
-pub(super) struct Awaited {
-    pub(super) kinds: KindSet,
-    only: Only,
-}
-
-/// A filter on the events of a kind.
-#[derive(Debug, Clone, PartialEq)]
-enum Only {
-    Any,
-    /// Events whose subject has this name.
-    Named(Label),
-    /// Events whose subject's name has this prefix.
-    About(Label),
-    /// Events of this node.
-    Of(NodeId),
-    /// Events of the store's leader (`true`) or of all other nodes (`false`).
-    OfLeader(bool),
-    Abnormal,
-    OnLink(NodeId, NodeId),
-}
-
-impl Awaited {
-    /// Returns the patterns of the events that start and end an episode. The error holds an
-    /// unknown event name.
-    pub(super) fn of(start: &Start) -> Result<(Option<Self>, Option<Self>), String> {
-        let Start::On { event, .. } = start else {
-            return Ok((None, None));
-        };
-        if let Some(words) = event.event_words() {
-            return Ok(match words.split_once(UNTIL) {
-                None => (Some(Self::named(words)?), None),
-                Some((first, last)) => (Some(Self::named(first)?), Some(Self::named(last)?)),
-            });
-        }
-        let (kind, only) = match event {
-            Trigger::Restart => (Kind::ChildRestartScheduled, Only::Any),
-            Trigger::ChildStarted(child) => (Kind::ChildStarted, Only::Named(child.clone())),
-            Trigger::SupervisorStopping => (Kind::SupervisorStopping, Only::Any),
-            Trigger::AbnormalExit => (Kind::ProcessExited, Only::Abnormal),
-            Trigger::NodeStarted(node) => (Kind::NodeStarted, Only::Of(*node)),
-            Trigger::MessageSent { from, to } => (Kind::MessageSent, Only::OnLink(*from, *to)),
-            Trigger::Led => (Kind::StoreLed, Only::Any),
-            Trigger::LeaderStored => (Kind::StoreStored, Only::OfLeader(true)),
-            Trigger::FollowerStored => (Kind::StoreStored, Only::OfLeader(false)),
-            Trigger::LeaderApplied => (Kind::StoreApplied, Only::OfLeader(true)),
-            Trigger::Note(prefix) => (Kind::Note, Only::About(prefix.clone())),
-        };
-        let kinds = KindSet::of(&[kind]);
-        Ok((Some(Self { kinds, only }), None))
-    }
-
-    fn named(words: &str) -> Result<Self, String> {
-        let (name, about) = words.split_once(' ').unwrap_or((words, ""));
-        let kinds = KindSet::named(name);
-        if kinds.is_empty() {
-            return Err(name.to_owned());
-        }
-        let only = match about {
-            "" => Only::Any,
-            about => Only::About(about.into()),
-        };
-        Ok(Self { kinds, only })
-    }
-
-    /// Returns whether an event of a matching kind passes the filter. `leads` is whether
-    /// its node is the leader of a store.
-    pub(super) fn is(&self, node: Option<NodeId>, leads: bool, event: &TraceEvent) -> bool {
-        match &self.only {
-            Only::Any => true,
-            Only::Named(whole) => name(event) == Some(whole),
-            Only::About(prefix) => name(event).is_some_and(|name| name.starts_with(&**prefix)),
-            Only::Of(named) => node == Some(*named),
-            Only::OfLeader(wanted) => leads == *wanted,
-            Only::Abnormal => matches!(
-                event,
-                TraceEvent::Core(Event::Process(ProcessEvent::Exited { reason, .. }))
-                    if reason.is_abnormal()
-            ),
-            Only::OnLink(from, to) => matches!(
-                event,
-                TraceEvent::Net(NetEvent::Sent { message, .. })
-                    if (message.from, message.to) == (*from, *to)
-            ),
-        }
-    }
+/// Splits an event of [`Trigger::events`] into the name of its kind and the prefix of its
+/// subject, which may be empty.
+pub(crate) fn split_event(event: &str) -> (&str, &str) {
+    event.split_once(' ').unwrap_or((event, ""))
 }

@@ -10,6 +10,7 @@ mod format;
 mod jepsen;
 mod json;
 mod log;
+mod note;
 mod operation;
 mod read;
 mod scanner;
@@ -22,9 +23,9 @@ pub(crate) use entry::{Entry, Kind};
 pub use error::{EventError, HistoryError};
 pub use format::Format;
 pub use log::{Completion, History};
+pub(crate) use note::{event_of_note, history_of, note_of};
 pub use operation::{Moment, Operation, Outcome};
 pub(crate) use read::enter;
 pub use read::{HistoryFile, HistoryLimits, read};
 pub use value::Value;
 pub use vocabulary::{HistoryOf, Invocation, Vocabulary};
-

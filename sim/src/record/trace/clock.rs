@@ -2,13 +2,18 @@
 
 use std::collections::BTreeMap;
 
+use serde::{Deserialize, Serialize};
 use steadfast::runtime::NodeId;
 
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
-use crate::plan::event::VectorClock;
+use super::Record;
+use crate::trace::{MessageId, NetEvent, TraceEvent};
+
+/// The causal history of an event, as a number of records per node. Missing nodes count
+/// as 0. Clocks are derived from the trace afterwards (a delivery inherits the clock of its
+/// send), so they add no cost to a run.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[serde(transparent)]
+pub struct VectorClock(pub BTreeMap<NodeId, u64>);
 
 impl VectorClock {
     /// Returns `true` if this clock is at least `other` for every node. An event may
@@ -78,8 +83,7 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
-    use crate::plan::event::NodeEvent;
-    use crate::plan::event::RunEvent;
+    use crate::trace::{NodeEvent, RunEvent};
 
     fn message(ordinal: u64) -> MessageId {
         MessageId {

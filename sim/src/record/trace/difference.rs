@@ -2,9 +2,8 @@
 
 use std::fmt;
 
-use crate::plan::event::Record;
-use crate::record::trace::render::options::Options;
-use crate::record::trace::render::renderer::Renderer;
+use super::Record;
+use super::render::{Options, Renderer};
 
 /// The first record that differs between two traces.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -68,8 +67,7 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::event::RunEvent;
-    use crate::plan::event::TraceEvent;
+    use crate::trace::{RunEvent, TraceEvent};
 
     fn trace(notes: &[&str]) -> Vec<Record> {
         let record = |(index, text): (usize, &&str)| Record {

@@ -1,13 +1,10 @@
 //! The binary encoding of records. It is only hashed, never decoded.
 
 use postcard::ser_flavors::Flavor;
-use serde::Serialize;
 use steadfast::runtime::NodeId;
 
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
+use super::Record;
+use crate::trace::{MessageId, NetEvent, TraceEvent};
 
 /// The flag in a record's length prefix that marks the fixed message layout.
 const MESSAGE: u32 = 1 << 31;
@@ -104,8 +101,7 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
-    use crate::plan::event::DropCause;
-    use crate::plan::event::RunEvent;
+    use crate::trace::{DropCause, RunEvent};
 
     #[test]
     fn records_that_differ_in_one_field_become_different_bytes() {

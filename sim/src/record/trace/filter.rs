@@ -7,16 +7,10 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
-use crate::record::trace::render::options::Domains;
-use crate::record::trace::render::names::Marks;
-use crate::record::trace::render::options::Options;
-use crate::record::trace::render::renderer::Renderer;
-use crate::record::trace::render::renderer::domain;
-use crate::run::history_recorder::event_of_note;
-use crate::run::history_recorder::history_of;
+use super::Record;
+use super::render::{Domains, Marks, Options, Renderer, domain};
+use crate::history::{event_of_note, history_of};
+use crate::trace::{RunEvent, TraceEvent};
 
 /// Maximum number of names that an error lists.
 const NAMES_MAX: usize = 12;
@@ -332,8 +326,8 @@ mod tests {
     use steadfast::runtime::Incarnation;
 
     use super::*;
-    use crate::plan::event::NodeEvent;
-    use crate::record::trace::render::options::Domain;
+    use crate::trace::NodeEvent;
+    use crate::trace::render::Domain;
 
     fn records() -> Vec<Record> {
         let process = |node, local| ProcessId {

@@ -12,7 +12,10 @@ mod shiviz;
 mod stable;
 pub(crate) mod subject;
 
-pub use clock::{Clocks, clocks};
+use serde::{Deserialize, Serialize};
+use steadfast::runtime::NodeId;
+
+pub use clock::{Clocks, VectorClock, clocks};
 pub use difference::{Difference, first_difference};
 pub use digest::{Digest, DigestError};
 pub use filter::{Filter, FilterError};
@@ -20,4 +23,21 @@ pub use recorder::{Capture, Recorder, digest_of, first_differing_prefix};
 pub use shiviz::{SHIVIZ_EXPRESSION, shiviz, shiviz_of};
 pub use stable::StableTrace;
 
-pub use crate::plan::event::{DiskEvent, DropCause, EventKind, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, Record, RunEvent, TaskEvent, TaskId, TraceEvent, VectorClock};
+pub use crate::plan::event::{
+    DiskEvent, DropCause, EventKind, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, RunEvent,
+    TaskEvent, TaskId, TraceEvent,
+};
+
+/// One entry of a trace.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Record {
+    /// The position in the trace, starting at 0.
+    pub index: u64,
+    /// Simulated time since the start of the run, in nanoseconds.
+    pub time: u64,
+    /// The node on which the event occurred, or `None` if it occurred outside any node.
+    pub node: Option<NodeId>,
+    /// The event.
+    pub event: TraceEvent,
+}

@@ -5,12 +5,10 @@ use std::collections::VecDeque;
 use steadfast::runtime::NodeId;
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::record::trace::digest::Digest;
-use crate::record::trace::encoding::encode;
-use crate::record::trace::encoding::encode_message;
-use crate::plan::event::NetEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
+use super::Record;
+use super::digest::Digest;
+use super::encoding::{encode, encode_message};
+use crate::trace::{NetEvent, TraceEvent};
 
 /// The part of a trace that is kept in memory. The digest always covers the whole trace.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -199,9 +197,7 @@ fn fresh_hasher() -> Xxh3 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::event::MessageId;
-    use crate::plan::event::NetEvent;
-    use crate::plan::event::RunEvent;
+    use crate::trace::{MessageId, NetEvent, RunEvent};
 
     fn note(text: &str) -> TraceEvent {
         TraceEvent::Run(RunEvent::Note { text: text.into() })

@@ -5,10 +5,9 @@ use std::fmt::Write;
 
 use steadfast::runtime::NodeId;
 
-use crate::record::trace::clock::Clocks;
-use crate::plan::event::Record;
-use crate::record::trace::render::options::Options;
-use crate::record::trace::render::renderer::Renderer;
+use super::Record;
+use super::clock::Clocks;
+use super::render::{Options, Renderer};
 
 /// The regular expression that parses the output of [`shiviz`]. Paste it into ShiViz's
 /// field for the log parsing expression.
@@ -70,10 +69,7 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
-    use crate::plan::event::MessageId;
-    use crate::plan::event::NetEvent;
-    use crate::plan::event::RunEvent;
-    use crate::plan::event::TraceEvent;
+    use crate::trace::{MessageId, NetEvent, RunEvent, TraceEvent};
 
     #[test]
     fn clocks_count_the_shown_events_without_gaps() {

@@ -11,34 +11,17 @@ use madsim::task::AbortHandle;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
-use crate::run::driver::hosted::Boot;
-use crate::run::driver::hosted::Workload;
+use super::hosted::{Boot, Workload};
+use super::recovery::{self, outage, probe_programs};
+use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
-use super::recovery::self as recovery;
-use crate::run::driver::recovery::outage;
-use crate::run::driver::recovery::probe_programs;
-use crate::plan::key::Key;
-use crate::plan::definition::SimulationModel;
-use crate::run::runtime::state::Act;
-use crate::run::runtime::event_queue::Due;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::service::RECOVERY_MAX;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::state::State;
-use crate::run::runtime::node::service::describe_outage;
-use crate::run::runtime::node::program::end_detached;
-use crate::run::runtime::node::program::end_program;
-use crate::run::runtime::state::nanoseconds;
-use crate::run::runtime::node::service::recovering;
-use crate::run::runtime::task::current::run_on;
-use crate::run::scenario::BoxFuture;
-use crate::run::scenario::Scenario;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Phase;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::runtime::{
+    Act, Due, NodeInstance, RECOVERY_MAX, Shared, SimRuntime, State, describe_outage, end_detached,
+    end_program, nanoseconds, recovering, run_on,
+};
+use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
+use crate::trace::{NodeEvent, Phase, RunEvent, TraceEvent};
 
 /// The maximum simulated time that the safety phase waits for the nodes to boot.
 const BOOT_MAX: Duration = Duration::from_secs(1);

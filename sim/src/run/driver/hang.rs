@@ -9,11 +9,9 @@ use std::time::Duration;
 use nix::sys::resource::{UsageWho, getrusage};
 use nix::sys::time::TimeValLike as _;
 
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::os::stopwatch::Stopwatch;
-use crate::run::isolation::isolate::isolate_watched;
-use crate::run::os::frame::wait_readable;
-use crate::run::runtime::shared::Shared;
+use crate::isolation::{IsolationError, Stopwatch, isolate_watched};
+use crate::run::os::wait_readable;
+use crate::run::runtime::{Shared, polled_tasks};
 
 /// The wall-clock time without simulated progress after which a run counts as stuck.
 const STANDSTILL: Duration = Duration::from_secs(2);
@@ -97,7 +95,7 @@ fn describe(world: &Shared, now: u64, cause: Option<&str>) -> Vec<String> {
         Some(cause) => format!("simulated time is stuck at {seconds}: {cause}"),
         None => format!("simulated time had reached {seconds}"),
     }];
-    let busy = world.try_lock().map(|state| state.polled_tasks());
+    let busy = world.try_lock().map(|state| polled_tasks(&state));
     lines.extend(match busy {
         None => vec!["the simulator itself is busy".to_owned()],
         Some(busy) if busy.is_empty() => {
@@ -113,11 +111,10 @@ mod tests {
     use steadfast::runtime::NodeId;
 
     use super::*;
-    use crate::run::script::script;
-    use crate::run::watchdog::Watchdog;
-    use crate::search::sweep::driver::run_seed;
-    use crate::record::outcome::Outcome;
     use crate::isolation;
+    use crate::record::Outcome;
+    use crate::run::script::script;
+    use crate::sweep::{Watchdog, run_seed};
 
     #[test]
     fn a_busy_loop_is_named_with_its_node_and_time() {

@@ -7,10 +7,7 @@ use std::sync::Arc;
 use std::task::{Context, Poll};
 
 use crate::run::panic::catch;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::task::live_tasks::WakerId;
-use crate::run::runtime::node::program::boot_failed;
-use crate::run::runtime::task::current::run_on;
+use crate::run::runtime::{NodeInstance, WakerId, boot_failed, run_on};
 use crate::run::scenario::BoxFuture;
 
 type Answer = Result<(), String>;

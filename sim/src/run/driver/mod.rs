@@ -19,27 +19,15 @@ use madsim::Config;
 use madsim::runtime::{Handle, Runtime};
 use madsim::time::TimeHandle;
 
-use crate::run::driver::director::Director;
-use super::hang;
-use crate::run::panic::Caught;
-use crate::run::panic::Quiet;
-use crate::run::panic::catch;
-use crate::run::runtime::reseed::Reseed;
-use crate::record::outcome::Outcome;
-use crate::record::outcome::Violation;
-use crate::plan::definition::Plan;
-use crate::plan::definition::PlanError;
-use crate::plan::definition::SimulationModel;
-use crate::record::run_report::Run;
-use crate::record::run_report::RunReport;
-use crate::run::runtime::state::Alarm;
-use crate::run::runtime::journal::Journal;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::state::State;
-use crate::run::runtime::plugin::WorldSimulator;
-use crate::run::scenario::Scenario;
-use crate::record::trace::recorder::Capture;
-use crate::record::trace::recorder::Recorder;
+use self::director::Director;
+use super::panic::{Caught, Quiet, catch};
+use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator};
+use super::scenario::Scenario;
+use crate::plan::{Plan, PlanError, SimulationModel};
+use crate::record::{Outcome, Run, RunReport, Violation};
+use crate::trace::{Capture, Recorder};
+
+pub(crate) use hang::busy_tasks;
 
 /// madsim's panic message when no task can make progress.
 const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";

@@ -2,12 +2,8 @@
 
 use std::time::Duration;
 
-use crate::plan::definition::SimulationModel;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::state::State;
-use crate::run::runtime::node::service::describe_outage;
-use crate::run::runtime::node::service::failed;
-use crate::run::runtime::node::program::program_failed;
+use crate::plan::SimulationModel;
+use crate::run::runtime::{Shared, State, describe_outage, failed, program_failed};
 
 /// The interval at which the director checks the recovering programs, in simulated time.
 pub(super) const POLL_INTERVAL: Duration = Duration::from_millis(100);

@@ -9,29 +9,15 @@ use steadfast::failure::Severity;
 use steadfast::process::{ExitReason, Node, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Timestamp};
 
-use crate::run::driver::run_plan_reseeded;
-use crate::run::runtime::reseed::Reseed;
-use crate::run::script::of_node;
-use crate::run::script::script;
-use crate::check::checker::Checker;
-use crate::check::checker::Findings;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::record::run_report::Run;
-use crate::run::runtime::node::instance::SimRuntime;
+use super::run_plan_reseeded;
+use crate::check::{Checker, Findings};
+use crate::fault::{Episode, Fault, Start, Target};
+use crate::plan::Plan;
+use crate::record::{Outcome, Run};
+use crate::run::runtime::{Reseed, SimRuntime};
 use crate::run::scenario::ScenarioBuilder;
-use crate::record::trace::recorder::Capture;
-use crate::plan::event::DropCause;
-use crate::plan::event::NetEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Phase;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::script::{of_node, script};
+use crate::trace::{Capture, DropCause, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 

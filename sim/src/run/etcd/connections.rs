@@ -5,8 +5,7 @@ use std::time::Duration;
 
 use steadfast::runtime::Timestamp;
 
-use crate::run::etcd::rpc::ConnectionId;
-use crate::run::etcd::rpc::WatchId;
+use super::rpc::{ConnectionId, WatchId};
 
 /// Maximum number of connections. The least recently used one is evicted.
 const CONNECTIONS_MAX: usize = 1_024;

@@ -14,11 +14,9 @@ use steadfast::runtime::{Port, Request, Responder, Runtime, SendError};
 use steadfast::store::Store;
 use steadfast::supervision::ChildSpec;
 
-use crate::run::etcd::restrictions::Restrictions;
-use crate::run::etcd::rpc::Message;
-use crate::run::etcd::rpc::decode;
-use crate::run::etcd::rpc::encode;
-use crate::run::etcd::service::Service;
+use super::restrictions::Restrictions;
+use super::rpc::{Message, decode, encode};
+use super::service::Service;
 
 /// Maximum number of concurrent requests. Further ones are declined.
 const WORK_MAX: usize = 4_096;

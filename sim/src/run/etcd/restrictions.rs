@@ -7,7 +7,7 @@ use steadfast::runtime::NodeId;
 use steadfast::store::etcd::{WireError, WireRefusal};
 use steadfast::store::{KeyRange, Operation, Transaction};
 
-use crate::run::etcd::rpc::Ask;
+use super::rpc::Ask;
 
 /// The state of the store's space quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]

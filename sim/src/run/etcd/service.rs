@@ -12,16 +12,9 @@ use steadfast::store::{
     TransactError, Unavailable, Unknown, Watch, WatchError,
 };
 
-use crate::run::etcd::connections::Arrival;
-use crate::run::etcd::connections::Connections;
-use crate::run::etcd::restrictions::Restrictions;
-use crate::run::etcd::restrictions::Room;
-use crate::run::etcd::rpc::Ask;
-use crate::run::etcd::rpc::ConnectionId;
-use crate::run::etcd::rpc::Message;
-use crate::run::etcd::rpc::Reply;
-use crate::run::etcd::rpc::Told;
-use crate::run::etcd::rpc::WatchId;
+use super::connections::{Arrival, Connections};
+use super::restrictions::{Restrictions, Room};
+use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId};
 
 /// Long-poll timeout of a watch.
 pub(super) const NEXT_WAIT: Duration = Duration::from_millis(500);

@@ -17,15 +17,8 @@ use steadfast::store::{
     Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction,
 };
 
-use crate::run::etcd::rpc::Ask;
-use crate::run::etcd::rpc::ConnectionId;
-use crate::run::etcd::rpc::Message;
-use crate::run::etcd::rpc::Reply;
-use crate::run::etcd::rpc::Told;
-use crate::run::etcd::rpc::WatchId;
-use crate::run::etcd::rpc::decode;
-use crate::run::etcd::rpc::encode;
-use crate::run::etcd::service::NEXT_WAIT;
+use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId, decode, encode};
+use super::service::NEXT_WAIT;
 
 /// Maximum number of in-flight requests.
 const IN_FLIGHT_MAX: usize = 4_096;

@@ -7,12 +7,8 @@ use steadfast::event::{
 };
 use steadfast::runtime::NodeId;
 
-use crate::record::trace::subject::subject;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::NetEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TraceEvent;
+use crate::trace::subject::subject;
+use crate::trace::{DiskEvent, NetEvent, RunEvent, TaskEvent, TraceEvent};
 
 /// Returns the name of an event's subject, if it has one: a file, child, service,
 /// registered process, lock or similar, or the text of a note.

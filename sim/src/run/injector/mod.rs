@@ -6,28 +6,23 @@
 
 mod event_subject;
 mod node_faults;
+mod pattern;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::run::injector::node_faults::Condition;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::episode::Places;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::run::injector::event_subject::peer;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::trigger::Awaited;
-use crate::plan::key::Key;
-use crate::plan::definition::Plan;
-use crate::record::run_report::EpisodeReport;
-use crate::plan::event::kind::EventKind;
-use crate::plan::event::kind::Kind;
-use crate::plan::event::kind::KindSet;
-use crate::plan::event::TraceEvent;
+use self::event_subject::peer;
+use self::node_faults::Condition;
+use self::pattern::Awaited;
+use crate::fault::{Episode, ExtendedFault, Fault, Places, Start, Target};
+use crate::plan::event::{Kind, KindSet};
+use crate::plan::{Key, Plan};
+use crate::record::EpisodeReport;
+use crate::trace::{EventKind, TraceEvent};
+
+pub(crate) use node_faults::Condition;
 
 /// An episode and its state.
 struct Course {
@@ -94,8 +89,7 @@ impl Injector {
             let before = alike.entry(said.bits()).or_default();
             let key = said.with(*before).bits();
             *before += 1;
-            // The plan has been validated, so all event names exist.
-            let (first, last) = Awaited::of(&episode.start).unwrap_or_default();
+            let (first, last) = Awaited::of(&episode.start);
             Course {
                 first,
                 last,

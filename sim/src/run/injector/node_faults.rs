@@ -1,8 +1,6 @@
 //! The combined effect of all active episodes on one node.
 
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::kind::Fault;
+use crate::fault::{Delay, ExtendedFault, Fault};
 
 /// The active faults of one node. Each list holds the contributing episodes.
 #[derive(Debug, Clone, PartialEq)]

@@ -1,6 +1,6 @@
 //! Reduces a backtrace to the frames that locate a call.
 
-use crate::run::runtime::task::portable_path;
+use crate::run::panic::portable_path;
 
 /// The number of frames that fit in a failure report.
 const FRAMES_MAX: usize = 7;

@@ -1,17 +1,16 @@
 //! Forked child processes.
 
 use std::cell::Cell;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use nix::errno::Errno;
 use nix::sys::signal::{Signal, kill};
 use nix::sys::wait::{WaitStatus, waitpid};
 use nix::unistd::{ForkResult, Pid};
 
-use crate::run::os::stopwatch::Stopwatch;
+use crate::isolation::Stopwatch;
 
 /// An error from forking a process.
 #[derive(Debug, thiserror::Error)]
@@ -178,7 +177,7 @@ pub(super) fn is_lone() -> bool {
     PLACE.get() != Place::Anywhere
 }
 
-pub(crate) use threads::count as thread_count;
+pub(crate) use threads::{count as thread_count, count};
 
 /// The maximum time for the main thread to block after starting its only test.
 const SETTLE_MAX: Duration = Duration::from_secs(10);

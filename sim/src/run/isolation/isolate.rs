@@ -1,26 +1,17 @@
 //! Runs a closure in its own process, on a fresh thread, under a watchdog.
 
-use std::any::Any;
-use std::io;
 use std::panic::{AssertUnwindSafe, catch_unwind};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
-use crate::run::isolation::child::ChildEnd;
-use crate::run::isolation::child::ForkError;
-use crate::run::isolation::child::RUN_THREAD;
-use crate::run::isolation::child::exit_now;
-use crate::run::isolation::child::fork;
-use crate::run::isolation::child::is_lone;
-use crate::run::isolation::child::threads::count as thread_count;
-use crate::run::os::frame::FRAME_MAX;
-use crate::run::os::frame::FrameError;
-use crate::run::os::frame::read_frame;
-use crate::run::os::frame::write_frame;
-use crate::run::os::panic_message::PanicMessage;
+use super::child::{
+    ChildEnd, ForkError, RUN_THREAD, count as thread_count, exit_now, fork, is_lone,
+};
+use crate::run::os::{FRAME_MAX, FrameError, PanicMessage, read_frame, write_frame};
+use crate::run::panic::text_of;
 
 /// The stack size of a run's thread.
 pub(crate) const STACK_BYTES: usize = 8 * 1024 * 1024;
@@ -222,7 +213,7 @@ where
             })?;
         Ok(match thread.join() {
             Ok(value) => Ending::Returned(value),
-            Err(payload) => Ending::Panicked(panic_text(&*payload)),
+            Err(payload) => Ending::Panicked(text_of(&*payload)),
         })
     })
 }
@@ -231,7 +222,7 @@ where
 fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(value) => Ending::Returned(value),
-        Err(payload) => Ending::Panicked(panic_text(&*payload)),
+        Err(payload) => Ending::Panicked(text_of(&*payload)),
     }
 }
 
@@ -270,15 +261,5 @@ pub(super) fn decode_answer<T: DeserializeOwned>(
         Err(error) => Err(IsolationError::Encoding {
             reason: error.to_string(),
         }),
-    }
-}
-
-pub(super) fn panic_text(payload: &(dyn Any + Send)) -> String {
-    if let Some(text) = payload.downcast_ref::<&str>() {
-        (*text).to_owned()
-    } else if let Some(text) = payload.downcast_ref::<String>() {
-        text.clone()
-    } else {
-        "a panic without text".to_owned()
     }
 }

@@ -16,8 +16,7 @@ use std::sync::atomic::{AtomicPtr, Ordering};
 use nix::errno::Errno;
 use nix::libc::{self, addrinfo, mode_t, sockaddr, socklen_t};
 
-use crate::run::isolation::real_io::Access;
-use crate::run::isolation::real_io::permits;
+use super::real_io::{Access, permits};
 
 /// The signature of `getaddrinfo`.
 type Getaddrinfo = unsafe extern "C" fn(Text, Text, *const addrinfo, *mut *mut addrinfo) -> c_int;

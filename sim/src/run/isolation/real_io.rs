@@ -16,10 +16,9 @@ use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::Arc;
 
-use crate::run::isolation::call_site::call_site;
-use crate::run::isolation::shared_file::shared_file;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::host_support::violate;
+use super::call_site::call_site;
+use super::shared_file::shared_file;
+use crate::run::runtime::{SimRuntime, violate};
 
 /// The directories that hold the machine's interfaces rather than data.
 const INTERFACES: [&str; 3] = ["/dev", "/proc", "/sys"];

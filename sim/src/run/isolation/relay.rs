@@ -15,33 +15,22 @@ use std::backtrace::Backtrace;
 use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::convert::Infallible;
-use std::env;
 use std::io::{self, PipeReader, Read};
 use std::os::fd::{AsFd, OwnedFd};
 use std::os::unix::net::UnixStream;
 use std::panic::{AssertUnwindSafe, catch_unwind};
 use std::process::{self, Command, ExitStatus};
-use std::thread;
 use std::time::Duration;
+use std::{env, thread};
 
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::run::isolation::child::ForkError;
-use crate::run::isolation::child::end_with_parent;
-use crate::run::isolation::child::fork_beside_waiting_main;
-use crate::run::os::frame::FrameError;
-use crate::run::os::frame::FrameReader;
-use crate::run::os::frame::read_frame;
-use crate::run::os::frame::wait_readable;
-use crate::run::os::frame::write_frame;
-use crate::run::isolation::isolate::Ending;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::isolation::isolate::decode_answer;
-use crate::run::isolation::isolate::encode_answer;
-use crate::run::isolation::isolate::is_single_threaded;
-use crate::run::isolation::isolate::panic_text;
-use crate::run::os::stopwatch::Stopwatch;
+use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
+use super::isolate::{Ending, IsolationError, decode_answer, encode_answer, is_single_threaded};
+use crate::isolation::Stopwatch;
+use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
+use crate::run::panic::text_of;
 
 /// The environment variable that marks an inner process. Its value is the number of the
 /// call to execute.
@@ -241,7 +230,7 @@ where
     let child = fork_beside_waiting_main(move || {
         let ending = match catch_unwind(AssertUnwindSafe(|| work(Separation::Process))) {
             Ok(value) => Ending::Returned(value),
-            Err(payload) => Ending::Panicked(panic_text(&*payload)),
+            Err(payload) => Ending::Panicked(text_of(&*payload)),
         };
         // If the write fails, the parent sees this child exit without a result.
         drop(write_frame(&mut writer, &encode_answer(Ok(ending))));

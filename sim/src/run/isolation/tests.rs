@@ -4,13 +4,10 @@ use std::process;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use crate::run::isolation::child::ForkError;
-use crate::run::isolation::isolate::Ending;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::isolation::isolate::isolate;
-use crate::run::isolation::relay::Separation;
-use crate::run::isolation::relay::relay;
-use crate::run::os::stopwatch::Stopwatch;
+use super::child::ForkError;
+use super::isolate::{Ending, IsolationError, isolate};
+use super::relay::{Separation, relay};
+use crate::isolation::Stopwatch;
 
 const LONG: Duration = Duration::from_secs(60);
 

@@ -7,7 +7,7 @@ use std::time::Duration;
 use nix::errno::Errno;
 use nix::poll::{PollFd, PollFlags, PollTimeout, poll};
 
-use crate::run::os::stopwatch::Stopwatch;
+use super::stopwatch::Stopwatch;
 
 /// The maximum message size, in bytes.
 pub(crate) const FRAME_MAX: usize = 256 * 1024 * 1024;

@@ -4,4 +4,8 @@ mod frame;
 mod panic_message;
 mod stopwatch;
 
+pub(crate) use frame::{
+    FRAME_MAX, FrameError, FrameReader, read_frame, wait_readable, write_frame,
+};
+pub(crate) use panic_message::{PanicMessage, keep_panic_message};
 pub use stopwatch::Stopwatch;

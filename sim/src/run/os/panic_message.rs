@@ -5,10 +5,9 @@
 
 use std::collections::VecDeque;
 use std::fs::File;
-use std::io;
 use std::os::unix::fs::FileExt;
-use std::process;
 use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::{io, process};
 
 /// The number of panics kept. In a double panic the first is the relevant one, and the Rust
 /// runtime adds a third.
@@ -34,12 +33,12 @@ struct Shared {
 
 /// A buffer shared with a child.
 #[derive(Clone)]
-pub(super) struct PanicMessage(Arc<File>);
+pub(crate) struct PanicMessage(Arc<File>);
 
 impl PanicMessage {
     /// Returns an empty buffer. It is reused for every child of this process, which has one
     /// child at a time.
-    pub(super) fn new() -> io::Result<Self> {
+    pub(crate) fn new() -> io::Result<Self> {
         let mut common = COMMON.lock().unwrap_or_else(PoisonError::into_inner);
         let process = process::id();
         if let Some((owner, file)) = &*common
@@ -54,7 +53,7 @@ impl PanicMessage {
     }
 
     /// Starts recording this process's panics. Called in the child.
-    pub(super) fn listen(self) {
+    pub(crate) fn listen(self) {
         let shared = Shared {
             file: self.0,
             panics: Mutex::default(),
@@ -64,7 +63,7 @@ impl PanicMessage {
     }
 
     /// Returns the child's last panic messages, oldest first. Called in the parent.
-    pub(super) fn read(&self) -> io::Result<String> {
+    pub(crate) fn read(&self) -> io::Result<String> {
         let mut bytes = vec![0; BYTES_MAX];
         let count = self.0.read_at(&mut bytes, 0)?;
         let text = &bytes[..count];

@@ -1,6 +1,5 @@
 //! The controller: drives a run on operating-system processes through its phases.
 
-use crate::diagnose::explain::explain;
 use std::collections::BTreeSet;
 use std::io;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -9,34 +8,20 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::run::real::figures::Figures;
-use crate::run::real::machine_time;
-use crate::run::real::merge::Event;
-use crate::run::real::merge::Merge;
-use crate::run::real::nodes::Leaving;
-use crate::run::real::nodes::Nodes;
-use crate::run::real::process::Told;
-use crate::run::real::protocol::Order;
-use crate::run::real::protocol::Report;
-use crate::run::real::proxy::Proxy;
-use crate::check::real_time::REAL_TIME;
-use crate::run::injector::Change;
-use crate::run::injector::Injector;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::plan::definition::PlanError;
-use crate::record::run_report::Run;
-use crate::record::run_report::RunReport;
-use crate::run::runtime::journal::Journal;
-use crate::run::runtime::state::nanoseconds;
+use super::figures::Figures;
+use super::merge::{Event, Merge};
+use super::nodes::{Leaving, Nodes};
+use super::process::Told;
+use super::protocol::Order;
+use super::proxy::Proxy;
+use crate::check::REAL_TIME;
+use crate::explain::explain;
+use crate::plan::{Plan, PlanError};
+use crate::record::{Outcome, PlannedRun, Run, RunReport};
+use crate::run::injector::{Change, Injector};
+use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
 use crate::run::scenario::Scenario;
-use crate::run::watchdog::PlannedRun;
-use crate::record::trace::recorder::Capture;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Phase;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TraceEvent;
+use crate::trace::{Capture, NodeEvent, Phase, RunEvent, TaskEvent, TraceEvent};
 
 /// The maximum time for the processes to boot.
 const BOOT_MAX: Duration = Duration::from_secs(60);

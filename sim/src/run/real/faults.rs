@@ -7,23 +7,15 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::run::real::nodes::Leaving;
-use crate::run::real::path::PathCondition;
-use crate::run::real::controller::Due;
-use crate::run::real::controller::Play;
-use crate::run::real::protocol::Begin;
-use crate::run::real::protocol::DiskCondition;
-use crate::run::real::protocol::DiskFault;
-use crate::run::real::protocol::Order;
-use crate::run::injector::node_faults::Condition;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::definition::Plan;
-use crate::run::runtime::state::nanoseconds;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::controller::{Due, Play};
+use super::nodes::Leaving;
+use super::path::PathCondition;
+use super::protocol::{Begin, Order};
+use crate::fault::{Episode, Fault};
+use crate::plan::Plan;
+use crate::run::injector::Condition;
+use crate::run::runtime::{DiskCondition, DiskFault, nanoseconds};
+use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 /// Removes the episodes that cannot be injected into real processes, and returns the names
 /// of their faults.
@@ -317,9 +309,7 @@ impl Play<'_> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::fault::extended::Corruption;
-    use crate::plan::fault::extended::ExtendedFault;
-    use crate::plan::fault::episode::Target;
+    use crate::fault::{Corruption, ExtendedFault, Target};
 
     #[test]
     fn extended_faults_are_left_out_and_named() {

@@ -4,11 +4,8 @@ use std::time::Duration;
 
 use serde::Serialize;
 
-use crate::record::history::entry::Kind;
-use crate::run::history_recorder::event_of_note;
-use crate::run::history_recorder::history_of;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::history::{Kind, event_of_note, history_of};
+use crate::trace::{RunEvent, TraceEvent};
 
 /// Counts of the operations that clients recorded in histories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize)]

@@ -4,13 +4,9 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::run::real::NODES_MAX;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::key::Key;
-use crate::plan::definition::Plan;
+use super::NODES_MAX;
+use crate::fault::{Episode, Fault, Start, Target};
+use crate::plan::{Key, Plan};
 use crate::run::scenario::Scenario;
 
 /// Overrides for the duration and node count of a scenario's plan.
@@ -188,9 +184,9 @@ fn chosen(key: Key, nodes: u32) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::definition::Operation;
-    use crate::run::script::script;
+    use crate::plan::Operation;
     use crate::run::scenario::ScenarioBuilder;
+    use crate::run::script::script;
 
     fn scenario() -> ScenarioBuilder {
         script().takes_any_nodes().plan(|plan| {

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::event::TraceEvent;
+use crate::trace::TraceEvent;
 
 /// A timestamped event for the trace.
 #[derive(Debug, Clone, PartialEq)]
@@ -86,8 +86,7 @@ impl Merge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::plan::event::NodeEvent;
-    use crate::plan::event::RunEvent;
+    use crate::trace::{NodeEvent, RunEvent};
 
     const N1: Option<NodeId> = Some(NodeId(1));
     const N2: Option<NodeId> = Some(NodeId(2));

@@ -20,6 +20,7 @@
 //!
 //! The runtime capabilities of a node process are in `runtime/real_node`.
 
+mod controller;
 mod faults;
 mod figures;
 mod length;
@@ -28,26 +29,17 @@ mod node;
 mod nodes;
 mod packets;
 mod path;
-mod controller;
 mod process;
 mod protocol;
 mod proxy;
 mod world;
 
+pub use controller::{Played, RealError, play};
 pub use figures::{Figures, Operations, Resources};
 pub use length::{Length, LengthError};
 pub use node::run_node;
 pub use packets::enter_network_namespace;
-pub use controller::{Played, RealError, play};
 
 /// The maximum number of nodes. Each node is a process, and each pair of nodes needs a
 /// path.
 pub const NODES_MAX: u32 = 9;
-
-/// Returns the monotonic time that all processes on the machine share, in nanoseconds.
-fn machine_time() -> u64 {
-    let now = nix::time::clock_gettime(nix::time::ClockId::CLOCK_MONOTONIC);
-    // Every supported system has this clock.
-    let now = now.map_or(std::time::Duration::ZERO, std::time::Duration::from);
-    crate::runtime::nanoseconds(now)
-}

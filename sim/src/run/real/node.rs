@@ -3,13 +3,12 @@
 
 use std::fs::File;
 use std::future::Future;
-use std::io;
 use std::os::fd::AsFd as _;
 use std::pin::{Pin, pin};
 use std::sync::Arc;
 use std::task::{Context, Poll};
-use std::thread;
 use std::time::Duration;
+use std::{io, thread};
 
 use nix::sys::resource::{Resource, getrlimit, setrlimit};
 use steadfast::runtime::tokio::{TcpNetwork, TokioRuntime};
@@ -19,26 +18,17 @@ use tokio::sync::mpsc;
 use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
-use crate::run::runtime::real_node::reporter::Announcer;
-use crate::run::real::controller::RealError;
-use crate::run::real::protocol::Begin;
-use crate::run::real::protocol::DiskCondition;
-use crate::run::real::protocol::Order;
-use crate::run::real::protocol::Report;
-use crate::run::runtime::real_node::RealNode;
-use crate::run::real::world::RealWorld;
-use crate::run::os::frame::read_frame;
-use crate::record::outcome::Outcome;
-use crate::record::outcome::Violation;
-use crate::plan::definition::Plan;
+use super::controller::RealError;
+use super::protocol::{Begin, Order};
+use super::world::RealWorld;
+use crate::plan::Plan;
+use crate::record::{Outcome, Violation};
+use crate::run::os::read_frame;
 use crate::run::panic::catch;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::task::current::run_on;
-use crate::run::scenario::BoxFuture;
-use crate::run::scenario::Scenario;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::runtime::{Announcer, DiskCondition, NodeInstance, RealNode, Report, run_on};
+use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
+use crate::trace::{NodeEvent, TraceEvent};
 
 /// The number of worker threads of a node, in addition to the one for its system tasks.
 const THREADS: usize = 2;

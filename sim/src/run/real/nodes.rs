@@ -1,20 +1,17 @@
 //! The controller's view of the nodes of a run.
 
 use std::collections::BTreeMap;
-use std::fs;
-use std::io;
 use std::path::{Path, PathBuf};
 use std::process::ExitStatus;
 use std::sync::mpsc::SyncSender;
+use std::{fs, io};
 
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::run::real::figures::Resources;
-use crate::run::real::process::Process;
-use crate::run::real::process::Told;
-use crate::run::real::protocol::Begin;
-use crate::run::real::protocol::Order;
-use crate::run::injector::node_faults::Condition;
+use super::figures::Resources;
+use super::process::{Process, Told};
+use super::protocol::{Begin, Order};
+use crate::run::injector::Condition;
 
 /// The reason why a process is about to exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

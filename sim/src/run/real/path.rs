@@ -8,11 +8,10 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 use tokio::sync::Notify;
 
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::kind::Fault;
+use crate::fault::{Delay, Fault};
+use crate::plan::Key;
 use crate::run::injector::LinkFault;
-use crate::plan::key::Key;
-use crate::run::runtime::network::message_faults::delay_time;
+use crate::run::runtime::delay_time;
 
 /// The current state of a path.
 #[derive(Debug, Clone, Default, PartialEq)]

@@ -1,24 +1,21 @@
 //! The controller's handle to the process of one node incarnation.
 
 use std::fs::{self, File};
-use std::io;
 use std::os::unix::process::CommandExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{ChildStdin, ChildStdout, Command, ExitStatus, Stdio};
 use std::sync::mpsc::SyncSender;
-use std::thread;
+use std::{io, thread};
 
 use nix::sys::signal::{Signal, kill};
 use nix::unistd::Pid;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use crate::run::real::figures::Resources;
-use crate::run::real::protocol::Begin;
-use crate::run::real::protocol::Order;
-use crate::run::real::protocol::Report;
-use crate::record::build::Build;
-use crate::run::os::frame::read_frame;
-use crate::run::os::frame::write_frame;
+use super::figures::Resources;
+use super::protocol::{Begin, Order};
+use crate::record::Build;
+use crate::run::os::{read_frame, write_frame};
+use crate::run::runtime::Report;
 
 /// A message from a node process.
 pub(super) struct Told {

@@ -24,12 +24,10 @@ use tokio::sync::{mpsc, oneshot};
 use tokio::task::JoinSet;
 use tokio::time::{Instant, sleep_until};
 
-use crate::run::real::packets::Loss;
-use crate::run::real::packets::PacketFilter;
-use crate::run::real::path::Path;
-use crate::run::real::path::PathCondition;
-use crate::plan::fault::kind::Delay;
-use crate::plan::definition::Plan;
+use super::packets::{Loss, PacketFilter};
+use super::path::{Path, PathCondition};
+use crate::fault::Delay;
+use crate::plan::Plan;
 
 /// The maximum chunk size in bytes, and the maximum number of chunks in flight.
 const PIECE_LEN: usize = 64 << 10;

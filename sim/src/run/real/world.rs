@@ -13,17 +13,12 @@ use madsim::time::TimeHandle;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::real_node::reporter::Announcer;
-use crate::run::runtime::real_node::reporter::Forwarding;
-use crate::run::real::protocol::Begin;
-use crate::run::runtime::real_node::RealNode;
-use crate::plan::definition::Plan;
-use crate::run::runtime::journal::Journal;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::state::State;
-use crate::record::trace::recorder::Capture;
+use super::protocol::Begin;
+use crate::plan::Plan;
+use crate::run::runtime::{
+    Announcer, Forwarding, Journal, NodeInstance, RealNode, Shared, SimRuntime, State,
+};
+use crate::trace::Capture;
 
 /// A world in which only this process's node is up.
 pub(super) struct RealWorld {

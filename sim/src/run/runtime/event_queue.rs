@@ -9,8 +9,8 @@ use std::time::Duration;
 use madsim::time::{Sleep, TimeHandle};
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::clock::node_clock::NodeClock;
-use crate::run::runtime::slab::Slab;
+use super::clock::NodeClock;
+use super::slab::Slab;
 
 #[expect(
     clippy::disallowed_types,

@@ -3,17 +3,10 @@
 use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::Evidence;
 
-use crate::check::checker::Checker;
-use crate::check::checker::Findings;
-use crate::record::outcome::Outcome;
-use crate::record::outcome::Violation;
-use crate::run::panic::Caught;
-use crate::run::panic::catch;
-use crate::record::trace::recorder::Capture;
-use crate::plan::event::NetEvent;
-use crate::record::trace::recorder::Recorder;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::check::{Checker, Findings};
+use crate::record::{Outcome, Violation};
+use crate::run::panic::{Caught, catch};
+use crate::trace::{Capture, NetEvent, Recorder, RunEvent, TraceEvent};
 
 /// Records events, passes each to the checkers, and holds the outcome of the run.
 ///

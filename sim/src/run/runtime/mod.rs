@@ -35,12 +35,24 @@ pub mod sockets;
 mod state;
 mod task;
 
-pub(crate) use clock::check_std_clocks;
+pub(crate) use clock::{WorldSleep, check_std_clocks};
 pub use disk::{FileStatus, OpenFlags, SimFile, SimFiles};
-pub(crate) use network::noting_payloads;
-pub use node::{SimRuntime, asked_to_end};
-pub(crate) use node::{Recovered, RestartPolicy, Service, name_main_task, run_program};
-pub(crate) use task::with_libraries;
+pub(crate) use event_queue::Due;
+pub(crate) use journal::Journal;
+pub(crate) use network::{delay_time, noting_payloads};
+pub(crate) use node::{
+    NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, boot_failed, describe_outage,
+    end_detached, end_program, failed, name_main_task, program_failed, recovering, run_program,
+};
+pub use node::{SimRuntime, asked_to_end, violate};
+pub(crate) use plugin::WorldSimulator;
+pub(crate) use real_node::{
+    Announcer, DiskCondition, DiskFault, Forwarding, RealNode, Report, machine_time,
+};
+pub(crate) use reseed::Reseed;
+pub(crate) use shared::Shared;
+pub(crate) use state::{Act, Alarm, State, nanoseconds};
+pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_libraries};
 
 /// Support for running plain tokio code on a node.
 pub mod tokio_support {

@@ -8,7 +8,7 @@ use madsim::rand::GlobalRng;
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 
-use crate::run::runtime::shared::Shared;
+use super::shared::Shared;
 
 /// The plugin. It is registered with the madsim runtime before the run and bound to the
 /// world during it.

@@ -5,11 +5,11 @@ use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
 
 use madsim::time::TimeHandle;
 
-use crate::run::runtime::board::Board;
-use crate::run::runtime::state::State;
-use crate::run::runtime::task::tokio_runtime::TokioRuntimes;
-use crate::plan::definition::Plan;
-use crate::run::runtime::real_node::RealNode;
+use super::board::Board;
+use super::real_node::RealNode;
+use super::state::State;
+use super::task::TokioRuntimes;
+use crate::plan::Plan;
 
 /// A simulated world. Its mutable state is behind one lock, which is never held while code
 /// under test runs, or during a call to madsim to kill, restart, pause or resume a node,

@@ -14,49 +14,24 @@ use madsim::time::TimeHandle;
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
-use crate::run::runtime::network::bandwidth::Bandwidth;
-use crate::run::runtime::network::bandwidth::release_throttled;
-use crate::run::runtime::disk::corruption::corrupt;
-use crate::run::runtime::disk::Disk;
-use crate::run::runtime::event_queue::Due;
-use crate::run::runtime::event_queue::Entry;
-use crate::run::runtime::event_queue::EventQueue;
-use crate::run::runtime::journal::Journal;
-use crate::run::runtime::network::links::Links;
-use super::live_tasks::self as live_tasks;
-use crate::run::runtime::task::live_tasks::WakerId;
-use crate::run::runtime::task::live_tasks::live_tasks;
-use crate::run::runtime::clock::node_clock::NodeClock;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::node::program::Program;
-use crate::run::runtime::node::program::end_of_program;
-use crate::run::runtime::shared::Shared;
-use crate::run::runtime::task::LiveTask;
-use crate::run::runtime::task::Places;
-use crate::run::runtime::task::TaskPanic;
-use crate::run::injector::Change;
-use crate::run::injector::node_faults::Condition;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Fault;
-use crate::run::injector::Injector;
-use crate::plan::key::Key;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::plan::definition::SimulationModel;
-use crate::run::runtime::reseed::Reseed;
+use super::clock::NodeClock;
+use super::disk::{Disk, corrupt};
+use super::event_queue::{Due, Entry, EventQueue};
+use super::journal::Journal;
+use super::network::{Bandwidth, Links, release_throttled};
+use super::node::{NodeInstance, Program, SimRuntime, end_of_program};
+use super::reseed::Reseed;
+use super::shared::Shared;
+use super::sockets::{Kernel, Sockets};
+use super::task::{LiveTask, Places, TaskPanic, WakerId, describe_workload, live_tasks};
+use crate::fault::{Episode, ExtendedFault, Fault};
+use crate::plan::{Key, Plan, SimulationModel};
+use crate::record::Outcome;
+use crate::run::injector::{Change, Condition, Injector};
 use crate::run::panic::unseen_panic;
-use crate::run::runtime::sockets::kernel::Kernel;
-use crate::run::runtime::sockets::kernel::Sockets;
-use crate::record::trace::recorder::Capture;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NetEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TraceEvent;
+use crate::trace::{
+    Capture, DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent,
+};
 
 /// The state of one node. Per-incarnation fields are empty while the node is down.
 pub(crate) struct NodeState {
@@ -285,7 +260,7 @@ impl State {
     pub(crate) fn stall(&mut self, bound: &str) {
         let mut live = live_tasks(self);
         if bound == "safety"
-            && let Some(workload) = live_tasks::workload(self)
+            && let Some(workload) = describe_workload(self)
         {
             live.insert(0, workload);
             live.truncate(Outcome::TASKS_MAX);
@@ -347,11 +322,6 @@ impl State {
         let mut closed = Journal::new(Capture::Nothing, 1, Vec::new());
         closed.close();
         std::mem::replace(&mut self.journal, closed)
-    }
-
-    /// Returns one line per task being polled or, if there is none, per booting node.
-    pub(crate) fn polled_tasks(&self) -> Vec<String> {
-        live_tasks::polled_tasks(self)
     }
 
     /// Allocates the next incarnation of a node. The caller creates and installs its

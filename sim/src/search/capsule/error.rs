@@ -3,8 +3,8 @@
 use std::io;
 use std::path::PathBuf;
 
-use crate::search::capsule::file::Capsule;
-use crate::plan::definition::PlanError;
+use super::file::Capsule;
+use crate::plan::PlanError;
 
 /// An error from reading a capsule. Reading has no side effects, and a retry can only
 /// succeed if the file changes. Each message names the file and the field.

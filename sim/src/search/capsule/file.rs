@@ -7,14 +7,11 @@ use std::path::Path;
 use serde::{Deserialize, Serialize};
 use serde_json::Value;
 
-use crate::search::capsule::error::CapsuleError;
-use crate::search::capsule::origin::CapsuleOrigin;
-use crate::record::build::Build;
-use crate::plan::definition::Plan;
-use crate::plan::definition::SimulationModel;
-use crate::record::run_report::Run;
-use crate::record::trace::digest::Digest;
-use crate::record::decode::DecodedText;
+use super::error::CapsuleError;
+use super::origin::CapsuleOrigin;
+use crate::plan::{Plan, SimulationModel};
+use crate::record::{Build, DecodedText, Run};
+use crate::trace::Digest;
 
 /// A replay file: everything needed to repeat a run and verify that it is identical.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]

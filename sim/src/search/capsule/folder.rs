@@ -4,9 +4,9 @@ use std::fs::{self, File};
 use std::io::{self, Write};
 use std::path::{Path, PathBuf};
 
-use crate::search::capsule::error::CapsuleWriteError;
-use crate::search::capsule::file::Capsule;
-use crate::search::capsule::origin::CapsuleOrigin;
+use super::error::CapsuleWriteError;
+use super::file::Capsule;
+use super::origin::CapsuleOrigin;
 
 /// The maximum number of attempts to create a directory that is concurrently removed.
 const CREATE_TRIES_MAX: usize = 10;

@@ -4,23 +4,12 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::diagnose::explain::explain;
-use crate::plan::definition::Plan;
-use crate::record::run_report::Run;
-use crate::run::scenario::Scenario;
-use crate::run::watchdog::Keep;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Source;
-use crate::run::watchdog::Watchdog;
-use crate::run::watchdog::run_isolated;
-use crate::record::trace::render::options::Domain;
-use crate::record::trace::render::renderer::domain;
-use crate::plan::event::kind::EventKind;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NetEvent;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::explain::explain;
+use crate::plan::Plan;
+use crate::record::{PlannedRun, Run};
+use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
+use crate::trace::render::{Domain, domain};
+use crate::trace::{EventKind, FaultEvent, NetEvent, Record, RunEvent, TraceEvent};
 
 /// The maximum number of preconditions in a capsule.
 const PRECONDITIONS_MAX: usize = 32;

@@ -7,21 +7,13 @@ use std::time::Duration;
 use serde_json::{Value, json};
 use steadfast::runtime::NodeId;
 
-use crate::search::capsule::file::Capsule;
-use crate::search::capsule::error::CapsuleError;
-use crate::search::capsule::folder::CapsuleFolder;
-use crate::search::capsule::error::CapsuleWriteError;
-use crate::record::build::Build;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::key::Key;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::record::run_report::Run;
-use crate::record::run_report::RunReport;
-use crate::record::trace::digest::Digest;
+use super::error::{CapsuleError, CapsuleWriteError};
+use super::file::Capsule;
+use super::folder::CapsuleFolder;
+use crate::fault::{Episode, Fault, Start, Target};
+use crate::plan::{Key, Plan};
+use crate::record::{Build, Outcome, Run, RunReport};
+use crate::trace::Digest;
 
 fn build() -> Build {
     Build {

@@ -4,9 +4,8 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::key::Key;
-use crate::plan::event::kind::EventKind;
-use crate::plan::event::TraceEvent;
+use crate::plan::Key;
+use crate::trace::{EventKind, TraceEvent};
 
 /// Size of the feature space.
 pub(crate) const FEATURES: usize = 1 << 16;

@@ -10,10 +10,8 @@ use steadfast::event::{
 use steadfast::process::ProcessId;
 use steadfast::runtime::{NodeId, StorageOperation};
 
-use crate::search::coverage::protocol_phase::ProtocolPhase;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::TraceEvent;
+use super::protocol_phase::ProtocolPhase;
+use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 
 /// The protocol state of one node. Memory is bounded by its operations in progress.
 #[derive(Debug, Clone, Default)]

@@ -5,18 +5,11 @@ use std::collections::{BTreeMap, BTreeSet};
 use serde::{Deserialize, Serialize};
 use steadfast::runtime::NodeId;
 
-use crate::search::coverage::features::Features;
-use crate::search::coverage::node_phases::NodePhases;
-use crate::search::coverage::protocol_phase::ProtocolPhase;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Target;
-use crate::plan::event::kind::EventKind;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::features::Features;
+use super::node_phases::NodePhases;
+use super::protocol_phase::ProtocolPhase;
+use crate::fault::{ExtendedFault, Fault, Target};
+use crate::trace::{EventKind, FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
 
 /// The coverage of one run, computed from its trace.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]

@@ -1,17 +1,11 @@
 //! An isolated run that also computes its coverage.
 
-use crate::search::coverage::run_coverage::RunCoverage;
-use crate::run::isolation::isolate::Ending;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::isolation::isolate::isolate;
-use crate::record::outcome::Outcome;
-use crate::run::driver::run_plan;
-use crate::run::scenario::Scenario;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Source;
-use crate::run::watchdog::Watchdog;
-use crate::search::sweep::driver::run_source;
-use crate::record::trace::recorder::Capture;
+use super::run_coverage::RunCoverage;
+use crate::isolation::{Ending, IsolationError, isolate};
+use crate::record::{Outcome, PlannedRun};
+use crate::run::{Scenario, Source, Watchdog, run_plan};
+use crate::search::comparison::run_source;
+use crate::trace::Capture;
 
 /// Runs a scenario once in a separate process and computes its coverage there. A failing
 /// run is repeated as in [`run_seed`](crate::sweep::run_seed), to produce the same report.

@@ -4,17 +4,13 @@ use std::time::Duration;
 
 use steadfast::runtime::{FileName, NodeId, Storage};
 
-use crate::search::coverage::total::Coverage;
-use crate::search::coverage::protocol_phase::ProtocolPhase;
-use crate::search::coverage::run_coverage::RunCoverage;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::fault::episode::Trigger;
-use crate::plan::definition::Plan;
-use crate::run::script::script;
-use crate::record::run_report::Run;
+use super::protocol_phase::ProtocolPhase;
+use super::run_coverage::RunCoverage;
+use super::total::Coverage;
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use crate::plan::Plan;
+use crate::record::Run;
+use crate::run::script;
 
 /// Node 1 replaces a file twice and syncs it each time.
 fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {

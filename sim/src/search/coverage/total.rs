@@ -4,10 +4,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 
-use crate::search::coverage::protocol_phase::ProtocolPhase;
-use crate::search::coverage::run_coverage::RunCoverage;
-use crate::record::run_report::RunReport;
-use crate::plan::event::kind::EventKind;
+use super::protocol_phase::ProtocolPhase;
+use super::run_coverage::RunCoverage;
+use crate::record::RunReport;
+use crate::trace::EventKind;
 
 /// The combined coverage of many runs: which faults hit which phases, and which events
 /// occurred.

@@ -4,11 +4,10 @@ use std::collections::VecDeque;
 
 use serde::{Deserialize, Serialize};
 
-use crate::search::guided::mutation::mutate;
-use crate::search::coverage::run_coverage::RunCoverage;
-use crate::plan::key::Key;
-use crate::plan::definition::Plan;
-use crate::run::watchdog::PlannedRun;
+use super::mutation::mutate;
+use crate::coverage::RunCoverage;
+use crate::plan::{Key, Plan};
+use crate::record::PlannedRun;
 
 /// Maximum number of plans in the corpus.
 const KEPT_MAX: usize = 256;

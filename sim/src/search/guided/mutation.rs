@@ -2,10 +2,8 @@
 
 use std::time::Duration;
 
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::episode::Start;
-use crate::plan::key::Key;
-use crate::plan::definition::Plan;
+use crate::fault::{Episode, Start};
+use crate::plan::{Key, Plan};
 
 /// Maximum number of mutations per plan.
 const CHANGES_MAX: u64 = 4;

@@ -2,20 +2,12 @@
 
 use std::time::Duration;
 
-use crate::search::guided::mutation::mutate;
-use crate::search::guided::guide::Choice;
-use crate::search::guided::guide::Guide;
-use crate::search::coverage::run_coverage::RunCoverage;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::key::Key;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Operation;
-use crate::plan::definition::Plan;
-use crate::record::run_report::Run;
-use crate::record::run_report::RunReport;
-use crate::run::watchdog::PlannedRun;
+use super::guide::{Choice, Guide};
+use super::mutation::mutate;
+use crate::coverage::RunCoverage;
+use crate::fault::{FaultKind, Start, Swarm};
+use crate::plan::{Key, Operation, Plan};
+use crate::record::{Outcome, PlannedRun, Run, RunReport};
 
 fn drawn(seed: u64) -> Plan {
     let mut plan = Plan::new("guided", seed, 4);

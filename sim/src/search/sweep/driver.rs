@@ -7,24 +7,12 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use serde::{Deserialize, Serialize};
 
-use crate::search::comparison::compare;
-use crate::run::watchdog::Keep;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Source;
-use crate::run::watchdog::WALL_CLOCK;
-use crate::run::watchdog::Watchdog;
-use crate::run::watchdog::run_isolated;
-use crate::run::watchdog::what_hangs;
-use crate::search::sweep::pool::Pool;
-use crate::search::sweep::pool::PoolError;
-use crate::search::sweep::seeds::Seeds;
-use crate::run::isolation::isolate::IsolationError;
-use crate::run::isolation::relay::Separation;
-use crate::record::outcome::Outcome;
-use crate::run::scenario::Scenario;
-
-/// The number of explanation lines for a failed run.
-const TAIL_LINES: usize = 30;
+use super::pool::{Pool, PoolError};
+use super::seeds::Seeds;
+use crate::isolation::IsolationError;
+use crate::record::{Outcome, PlannedRun};
+use crate::run::{Scenario, Watchdog};
+use crate::sweep::run_seed;
 
 /// A set of scenarios to run with many seeds on a pool of workers.
 pub struct Sweep {
@@ -140,50 +128,6 @@ impl Sweep {
                 });
             }
             seed += 1;
-        }
-    }
-}
-
-/// Runs one seed. If it fails, runs it again to capture an explanation and to check that
-/// the failure is deterministic.
-///
-/// # Errors
-///
-/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
-/// received.
-pub fn run_seed(
-    scenario: &dyn Scenario,
-    seed: u64,
-    watchdog: Watchdog,
-) -> Result<PlannedRun, IsolationError> {
-    run_source(scenario, Source::Seed(seed), watchdog)
-}
-
-/// Runs a seed or a plan like [`run_seed`].
-pub(crate) fn run_source(
-    scenario: &dyn Scenario,
-    source: Source<'_>,
-    watchdog: Watchdog,
-) -> Result<PlannedRun, IsolationError> {
-    let mut first = run_isolated(scenario, source, Keep::Report, watchdog)?;
-    let report = &mut first.run.report;
-    if let Outcome::Stalled { bound, live } = &mut report.outcome
-        && bound == WALL_CLOCK
-    {
-        *live = what_hangs(scenario, source, watchdog)?;
-    }
-    // A run that was killed or crashed would do the same again, and take as long.
-    if report.outcome == Outcome::Passed || report.known_digest().is_none() {
-        return Ok(first);
-    }
-    let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog)?;
-    match compare(&first, &second) {
-        None => Ok(second),
-        // On threads, process-wide state may legitimately differ in the second run.
-        Some(_) if watchdog.separation == Separation::Thread => Ok(first),
-        Some(diverged) => {
-            second.run.report.outcome = diverged;
-            Ok(second)
         }
     }
 }

@@ -5,11 +5,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::search::sweep::driver::SeedResult;
-use crate::search::sweep::sweep_digest::SweepDigest;
-use crate::record::outcome::Outcome;
-use crate::record::run_report::RunReport;
-use crate::record::trace::digest::Digest;
+use super::driver::SeedResult;
+use super::sweep_digest::SweepDigest;
+use crate::record::{Outcome, RunReport};
+use crate::trace::Digest;
 
 /// Totals over all runs of a sweep. Its size does not depend on the number of seeds.
 #[derive(Clone)]

@@ -4,21 +4,14 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Source;
-use crate::search::sweep::pool::Pool;
-use crate::search::sweep::pool::PoolError;
-use crate::search::sweep::seeds::Seeds;
-use crate::search::sweep::driver::Hunt;
-use crate::search::sweep::driver::SeedResult;
-use crate::search::sweep::driver::Sweep;
-use crate::search::sweep::driver::chain;
-use crate::search::coverage::run_coverage::RunCoverage;
-use crate::search::coverage::run_covered::run_covered;
-use crate::search::guided::guide::Choice;
-use crate::search::guided::guide::Guide;
-use crate::run::isolation::isolate::IsolationError;
-use crate::record::outcome::Outcome;
+use super::driver::{Hunt, SeedResult, Sweep, chain};
+use super::pool::{Pool, PoolError};
+use super::seeds::Seeds;
+use crate::coverage::{RunCoverage, run_covered};
+use crate::guided::{Choice, Guide};
+use crate::isolation::IsolationError;
+use crate::record::{Outcome, PlannedRun};
+use crate::run::Source;
 
 /// The number of plans chosen per round. Their coverage only affects later rounds, so the
 /// choice does not depend on the number of workers.

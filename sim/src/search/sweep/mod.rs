@@ -5,12 +5,12 @@
 //! workers. The reorder buffer is bounded, so memory use does not grow with the number of
 //! seeds.
 
+mod driver;
 mod figures;
 mod guided;
 mod pool;
 mod seeds;
 mod sweep_digest;
-mod driver;
 #[cfg(test)]
 mod tests;
 
@@ -20,8 +20,10 @@ pub(crate) use pool::Pool;
 pub use pool::PoolError;
 pub use seeds::{Seeds, SeedsError};
 pub use sweep_digest::SweepDigest;
-pub(crate) use driver::run_source;
-pub use driver::{Hunt, SeedResult, Sweep, run_seed};
 
-pub use super::comparison::{compare, compare_with_capsule};
-pub use crate::run::{Keep, PlannedRun, Source, WALL_CLOCK, Watchdog, run_isolated};
+pub use driver::{Hunt, SeedResult, Sweep};
+
+pub(crate) use super::comparison::run_source;
+pub use super::comparison::{compare, compare_with_capsule, run_seed};
+pub use crate::record::{PlannedRun, WALL_CLOCK};
+pub use crate::run::{Keep, Source, Watchdog, run_isolated};

@@ -13,16 +13,8 @@ use std::time::Duration;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::run::isolation::child::Child;
-use crate::run::isolation::child::ForkError;
-use crate::run::os::frame::FrameError;
-use crate::run::os::frame::FrameReader;
-use crate::run::isolation::isolate::STACK_BYTES;
-use crate::run::isolation::child::fork;
-use crate::run::isolation::child::on_lone_thread;
-use crate::run::os::frame::read_frame;
-use crate::run::os::frame::wait_readable;
-use crate::run::os::frame::write_frame;
+use crate::isolation::{Child, ForkError, STACK_BYTES, fork, on_lone_thread};
+use crate::run::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 
 /// The maximum number of jobs per worker: the current one and the next.
 const OUTSTANDING_MAX: usize = 2;

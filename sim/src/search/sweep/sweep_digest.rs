@@ -4,7 +4,7 @@ use std::fmt;
 
 use xxhash_rust::xxh3::Xxh3;
 
-use crate::record::trace::digest::Digest;
+use crate::trace::Digest;
 
 /// A digest over the trace digests and outcomes of a sweep's runs, which are added in
 /// scenario order and then seed order.

@@ -1,12 +1,9 @@
 //! Swarm episodes that are triggered by events and target the node where the event occurs.
 
-use crate::plan::fault::swarm::generator::Draw;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
+use super::config::Swarm;
+use super::fault_kind::FaultKind;
+use super::generator::Draw;
+use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::key::Key;
 
 /// The maximum occurrence count that an episode waits for.

@@ -4,12 +4,10 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::swarm::generator::Draw;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::extended::ExtendedFaultKind;
-use crate::plan::fault::episode::Trigger;
-use crate::plan::definition::Topology;
+use super::fault_kind::FaultKind;
+use super::generator::Draw;
+use crate::fault::{Episode, ExtendedFaultKind, Trigger};
+use crate::plan::topology::Topology;
 
 /// A generator of random fault episodes.
 ///

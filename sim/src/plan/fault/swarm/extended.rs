@@ -1,15 +1,9 @@
 //! Extended faults in a swarm.
 
-use crate::plan::fault::swarm::generator::Draw;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::fault::extended::Corruption;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::extended::ExtendedFaultKind;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
+use super::config::Swarm;
+use super::fault_kind::FaultKind;
+use super::generator::Draw;
+use crate::fault::{Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target};
 use crate::plan::key::Key;
 
 /// The lowest rate, in bytes per second.

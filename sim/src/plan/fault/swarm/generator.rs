@@ -4,18 +4,14 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::swarm::at_events::at_events;
-use crate::plan::fault::swarm::extended::extended;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::fault::swarm::sequences::sequences;
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
+use super::at_events::at_events;
+use super::config::Swarm;
+use super::extended::extended;
+use super::fault_kind::FaultKind;
+use super::sequences::sequences;
+use crate::fault::{Delay, Episode, Fault, Start, Target};
 use crate::plan::key::Key;
-use crate::plan::definition::Topology;
+use crate::plan::topology::Topology;
 
 /// The generator for one seed. Every value is a keyed hash of the seed, the episode and the
 /// value's purpose.

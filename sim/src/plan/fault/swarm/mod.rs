@@ -1,13 +1,13 @@
 //! Swarm testing: random faults with a different mix of kinds for every seed.
 
-mod generator;
 mod at_events;
+mod config;
 mod extended;
 mod fault_kind;
-mod config;
+mod generator;
 mod sequences;
 #[cfg(test)]
 mod tests;
 
-pub use fault_kind::FaultKind;
 pub use config::Swarm;
+pub use fault_kind::FaultKind;

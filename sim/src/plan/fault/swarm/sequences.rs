@@ -2,12 +2,10 @@
 
 use std::time::Duration;
 
-use crate::plan::fault::swarm::generator::Draw;
-use crate::plan::fault::swarm::generator::logarithmic;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::episode::Target;
+use super::config::Swarm;
+use super::fault_kind::FaultKind;
+use super::generator::{Draw, logarithmic};
+use crate::fault::{Episode, Target};
 use crate::plan::key::Key;
 
 /// The relationship between the episodes of a sequence.

@@ -5,16 +5,11 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::extended::ExtendedFaultKind;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::fault::episode::Trigger;
+use super::config::Swarm;
+use super::fault_kind::FaultKind;
+use crate::fault::{Episode, ExtendedFaultKind, Fault, Start, Target, Trigger};
 use crate::plan::definition::Plan;
-use crate::plan::definition::Topology;
+use crate::plan::topology::Topology;
 
 const SEEDS: u64 = 600;
 

@@ -2,8 +2,8 @@
 
 use std::io;
 
-use crate::record::trace::file::format::LINE_BYTES_MAX;
-use crate::record::trace::digest::Digest;
+use super::format::LINE_BYTES_MAX;
+use crate::trace::Digest;
 
 /// The error returned when a trace file cannot be read. The file is not modified.
 /// [`remedy`](Self::remedy) suggests a fix.

@@ -2,11 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::plan::Plan;
 use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::record::trace::digest::Digest;
-use crate::plan::event::Record;
-use crate::plan::event::VectorClock;
+use crate::trace::{Digest, Record, VectorClock};
 
 /// The format version that is written. No other version can be read.
 pub const FORMAT_VERSION: u32 = 1;

@@ -4,19 +4,10 @@ use std::io::{BufRead, Read};
 
 use serde::Deserialize;
 
+use super::error::TraceFileError;
+use super::format::{FORMAT_VERSION, Footer, Header, LINE_BYTES_MAX, Line, TraceFile};
 use crate::record::decode::DecodedText;
-use crate::record::trace::file::error::TraceFileError;
-use crate::record::trace::file::format::FORMAT_VERSION;
-use crate::record::trace::file::format::Footer;
-use crate::record::trace::file::format::Header;
-use crate::record::trace::file::format::LINE_BYTES_MAX;
-use crate::record::trace::file::format::Line;
-use crate::record::trace::file::format::TraceFile;
-use crate::record::trace::clock::Clocks;
-use crate::record::trace::digest::Digest;
-use crate::plan::event::Record;
-use crate::plan::event::VectorClock;
-use crate::record::trace::recorder::digest_of;
+use crate::trace::{Clocks, Digest, Record, VectorClock, digest_of};
 
 /// Reads a trace file and validates it: the records must be consecutive, the vector clocks
 /// must be consistent with them and, if the file has all records, the digest must match.

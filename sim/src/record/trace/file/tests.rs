@@ -3,19 +3,10 @@
 use steadfast::runtime::NodeId;
 
 use super::*;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
+use crate::fault::{Episode, Fault, Start, Target};
+use crate::plan::Plan;
 use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
-use crate::record::trace::recorder::digest_of;
+use crate::trace::{MessageId, NetEvent, NodeEvent, Record, RunEvent, TraceEvent, digest_of};
 
 fn a_trace() -> (Header, Vec<Record>, Footer) {
     let mut plan = Plan::new("echo", u64::MAX, 2);

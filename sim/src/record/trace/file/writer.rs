@@ -2,11 +2,8 @@
 
 use std::io::{self, Write};
 
-use crate::record::trace::file::format::Footer;
-use crate::record::trace::file::format::Header;
-use crate::record::trace::file::format::LineRef;
-use crate::record::trace::clock::Clocks;
-use crate::plan::event::Record;
+use super::format::{Footer, Header, LineRef};
+use crate::trace::{Clocks, Record};
 
 /// Writes a trace file: the header, the records with their vector clocks, and the footer.
 /// This makes many small writes, so pass a buffered writer and flush it afterwards.

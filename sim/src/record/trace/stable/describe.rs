@@ -17,9 +17,8 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::registry::{Metadata, RegistryKey};
 use steadfast::runtime::NodeId;
 
-use crate::record::trace::render::names::OneLine;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
+use crate::trace::render::OneLine;
+use crate::trace::{Record, TraceEvent};
 
 /// Fields whose values depend on timing, on randomness or on unrelated work, as
 /// `(event family, field)`.

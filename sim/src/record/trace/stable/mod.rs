@@ -11,19 +11,12 @@ use std::ops::Range;
 
 use steadfast::runtime::NodeId;
 
-use crate::record::trace::stable::describe::Describer;
-use crate::record::trace::stable::describe::Hold;
-use crate::record::trace::stable::describe::Line;
-use crate::record::trace::stable::describe::Section;
-use crate::record::trace::stable::describe::Thread;
-use crate::record::trace::stable::identifiers::Numbering;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::Record;
-use crate::plan::event::TraceEvent;
-use crate::record::trace::filter::Filter;
-use crate::record::trace::filter::FilterError;
-use crate::record::trace::render::options::Domain;
-use crate::record::trace::render::options::Domains;
+use self::describe::{Describer, Hold, Line, Section, Thread};
+use self::identifiers::Numbering;
+use super::Record;
+use super::filter::{Filter, FilterError};
+use super::render::{Domain, Domains};
+use crate::trace::{NodeEvent, TraceEvent};
 
 /// The domains that are shown if none is selected.
 const DEFAULT_DOMAINS: Domains = Domains::NONE

@@ -7,11 +7,9 @@ use steadfast::event::{CoordinationEvent, Event, LockEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
-use crate::record::trace::stable::StableTrace;
-use crate::record::trace::render::options::Domain;
-use crate::plan::event::Record;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::StableTrace;
+use crate::trace::render::Domain;
+use crate::trace::{Record, RunEvent, TraceEvent};
 
 fn records(events: impl IntoIterator<Item = (u32, TraceEvent)>) -> Vec<Record> {
     let record = |(index, (node, event))| Record {

@@ -13,9 +13,7 @@ use std::sync::atomic::Ordering;
 
 use nix::libc::{self, clockid_t, timespec, timeval};
 
-use crate::run::runtime::clock::std_clocks::IS_LINKED;
-use crate::run::runtime::clock::std_clocks::StdClock;
-use crate::run::runtime::clock::std_clocks::read;
+use super::std_clocks::{IS_LINKED, StdClock, read};
 
 type ClockGettime = unsafe extern "C" fn(clockid_t, *mut timespec) -> c_int;
 type Gettimeofday = unsafe extern "C" fn(*mut timeval, *mut c_void) -> c_int;

@@ -8,4 +8,6 @@ mod node_clock;
 mod sleep;
 mod std_clocks;
 
+pub(crate) use node_clock::NodeClock;
+pub(crate) use sleep::WorldSleep;
 pub(crate) use std_clocks::check_std_clocks;

@@ -9,9 +9,7 @@ use std::time::Duration;
 use steadfast::runtime::{BoxFuture, Clock, Timestamp};
 
 use crate::run::runtime::event_queue::TimerId;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::shared::Shared;
+use crate::run::runtime::{NodeInstance, Shared, SimRuntime};
 
 impl Clock for SimRuntime {
     fn now(&self) -> Timestamp {

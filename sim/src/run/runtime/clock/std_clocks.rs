@@ -18,10 +18,9 @@ use std::time::{Duration, Instant, SystemTime};
 
 use madsim::time::TimeHandle;
 
-use crate::run::runtime::task::current::current;
-use crate::plan::fault::kind::Fault;
-use crate::plan::definition::Plan;
-use crate::plan::definition::SimulationModel;
+use crate::fault::Fault;
+use crate::plan::{Plan, SimulationModel};
+use crate::run::runtime::task::current;
 
 /// Set when a read of the machine's clock passes through [`libc_clocks`](super::libc_clocks).
 pub(super) static IS_LINKED: AtomicBool = AtomicBool::new(false);
@@ -102,14 +101,12 @@ mod tests {
     use steadfast::runtime::Clock;
 
     use super::*;
-    use crate::plan::fault::episode::Episode;
-    use crate::plan::fault::episode::Target;
-    use crate::record::outcome::Outcome;
+    use crate::fault::{Episode, Target};
+    use crate::record::{Outcome, Run};
     use crate::run::driver::run_plan_reseeded;
-    use crate::run::script::script;
-    use crate::record::run_report::Run;
     use crate::run::scenario::ScenarioBuilder;
-    use crate::record::trace::recorder::Capture;
+    use crate::run::script::script;
+    use crate::trace::Capture;
 
     const SECOND: Duration = Duration::from_secs(1);
     const OFFSET: Fault = Fault::ClockOffset { offset_ms: 60_000 };

@@ -6,15 +6,13 @@ use std::path::{Path, PathBuf};
 
 use steadfast::runtime::{FileName, NodeId};
 
-use crate::run::runtime::disk::Disk;
-use crate::run::runtime::disk::file_content::FileContent;
-use crate::run::runtime::disk::file_content::PAGE;
-use crate::run::runtime::disk::file_tree::FileTree;
-use crate::run::runtime::state::State;
-use crate::plan::fault::extended::Corruption;
-use crate::plan::key::Key;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::Disk;
+use super::file_content::{FileContent, PAGE};
+use super::file_tree::FileTree;
+use crate::fault::Corruption;
+use crate::plan::Key;
+use crate::run::runtime::State;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// A file of either interface to a disk.
 enum File {
@@ -25,7 +23,7 @@ enum File {
 }
 
 /// Damages one file of a node on behalf of an episode, and notes the damage in the trace.
-pub(super) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, how: Corruption) {
+pub(crate) fn corrupt(state: &mut State, now: u64, episode: u32, node: NodeId, how: Corruption) {
     let key = Key::new(state.seed, "corruption")
         .with(state.injector.key(episode))
         .with(u64::from(node.0));

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use crate::run::runtime::network::bandwidth::transfer_time;
-use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::NodeInstance;
+use crate::run::runtime::network::transfer_time;
 
 /// The number of turns per second that concurrent operations take on a disk. A small
 /// operation waits for one turn of each other operation, not for all of its data.

@@ -2,8 +2,8 @@
 
 use std::ops::Range;
 
-use crate::run::runtime::disk::sync_history::SyncHistory;
-use crate::plan::key::Key;
+use super::sync_history::SyncHistory;
+use crate::plan::Key;
 
 /// The unit in which the page cache writes data back, in bytes.
 pub(super) const PAGE: usize = 4096;

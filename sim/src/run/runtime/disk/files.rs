@@ -7,15 +7,10 @@ use std::path::{Path, PathBuf};
 use nix::errno::Errno;
 use steadfast::runtime::StorageOperation;
 
-use crate::run::runtime::disk::file_tree::Entry;
-use crate::run::runtime::disk::file_tree::FileTree;
-use crate::run::runtime::disk::file_tree::background::Write;
-use crate::run::runtime::disk::file_tree::absolute;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::disk::storage::OPERATION_TIME;
-use crate::run::runtime::disk::storage::SYNC_TIME;
-use crate::plan::key::Key;
-use crate::plan::definition::SimulationModel;
+use super::file_tree::{Entry, FileTree, Write, absolute};
+use super::storage::{OPERATION_TIME, SYNC_TIME};
+use crate::plan::{Key, SimulationModel};
+use crate::run::runtime::SimRuntime;
 
 /// The longest time for which a write that is not awaited stays invisible, in nanoseconds.
 const BACKGROUND_MAX: u64 = 1_000_000;

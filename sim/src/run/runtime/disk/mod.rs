@@ -16,13 +16,11 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::FileName;
 
-use crate::run::runtime::disk::file_content::FileContent;
-use crate::run::runtime::disk::file_content::Survivors;
-use crate::run::runtime::disk::file_content::SyncPoint;
-use crate::run::runtime::disk::file_tree::FileTree;
-use crate::plan::key::Key;
-use crate::plan::definition::SimulationModel;
+use self::file_content::{FileContent, Survivors, SyncPoint};
+use self::file_tree::FileTree;
+use crate::plan::{Key, SimulationModel};
 
+pub(crate) use corruption::corrupt;
 pub use files::{FileStatus, OpenFlags, SimFile, SimFiles};
 
 #[derive(Debug, Default)]

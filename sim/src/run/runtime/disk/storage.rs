@@ -10,17 +10,14 @@ use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::run::runtime::disk::disk_throughput::take_turn;
-use crate::run::runtime::disk::file_content::SyncPoint;
-use crate::run::runtime::disk::file_tree::FileTree;
-use crate::run::runtime::network::message_faults::delay_time;
+use super::disk_throughput::take_turn;
+use super::file_content::SyncPoint;
+use super::file_tree::FileTree;
+use crate::plan::Key;
 use crate::run::runtime::network::NOTES_PAYLOADS;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::state::State;
-use crate::plan::key::Key;
-use crate::run::runtime::real_node::disk::tell;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::runtime::real_node::tell;
+use crate::run::runtime::{SimRuntime, State, delay_time};
+use crate::trace::{DiskEvent, TraceEvent};
 
 /// The latency of an operation on a healthy disk.
 pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);

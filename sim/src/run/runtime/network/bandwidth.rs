@@ -4,11 +4,10 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::event_queue::Due;
-use crate::run::runtime::state::State;
-use crate::plan::fault::extended::ExtendedFault;
+use crate::fault::ExtendedFault;
 use crate::run::injector::LinkFault;
-use crate::plan::event::MessageId;
+use crate::run::runtime::{Due, State};
+use crate::trace::MessageId;
 
 /// Identifies a queue by its episode, its sender and, unless it is an uplink, its receiver.
 type QueueId = (u32, NodeId, Option<NodeId>);
@@ -23,7 +22,7 @@ pub(crate) struct Bandwidth {
 }
 
 /// Returns the time that `len` bytes take at a nonzero rate, in nanoseconds.
-pub(super) fn transfer_time(len: u64, bytes_per_second: u64) -> u64 {
+pub(crate) fn transfer_time(len: u64, bytes_per_second: u64) -> u64 {
     let time = (u128::from(len) * 1_000_000_000).div_ceil(u128::from(bytes_per_second));
     u64::try_from(time).unwrap_or(u64::MAX)
 }
@@ -59,7 +58,7 @@ pub(super) fn throttle(
 }
 
 /// Delivers the queued messages of links that no longer have a limit, in send order.
-pub(super) fn release_throttled(state: &mut State, now: u64) {
+pub(crate) fn release_throttled(state: &mut State, now: u64) {
     for (id, slot) in state.links.select(|message| message.is_throttled) {
         if limits(state, id).is_empty() {
             state.bandwidth.last_arrival.remove(&(id.from, id.to));

@@ -4,13 +4,11 @@ use std::time::Duration;
 
 use steadfast::runtime::{NodeId, Port};
 
+use crate::plan::{Key, Plan};
+use crate::run::injector::{Injector, LinkFault};
 use crate::run::runtime::slab::Slab;
-use crate::run::injector::Injector;
-use crate::run::injector::LinkFault;
-use crate::plan::key::Key;
-use crate::plan::definition::Plan;
-use crate::run::runtime::sockets::packet::SocketPacket;
-use crate::plan::event::MessageId;
+use crate::sockets::SocketPacket;
+use crate::trace::MessageId;
 
 /// A directed link between two nodes.
 #[derive(Debug, Clone)]

@@ -1,12 +1,10 @@
 //! The effect of link faults on one message.
 
-use crate::run::runtime::state::nanoseconds;
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::kind::Fault;
+use crate::fault::{Delay, Fault};
+use crate::plan::Key;
 use crate::run::injector::LinkFault;
-use crate::plan::key::Key;
-use crate::plan::event::DropCause;
-use crate::plan::event::MessageId;
+use crate::run::runtime::nanoseconds;
+use crate::trace::{DropCause, MessageId};
 
 /// The effect of faults on one message. Times are in nanoseconds, in addition to the
 /// fault-free delay.

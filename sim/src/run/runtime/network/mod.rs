@@ -15,23 +15,19 @@ use steadfast::runtime::{
 };
 use xxhash_rust::xxh3::xxh3_64;
 
-use crate::run::runtime::network::bandwidth::throttle;
-use crate::run::runtime::event_queue::Due;
-use crate::run::runtime::network::links::InFlight;
-use crate::run::runtime::network::links::Links;
-use crate::run::runtime::network::links::Packet;
-use crate::run::runtime::network::message_faults::MessageEffect;
-use crate::run::runtime::network::message_faults::decide;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::state::State;
-use crate::plan::fault::kind::Fault;
-use crate::run::runtime::sockets::kernel::Kernel;
-use crate::run::runtime::sockets::packet::SocketPacket;
-use crate::plan::event::DropCause;
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use self::bandwidth::throttle;
+use self::links::{InFlight, Links, Packet};
+use self::message_faults::{MessageEffect, decide};
+use super::event_queue::Due;
+use super::node::SimRuntime;
+use super::sockets::{Kernel, SocketPacket};
+use super::state::State;
+use crate::fault::Fault;
+use crate::trace::{DropCause, MessageId, NetEvent, RunEvent, TraceEvent};
+
+pub(crate) use bandwidth::{Bandwidth, release_throttled, transfer_time};
+pub(crate) use links::Links;
+pub(crate) use message_faults::delay_time;
 
 /// Whether the runs of this process note the socket payloads that a trace otherwise omits.
 pub(super) static NOTES_PAYLOADS: AtomicBool = AtomicBool::new(false);

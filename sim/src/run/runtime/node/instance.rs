@@ -12,15 +12,11 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::audit::Evidence;
 use steadfast::runtime::{Entropy, EntropyStream, Identity, Incarnation, NodeId, Observer};
 
-use crate::run::runtime::task::current::current;
-use crate::run::runtime::disk::files::SimFiles;
-use crate::run::runtime::shared::Shared;
-use super::tokio_runtime::self as tokio_runtime;
-use crate::run::runtime::task::tokio_runtime::TokioRuntime;
-use crate::plan::key::Key;
+use crate::plan::Key;
 use crate::run::panic::unseen_panic;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
+use crate::run::runtime::{Shared, SimFiles};
+use crate::trace::{RunEvent, TraceEvent};
 
 /// One incarnation of a node. Its operations have no effect once it is dead.
 pub(crate) struct NodeInstance {
@@ -151,7 +147,7 @@ impl SimRuntime {
     /// tasks waits for it. A panic in one of its tasks ends the run, unless the test
     /// ignores lost panics.
     pub fn start_tokio(&self) -> bool {
-        tokio_runtime::start(&self.0)
+        start_tokio(&self.0)
     }
 
     /// Returns the node's monotonic clock as a standard `Instant`. On this node, it equals
@@ -250,4 +246,13 @@ impl fmt::Debug for SimRuntime {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "SimRuntime({}.{})", self.0.node, self.0.incarnation)
     }
+}
+
+/// Ends the run with a violation, whether or not a fault is active.
+pub fn violate(runtime: &SimRuntime, invariant: &str, detail: String) {
+    let shared = &runtime.0.shared;
+    let now = shared.now();
+    let mut state = shared.lock();
+    state.journal.violate(now, "host", invariant, detail);
+    state.call_attention();
 }

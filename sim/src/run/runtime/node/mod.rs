@@ -7,7 +7,13 @@ mod instance;
 mod program;
 mod service;
 
-pub use instance::SimRuntime;
+pub(crate) use instance::NodeInstance;
+pub use instance::{SimRuntime, violate};
 pub use program::asked_to_end;
-pub(crate) use program::{name_main_task, run_program};
-pub(crate) use service::{Recovered, RestartPolicy, Service};
+pub(crate) use program::{
+    Program, boot_failed, end_detached, end_of_program, end_program, name_main_task,
+    program_failed, run_program,
+};
+pub(crate) use service::{
+    RECOVERY_MAX, Recovered, RestartPolicy, Service, describe_outage, failed, recovering,
+};

@@ -9,25 +9,14 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::event_queue::Due;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::node::service::Probe;
-use crate::run::runtime::node::service::Service;
-use crate::run::runtime::node::service::restart_or_fail;
-use crate::run::runtime::clock::sleep::WorldSleep;
-use crate::run::runtime::state::Remains;
-use crate::run::runtime::state::State;
-use crate::run::runtime::state::nanoseconds;
-use crate::run::runtime::task::tokio_task::Interest;
-use crate::run::runtime::task::tokio_task::spawn;
+use super::instance::{NodeInstance, SimRuntime};
+use super::service::{Probe, Service, restart_or_fail};
 use crate::run::panic::catch;
-use crate::run::runtime::sockets::kernel::Kernel;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TaskId;
-use crate::plan::event::TraceEvent;
+use crate::run::runtime::state::Remains;
+use crate::run::runtime::task::{Interest, spawn};
+use crate::run::runtime::{Due, State, WorldSleep, nanoseconds};
+use crate::sockets::Kernel;
+use crate::trace::{NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent};
 
 /// The interval for polling whether a signaled program has exited, in nanoseconds.
 const POLL_INTERVAL: u64 = 1_000_000;
@@ -40,9 +29,9 @@ pub(crate) struct Program {
     /// The tasks waiting for the termination signal.
     listening: Vec<Waker>,
     /// Whether it was paused or blocked on a stalled disk.
-    pub(super) was_blocked: bool,
+    pub(crate) was_blocked: bool,
     /// The time at which it is to be started again.
-    pub(super) restart_at: Option<u64>,
+    pub(crate) restart_at: Option<u64>,
     /// Whether it has exited with an error that fails the test, and will not be restarted.
     pub(super) has_failed: bool,
     /// The number of restarts since the node last crashed.
@@ -55,7 +44,7 @@ pub(crate) struct Program {
     pub(crate) service: Option<Service>,
     pub(crate) probe: Option<Probe>,
     /// The names of the host or the clients, by the ordinals of their main tasks.
-    pub(super) main_tasks: BTreeMap<u64, Label>,
+    pub(crate) main_tasks: BTreeMap<u64, Label>,
 }
 
 impl Program {

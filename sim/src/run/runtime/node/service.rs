@@ -7,11 +7,9 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::event_queue::Due;
+use crate::run::injector::Condition;
 use crate::run::runtime::state::NodeState;
-use crate::run::runtime::state::State;
-use crate::run::runtime::state::nanoseconds;
-use crate::run::injector::node_faults::Condition;
+use crate::run::runtime::{Due, State, nanoseconds};
 
 /// The time that a restarted program must run without faults to count as recovered.
 const PROBATION: Duration = Duration::from_secs(2);

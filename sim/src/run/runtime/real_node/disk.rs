@@ -4,15 +4,11 @@ use std::time::Duration;
 
 use steadfast::runtime::{Clock as _, FileName, StorageError, StorageOperation};
 
-use crate::run::real::machine_time;
-use crate::run::real::protocol::DiskFault;
-use crate::run::real::protocol::Report;
-use crate::run::runtime::real_node::RealNode;
-use crate::plan::key::Key;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::network::message_faults::delay_time;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::TraceEvent;
+use super::reporter::{DiskFault, Report};
+use super::{RealNode, machine_time};
+use crate::plan::Key;
+use crate::run::runtime::{SimRuntime, delay_time};
+use crate::trace::{DiskEvent, TraceEvent};
 
 /// The polling interval while the disk is stalled.
 const LOOK: Duration = Duration::from_millis(10);

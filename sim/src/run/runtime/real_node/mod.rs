@@ -10,12 +10,15 @@ mod task;
 use std::path::PathBuf;
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 
+use serde::{Deserialize, Serialize};
 use steadfast::runtime::tokio::TokioRuntime;
 
-use crate::run::runtime::real_node::reporter::Announcer;
-use crate::run::real::machine_time;
-use crate::run::real::protocol::DiskCondition;
+use self::reporter::Announcer;
+use super::state::nanoseconds;
+use crate::fault::Delay;
 
+pub(crate) use disk::tell;
+pub(crate) use reporter::{Announcer, DiskFault, Forwarding, Report};
 pub(crate) use task::spawn;
 
 /// The backend that replaces the simulation with the operating system. A world has at most
@@ -25,14 +28,14 @@ pub(crate) struct RealNode {
     pub(crate) runtime: TokioRuntime,
     /// The directory shared by all nodes.
     pub(crate) shared: PathBuf,
-    pub(super) announcer: Arc<Announcer>,
+    pub(crate) announcer: Arc<Announcer>,
     /// The machine time at the start of the run.
     start: u64,
     disk: Mutex<DiskCondition>,
 }
 
 impl RealNode {
-    pub(super) const fn new(
+    pub(crate) const fn new(
         runtime: TokioRuntime,
         shared: PathBuf,
         announcer: Arc<Announcer>,
@@ -54,7 +57,25 @@ impl RealNode {
     }
 
     /// Locks and returns the active disk faults.
-    pub(super) fn disk(&self) -> MutexGuard<'_, DiskCondition> {
+    pub(crate) fn disk(&self) -> MutexGuard<'_, DiskCondition> {
         self.disk.lock().unwrap_or_else(PoisonError::into_inner)
     }
+}
+
+/// The active faults of a node's disk.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+pub(crate) struct DiskCondition {
+    pub(crate) full: bool,
+    pub(super) stalled: bool,
+    /// The probability that an operation fails, from 0 to 1.
+    pub(super) errors: f64,
+    pub(crate) delays: Vec<Delay>,
+}
+
+/// Returns the monotonic time that all processes on the machine share, in nanoseconds.
+pub(crate) fn machine_time() -> u64 {
+    let now = nix::time::clock_gettime(nix::time::ClockId::CLOCK_MONOTONIC);
+    // Every supported system has this clock.
+    let now = now.map_or(std::time::Duration::ZERO, std::time::Duration::from);
+    nanoseconds(now)
 }

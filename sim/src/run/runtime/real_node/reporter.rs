@@ -5,22 +5,57 @@ use std::io;
 use std::os::fd::AsFd as _;
 use std::sync::{Arc, Mutex, PoisonError};
 
-use crate::run::real::machine_time;
-use crate::run::real::protocol::Report;
-use crate::check::checker::Checker;
-use crate::check::checker::Findings;
-use crate::run::os::frame::write_frame;
-use crate::plan::event::Record;
+use serde::{Deserialize, Serialize};
+
+use super::machine_time;
+use crate::check::{Checker, Findings};
+use crate::record::Outcome;
+use crate::run::os::write_frame;
+use crate::trace::{Record, TraceEvent};
+
+/// A message from a node to the controller.
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(crate) enum Report {
+    /// A trace event.
+    Event {
+        /// The time since the start of the run, in nanoseconds.
+        time: u64,
+        /// Whether the event belongs to the node rather than the workload.
+        on_node: bool,
+        event: Box<TraceEvent>,
+    },
+    /// A heartbeat: all events before this time have been reported.
+    Alive { time: u64 },
+    /// The process tree has started.
+    Booted,
+    /// The workload has completed.
+    Driven(Result<(), String>),
+    /// The node has converged.
+    Settled(Result<(), String>),
+    /// A disk fault has affected an operation.
+    DiskStruck(DiskFault),
+    /// The run has ended.
+    Ended(Outcome),
+}
+
+/// The kind of fault that affected a disk operation.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(crate) enum DiskFault {
+    Full,
+    Error,
+    Stall,
+    Delay,
+}
 
 /// Writes reports to standard output, which carries nothing else. Written reports are not
 /// lost if the process is killed.
-pub(super) struct Announcer {
+pub(crate) struct Announcer {
     output: Mutex<File>,
     start: u64,
 }
 
 impl Announcer {
-    pub(super) fn open(start: u64) -> io::Result<Arc<Self>> {
+    pub(crate) fn open(start: u64) -> io::Result<Arc<Self>> {
         let output = io::stdout().as_fd().try_clone_to_owned()?;
         Ok(Arc::new(Self {
             output: Mutex::new(output.into()),
@@ -28,12 +63,12 @@ impl Announcer {
         }))
     }
 
-    pub(super) fn tell(&self, report: &Report) {
+    pub(crate) fn tell(&self, report: &Report) {
         self.write(|_| report.clone());
     }
 
     /// Sends a heartbeat. All later reports have later timestamps.
-    pub(super) fn tell_time(&self) {
+    pub(crate) fn tell_time(&self) {
         self.write(|time| Report::Alive { time });
     }
 
@@ -53,7 +88,7 @@ impl Announcer {
 }
 
 /// A checker that forwards every record to the controller, where the real checkers run.
-pub(super) struct Forwarding(pub(super) Arc<Announcer>);
+pub(crate) struct Forwarding(pub(crate) Arc<Announcer>);
 
 impl Checker for Forwarding {
     fn name(&self) -> &'static str {

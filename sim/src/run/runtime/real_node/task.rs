@@ -10,11 +10,9 @@ use std::task::{Context, Poll};
 use steadfast::Label;
 use steadfast::runtime::{BoxFuture, Spawner as _, TaskHandle};
 
-use crate::run::runtime::real_node::RealNode;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::task::announce_end;
-use crate::run::runtime::task::announce as announce_task;
-use crate::run::runtime::task::current::run_on;
+use super::RealNode;
+use crate::run::runtime::task::{announce as announce_task, announce_end};
+use crate::run::runtime::{NodeInstance, run_on};
 
 // The owner of a new task can only be determined from the spawning thread.
 thread_local! {

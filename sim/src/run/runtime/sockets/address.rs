@@ -5,9 +5,8 @@ use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::sockets::kernel::with_kernel;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::state::State;
+use super::kernel::with_kernel;
+use crate::run::runtime::{SimRuntime, State};
 
 /// The address of the workload's host, independent of the number of nodes.
 const WORKLOAD: Ipv4Addr = Ipv4Addr::new(10, 255, 0, 1);

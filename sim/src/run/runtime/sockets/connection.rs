@@ -7,8 +7,8 @@ use std::collections::{BTreeMap, VecDeque};
 
 use nix::errno::Errno;
 
-use crate::run::runtime::sockets::readiness::Readiness;
-use crate::run::runtime::sockets::variation::Variation;
+use super::readiness::Readiness;
+use super::variation::Variation;
 
 /// A TCP segment. Offsets count the bytes of a stream from 0, and the end of the stream
 /// counts as one extra byte.

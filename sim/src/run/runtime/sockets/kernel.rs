@@ -13,31 +13,17 @@ use nix::errno::Errno;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::sockets::binding::Bound;
-use crate::run::runtime::sockets::binding::bound_at;
-use crate::run::runtime::sockets::binding::has_port;
-use crate::run::runtime::sockets::binding::is_in_use;
-use crate::run::runtime::sockets::binding::overlap;
-use crate::run::runtime::sockets::binding::reported;
-use crate::run::runtime::sockets::connection::Connection;
-use crate::run::runtime::sockets::connection::Segment;
-use crate::run::runtime::sockets::connection::SegmentKind;
-use crate::run::runtime::sockets::packet::Destination;
-use crate::run::runtime::sockets::packet::EndId;
-use crate::run::runtime::sockets::packet::SocketPacket;
-use crate::run::runtime::sockets::packet::TcpPacket;
-use crate::run::runtime::sockets::readiness::Readiness;
-use crate::run::runtime::sockets::udp::BoundUdp;
-use crate::run::runtime::sockets::variation::Variation;
-use crate::run::runtime::sockets::waiters::Waiters;
-use crate::plan::key::Key;
-use crate::plan::definition::SimulationModel;
-use crate::run::runtime::event_queue::Due;
-use crate::run::runtime::node::instance::SimRuntime;
+use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
+use super::connection::{Connection, Segment, SegmentKind};
+use super::packet::{Destination, EndId, SocketPacket, TcpPacket};
+use super::readiness::Readiness;
+use super::udp::BoundUdp;
+use super::variation::Variation;
+use super::waiters::Waiters;
+use crate::plan::{Key, SimulationModel};
 use crate::run::runtime::slab::Slab;
-use crate::run::runtime::state::State;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::runtime::{Due, SimRuntime, State};
+use crate::trace::{RunEvent, TraceEvent};
 
 /// The sockets of all hosts.
 pub(crate) struct Sockets {

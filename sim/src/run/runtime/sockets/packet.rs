@@ -2,7 +2,7 @@
 
 use std::net::SocketAddr;
 
-use crate::run::runtime::sockets::connection::Segment;
+use super::connection::Segment;
 
 /// Identifies a connection endpoint during its lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

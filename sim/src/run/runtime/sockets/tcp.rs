@@ -1,21 +1,18 @@
 //! TCP listeners and streams for programs on simulated hosts.
 
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll, Waker};
+use std::{fmt, io};
 
 use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
-use crate::run::runtime::sockets::binding::Bound;
-use crate::run::runtime::sockets::kernel::End;
-use crate::run::runtime::sockets::kernel::crashed;
-use crate::run::runtime::sockets::kernel::with_kernel;
-use crate::run::runtime::sockets::packet::EndId;
-use crate::run::runtime::sockets::readiness::Readiness;
-use crate::plan::definition::SimulationModel;
-use crate::run::runtime::node::instance::SimRuntime;
+use super::binding::Bound;
+use super::kernel::{End, crashed, with_kernel};
+use super::packet::EndId;
+use super::readiness::Readiness;
+use crate::plan::SimulationModel;
+use crate::run::runtime::SimRuntime;
 
 /// The local address of a TCP socket that was bound before it listens or connects. Other
 /// sockets cannot bind the address until the reservation is dropped.

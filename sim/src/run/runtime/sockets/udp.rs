@@ -1,30 +1,21 @@
 //! UDP sockets. Datagrams may be lost, duplicated or reordered.
 
 use std::collections::VecDeque;
-use std::fmt;
-use std::io;
 use std::net::SocketAddr;
 use std::task::{Context, Poll};
+use std::{fmt, io};
 
 use nix::errno::Errno;
 use steadfast::runtime::{Identity, NodeId};
 
-use crate::run::runtime::sockets::binding::Bound;
-use crate::run::runtime::sockets::binding::bound_at;
-use crate::run::runtime::sockets::binding::has_port;
-use crate::run::runtime::sockets::binding::is_in_use;
-use crate::run::runtime::sockets::binding::reported;
-use crate::run::runtime::sockets::kernel::HostSockets;
-use crate::run::runtime::sockets::kernel::Kernel;
-use crate::run::runtime::sockets::kernel::crashed;
-use crate::run::runtime::sockets::kernel::with_kernel;
-use crate::run::runtime::sockets::packet::Datagram;
-use crate::run::runtime::sockets::packet::SocketPacket;
-use crate::run::runtime::sockets::readiness::Readiness;
-use crate::run::runtime::sockets::waiters::Waiters;
-use crate::plan::definition::SimulationModel;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::plan::event::DropCause;
+use super::binding::{Bound, bound_at, has_port, is_in_use, reported};
+use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
+use super::packet::{Datagram, SocketPacket};
+use super::readiness::Readiness;
+use super::waiters::Waiters;
+use crate::plan::SimulationModel;
+use crate::run::runtime::SimRuntime;
+use crate::trace::DropCause;
 
 /// The kernel state of a bound socket.
 pub(super) struct BoundUdp {

@@ -1,7 +1,7 @@
 //! The behavior in which TCP connections differ on Linux, chosen by the seed.
 
-use crate::run::runtime::sockets::connection::Connection;
-use crate::plan::key::Key;
+use super::connection::Connection;
+use crate::plan::Key;
 
 const SECOND: u64 = 1_000_000_000;
 

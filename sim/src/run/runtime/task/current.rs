@@ -3,9 +3,8 @@
 use std::cell::Cell;
 use std::sync::Arc;
 
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::task::tokio_runtime::within;
+use super::tokio_runtime::within;
+use crate::run::runtime::{NodeInstance, SimRuntime};
 
 // Code without a runtime handle, such as an existing tokio program, can only be attributed
 // to a node through a thread-local.
@@ -14,7 +13,7 @@ thread_local! {
 }
 
 /// See [`SimRuntime::current`].
-pub(super) fn current() -> Option<SimRuntime> {
+pub(crate) fn current() -> Option<SimRuntime> {
     // Destructors of other thread-locals may call this after `CURRENT` is destroyed.
     let current = CURRENT.try_with(|current| {
         let runtime = current.take();

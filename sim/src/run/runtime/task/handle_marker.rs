@@ -6,7 +6,7 @@ use std::sync::{Arc, Weak};
 use steadfast::runtime::TaskHandle;
 use steadfast::runtime::audit::{Evidence, WorkEvidence};
 
-use crate::run::runtime::node::instance::NodeInstance;
+use crate::run::runtime::NodeInstance;
 
 struct Marker {
     instance: Weak<NodeInstance>,

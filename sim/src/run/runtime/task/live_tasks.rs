@@ -5,13 +5,9 @@ use std::task::Waker;
 
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::state::State;
-use crate::run::runtime::task::LiveTask;
-use crate::run::runtime::task::describe;
-use crate::record::outcome::Outcome;
-
-/// Separates a task's name from its waits in a line of [`Outcome::Stalled`].
-pub(crate) const WAITING_FOR: &str = " is waiting for ";
+use super::{LiveTask, describe};
+use crate::record::{Outcome, WAITING_FOR};
+use crate::run::runtime::State;
 
 /// The maximum number of waits listed per task.
 const WAITS_MAX: usize = 3;
@@ -29,7 +25,7 @@ impl WakerId {
 
 /// Returns one line per live task: first the clients, then the main tasks of hosts, then
 /// the rest by node and in spawn order.
-pub(super) fn live_tasks(state: &State) -> Vec<String> {
+pub(crate) fn live_tasks(state: &State) -> Vec<String> {
     let mut tasks = Vec::new();
     for id in state.hosts() {
         let node = state.node(id);
@@ -56,7 +52,7 @@ pub(super) fn live_tasks(state: &State) -> Vec<String> {
 }
 
 /// Returns the line for the workload's own future, unless it is waiting for a client.
-pub(super) fn workload(state: &State) -> Option<String> {
+pub(crate) fn describe_workload(state: &State) -> Option<String> {
     let host = state.node(state.workload_host());
     let mut clients = host.program.main_tasks.keys();
     let has_clients = clients.any(|ordinal| host.tasks.contains_key(ordinal));
@@ -64,7 +60,7 @@ pub(super) fn workload(state: &State) -> Option<String> {
 }
 
 /// Returns one line per task being polled or, if there is none, per booting node.
-pub(super) fn polled_tasks(state: &State) -> Vec<String> {
+pub(crate) fn polled_tasks(state: &State) -> Vec<String> {
     let polled = state.hosts().filter_map(|id| {
         let node = state.node(id);
         let ordinal = node.instance.as_ref()?.polled.load(Ordering::Relaxed);

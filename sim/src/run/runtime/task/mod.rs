@@ -9,7 +9,6 @@ mod live_tasks;
 mod tokio_runtime;
 mod tokio_task;
 
-use super::real_node;
 use std::future::Future;
 use std::panic::Location;
 use std::pin::Pin;
@@ -22,17 +21,17 @@ use steadfast::runtime::{
     BoxFuture, NodeId, Spawner, TaskEnd, TaskHandle, supervised_boxed_task, supervised_task,
 };
 
-use crate::run::runtime::task::current::exchange;
-use crate::run::runtime::task::current::run_on;
-use crate::run::runtime::task::live_tasks::WakerId;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::task::tokio_runtime::task_waker;
-use crate::run::runtime::task::tokio_runtime::within;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TaskId;
+use self::current::{exchange, run_on};
+use self::live_tasks::WakerId;
+use self::tokio_runtime::{task_waker, within};
+use super::node::{NodeInstance, SimRuntime};
+use super::real_node;
+use crate::run::panic::portable_path;
+use crate::trace::{TaskEvent, TaskId};
 
-pub(crate) use tokio_runtime::with_libraries;
+pub(crate) use current::{current, run_on};
+pub(crate) use live_tasks::{WakerId, describe_workload, live_tasks, polled_tasks};
+pub(crate) use tokio_runtime::{TokioRuntime, TokioRuntimes, start_tokio, with_libraries};
 pub use tokio_task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
 
 /// The panic of a task whose result may still be observed.
@@ -102,7 +101,7 @@ where
 }
 
 /// Spawns a task with no owner. `is_seen` returns whether its result has been observed.
-pub(super) fn start_detached<F>(
+pub(crate) fn start_detached<F>(
     instance: &Arc<NodeInstance>,
     name: Label,
     place: &'static Location<'static>,
@@ -298,48 +297,7 @@ impl Places {
     }
 }
 
-/// Returns the machine-independent part of a source path: a relative path unchanged, or an
-/// absolute path starting from its package directory.
-pub(crate) fn portable_path(path: &str) -> &str {
-    if !path.starts_with('/') && !path.contains(":\\") {
-        return path;
-    }
-    let folders = ["/src/", "/tests/", "/benches/", "/examples/"];
-    let start = folders.iter().filter_map(|folder| path.rfind(folder)).max();
-    let package = start.map(|start| {
-        path[..start]
-            .rfind('/')
-            .map_or(start + 1, |slash| slash + 1)
-    });
-    match package {
-        Some(package) => &path[package..],
-        None => path.rsplit(['/', '\\']).next().unwrap_or(path),
-    }
-}
-
 /// Returns a one-line description of a task.
 pub(crate) fn describe(node: NodeId, incarnation: u32, task: &LiveTask) -> String {
     format!("{node}.{incarnation} {} ({})", task.name, task.place)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn places_hold_no_path_of_a_machine() {
-        let cases = [
-            ("core/src/process/node.rs", "core/src/process/node.rs"),
-            ("/home/a/project/src/lib.rs", "project/src/lib.rs"),
-            (
-                "/x/registry/src/index-1/foo-1.2.3/src/a/b.rs",
-                "foo-1.2.3/src/a/b.rs",
-            ),
-            ("/x/main.rs", "main.rs"),
-            ("C:\\x\\main.rs", "main.rs"),
-        ];
-        for (path, portable) in cases {
-            assert_eq!(portable_path(path), portable);
-        }
-    }
 }

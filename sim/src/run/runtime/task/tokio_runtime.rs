@@ -20,15 +20,10 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 
-use crate::run::runtime::task::current::current;
-use crate::run::runtime::task::current::exchange;
-use crate::run::runtime::task::current::run_on;
-use crate::run::runtime::node::instance::NodeInstance;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::clock::sleep::WorldSleep;
-use crate::plan::definition::SimulationModel;
-use crate::run::panic::contained;
-use crate::run::panic::unseen_panic;
+use super::current::{current, exchange, run_on};
+use crate::plan::SimulationModel;
+use crate::run::panic::{contained, unseen_panic};
+use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep};
 
 /// The maximum timer lateness on a busy node, equal to tokio's own resolution.
 const LOOK_MIN: u64 = 1_000_000;
@@ -55,7 +50,7 @@ pub(crate) struct TokioRuntime {
     looking: AtomicU64,
     /// The time until which the runtime counts as in use, even without tasks.
     used_until: AtomicU64,
-    /// Whether [`start`] has been called.
+    /// Whether [`start_tokio`] has been called.
     is_requested: AtomicBool,
 }
 
@@ -126,7 +121,7 @@ impl TokioRuntimes {
 }
 
 /// Starts the incarnation's tokio runtime if necessary. Returns `true` for the first call.
-pub(super) fn start(instance: &Arc<NodeInstance>) -> bool {
+pub(crate) fn start_tokio(instance: &Arc<NodeInstance>) -> bool {
     create(instance);
     let runtime = instance.tokio.get();
     runtime.is_some_and(|runtime| !runtime.is_requested.swap(true, Ordering::Relaxed))

@@ -21,12 +21,11 @@ use steadfast::Label;
 use steadfast::runtime::TaskEnd;
 use tokio::task::{Id, LocalSet};
 
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::task::start_detached;
-use crate::run::runtime::task::tokio_runtime::start_for_program;
-use crate::plan::definition::SimulationModel;
-use crate::run::panic::text_of;
-use crate::run::panic::unseen_panic;
+use super::start_detached;
+use super::tokio_runtime::start_for_program;
+use crate::plan::SimulationModel;
+use crate::run::panic::{text_of, unseen_panic};
+use crate::run::runtime::SimRuntime;
 
 thread_local! {
     // A task can be joined on any node, by code with no access to its node's runtime. There

@@ -4,23 +4,12 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::run::watchdog::Keep;
-use crate::run::watchdog::Source;
-use crate::run::watchdog::Watchdog;
-use crate::run::watchdog::run_isolated;
-use crate::search::sweep::tests::scripted::Deed;
-use crate::search::sweep::tests::scripted::Scripted;
-use crate::run::isolation::relay::Separation;
-use crate::run::isolation::isolate::on_fresh_thread;
-use crate::run::isolation::relay::relay;
-use crate::record::outcome::Outcome;
-use crate::run::scenario::Scenario;
-use crate::search::sweep::figures::Figures;
-use crate::search::sweep::driver::Hunt;
-use crate::search::sweep::driver::SeedResult;
-use crate::search::sweep::seeds::Seeds;
-use crate::search::sweep::driver::Sweep;
-use crate::record::trace::digest::Digest;
+use super::scripted::{Deed, Scripted};
+use crate::isolation::{Separation, on_fresh_thread, relay};
+use crate::record::Outcome;
+use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
+use crate::sweep::{Figures, Hunt, SeedResult, Seeds, Sweep};
+use crate::trace::Digest;
 
 const SEEDS: u64 = 40;
 

@@ -4,18 +4,11 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use crate::run::watchdog::Watchdog;
-use crate::search::sweep::tests::scripted::Deed;
-use crate::search::sweep::tests::scripted::Scripted;
-use crate::run::isolation::relay::relay;
-use crate::record::outcome::Outcome;
-use crate::run::scenario::Scenario;
-use crate::search::sweep::guided::CoveredResult;
-use crate::search::sweep::guided::Exploration;
-use crate::search::sweep::guided::Explored;
-use crate::search::sweep::driver::Hunt;
-use crate::search::sweep::seeds::Seeds;
-use crate::search::sweep::driver::Sweep;
+use super::scripted::{Deed, Scripted};
+use crate::isolation::relay;
+use crate::record::Outcome;
+use crate::run::{Scenario, Watchdog};
+use crate::sweep::{CoveredResult, Exploration, Explored, Hunt, Seeds, Sweep};
 
 fn sweep(deed: Deed, workers: usize) -> Sweep {
     let scenario: Arc<dyn Scenario> = Arc::new(Scripted(deed));

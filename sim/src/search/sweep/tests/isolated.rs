@@ -2,19 +2,12 @@
 
 use std::time::Duration;
 
-use crate::run::watchdog::Keep;
-use crate::run::watchdog::PlannedRun;
-use crate::run::watchdog::Source;
-use crate::run::watchdog::WALL_CLOCK;
-use crate::run::watchdog::Watchdog;
-use crate::run::watchdog::run_isolated;
-use crate::search::sweep::tests::scripted::Deed;
-use crate::search::sweep::tests::scripted::Scripted;
-use crate::run::isolation::relay::Separation;
-use crate::run::isolation::relay::relay;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
-use crate::search::sweep::driver::run_seed;
+use super::scripted::{Deed, Scripted};
+use crate::isolation::{Separation, relay};
+use crate::plan::Plan;
+use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
+use crate::run::{Keep, Source, Watchdog, run_isolated};
+use crate::sweep::run_seed;
 
 const LIMIT: Duration = Duration::from_secs(60);
 

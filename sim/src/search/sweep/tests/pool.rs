@@ -5,12 +5,8 @@ use std::ops::ControlFlow;
 use std::thread;
 use std::time::Duration;
 
-use crate::search::sweep::pool::Pool;
-use crate::search::sweep::pool::PoolError;
-use crate::run::isolation::isolate::Ending;
-use crate::run::isolation::relay::Separation;
-use crate::run::isolation::isolate::isolate;
-use crate::run::isolation::relay::relay;
+use crate::isolation::{Ending, Separation, isolate, relay};
+use crate::sweep::{Pool, PoolError};
 
 fn squares(workers: usize, jobs: u64) -> Vec<(u64, u64)> {
     let pool = Pool::fork(workers, |job: u64| Ok((job, job * job))).unwrap();

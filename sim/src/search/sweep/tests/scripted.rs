@@ -14,11 +14,9 @@ use std::time::Duration;
 
 use steadfast::process::Node;
 
-use crate::plan::definition::Plan;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::scenario::BoxFuture;
-use crate::run::scenario::Scenario;
-use crate::run::world::World;
+use crate::plan::Plan;
+use crate::run::runtime::SimRuntime;
+use crate::run::{BoxFuture, Scenario, World};
 
 /// The action of a scenario in its safety phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]

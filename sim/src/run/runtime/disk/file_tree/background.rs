@@ -4,7 +4,7 @@
 //! later time. No task stands in for that thread here: each access to the disk first applies
 //! the writes that are due.
 
-use crate::run::runtime::disk::file_tree::Entry;
+use super::Entry;
 
 /// A write in progress.
 #[derive(Debug)]

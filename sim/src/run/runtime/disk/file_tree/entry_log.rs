@@ -11,10 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use crate::run::runtime::disk::file_tree::Entry;
-use crate::run::runtime::disk::file_tree::FolderId;
-use crate::run::runtime::disk::file_tree::Names;
-use crate::run::runtime::disk::file_tree::ROOT;
+use super::{Entry, FolderId, Names, ROOT};
 
 /// A name in a directory. Unlike a path, it is unaffected by renames of the directory.
 pub(super) type Link = (FolderId, OsString);

@@ -14,19 +14,14 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use nix::errno::Errno;
 use steadfast::runtime::FileName;
 
-use crate::run::runtime::disk::file_tree::background::Background;
+use self::background::Background;
+use self::entry_log::{Change, EntryLog, Link};
+use super::Loss;
+use super::file_content::{FileContent, Survivors, SyncPoint, lost_bytes};
+use super::files::OpenFlags;
+use crate::plan::{Key, SimulationModel};
+
 pub(super) use self::background::Write;
-use crate::run::runtime::disk::file_tree::entry_log::Change;
-use crate::run::runtime::disk::file_tree::entry_log::EntryLog;
-use crate::run::runtime::disk::file_tree::entry_log::Link;
-use crate::run::runtime::disk::Loss;
-use crate::run::runtime::disk::file_content::FileContent;
-use crate::run::runtime::disk::file_content::Survivors;
-use crate::run::runtime::disk::file_content::SyncPoint;
-use crate::run::runtime::disk::file_content::lost_bytes;
-use crate::run::runtime::disk::files::OpenFlags;
-use crate::plan::key::Key;
-use crate::plan::definition::SimulationModel;
 
 type Names = BTreeMap<PathBuf, Entry>;
 

@@ -5,17 +5,12 @@ use std::time::Duration;
 
 use steadfast::runtime::{Clock, Identity, NodeId, Timestamp};
 
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
+use super::{episode, ms, node, plan};
+use crate::fault::{Episode, Fault};
+use crate::record::Run;
 use crate::run::script::script;
-use crate::record::run_report::Run;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
 use crate::run::world::World;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// A node's clock readings, every 100 milliseconds of simulated time.
 type Readings = Vec<(NodeId, u64, Timestamp, Duration)>;

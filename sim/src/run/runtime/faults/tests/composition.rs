@@ -4,24 +4,12 @@ use std::sync::{Arc, Mutex};
 
 use steadfast::runtime::NodeId;
 
-use crate::run::runtime::faults::tests::observed::chatter;
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::check::standard::standard;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::swarm::fault_kind::FaultKind;
-use crate::plan::fault::swarm::config::Swarm;
-use crate::plan::fault::episode::Target;
-use crate::plan::fault::episode::Trigger;
-use crate::record::outcome::Outcome;
-use crate::record::run_report::Run;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use super::observed::chatter;
+use super::{episode, ms, node, plan};
+use crate::check::standard;
+use crate::fault::{Episode, Fault, FaultKind, Swarm, Target, Trigger};
+use crate::record::{Outcome, Run};
+use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 fn forever(fault: Fault, target: Target) -> Episode {
     Episode {

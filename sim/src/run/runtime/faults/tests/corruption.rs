@@ -6,21 +6,13 @@ use std::sync::{Arc, Mutex};
 
 use steadfast::runtime::{FileName, NodeId, Storage};
 
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::extended::Corruption;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Fault;
-use crate::record::outcome::Outcome;
-use crate::run::script::script;
-use crate::run::runtime::disk::files::OpenFlags;
-use crate::run::runtime::node::instance::SimRuntime;
+use super::{episode, ms, node, plan};
+use crate::fault::{Corruption, Episode, ExtendedFault, Fault};
+use crate::record::Outcome;
+use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
-use crate::plan::event::RunEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::script::script;
+use crate::trace::{RunEvent, TraceEvent};
 
 /// The size of each synced append. It is not a multiple of the page size.
 const APPEND: usize = 3_000;

@@ -6,24 +6,14 @@ use std::time::Duration;
 
 use steadfast::runtime::{Clock, FileName, Identity, NodeId, Storage, StorageError, timeout};
 
-use crate::run::runtime::faults::tests::MILLISECOND;
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Target;
-use crate::record::outcome::Outcome;
-use crate::diagnose::report::plan::describe_episode;
+use super::{MILLISECOND, episode, ms, node, plan};
+use crate::fault::{Delay, Episode, Fault, Target};
+use crate::record::{Outcome, Run};
+use crate::report::describe_episode;
+use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
-use crate::record::run_report::Run;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::plan::event::DiskEvent;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::TraceEvent;
 use crate::run::world::World;
+use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 
 fn file(name: &str) -> FileName {
     FileName::new(name).unwrap()

@@ -2,21 +2,13 @@
 
 use steadfast::runtime::{FileName, NodeId, Storage};
 
-use crate::run::runtime::faults::tests::observed::chatter;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::fault::episode::Trigger;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::PlanError;
+use super::observed::chatter;
+use super::{ms, plan};
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use crate::plan::PlanError;
+use crate::record::{Outcome, Run};
 use crate::run::script::script;
-use crate::record::run_report::Run;
-use crate::plan::event::kind::EventKind;
-use crate::plan::event::FaultEvent;
-use crate::plan::event::TraceEvent;
+use crate::trace::{EventKind, FaultEvent, TraceEvent};
 
 fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
     Episode {

@@ -1,13 +1,8 @@
 //! Extended faults as data.
 
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::extended::Corruption;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Target;
-use crate::diagnose::report::plan::describe_episode;
+use super::{episode, node, plan};
+use crate::fault::{Corruption, ExtendedFault, Fault, Target};
+use crate::report::describe_episode;
 
 fn all() -> impl Iterator<Item = ExtendedFault> {
     let rates = [1, u64::MAX].into_iter().flat_map(|bytes_per_second| {

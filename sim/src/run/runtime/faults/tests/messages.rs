@@ -4,23 +4,12 @@ use std::time::Duration;
 
 use steadfast::runtime::{Network, NodeId, Port, SendError};
 
-use crate::run::runtime::faults::tests::observed::Effect;
-use crate::run::runtime::faults::tests::observed::Observed;
-use crate::run::runtime::faults::tests::observed::chatter;
-use crate::run::runtime::faults::tests::MILLISECOND;
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::link;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::kind::Delay;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Target;
-use crate::record::outcome::Outcome;
+use super::observed::{Effect, Observed, chatter};
+use super::{MILLISECOND, episode, link, ms, node, plan};
+use crate::fault::{Delay, Episode, Fault, Target};
+use crate::record::{Outcome, Run};
 use crate::run::script::script;
-use crate::record::run_report::Run;
-use crate::plan::event::DropCause;
+use crate::trace::DropCause;
 
 const HEALTHY: std::ops::RangeInclusive<u64> = 500_000..=2_000_000;
 

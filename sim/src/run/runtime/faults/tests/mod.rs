@@ -15,11 +15,8 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::definition::Plan;
+use crate::fault::{Episode, Fault, Start, Target};
+use crate::plan::Plan;
 
 const MILLISECOND: u64 = 1_000_000;
 

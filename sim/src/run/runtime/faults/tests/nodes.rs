@@ -2,32 +2,16 @@
 
 use std::sync::{Arc, Mutex};
 
-use steadfast::process::Context;
-use steadfast::process::ProcessSpec;
+use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Spawner, TaskEnd};
 
-use crate::run::runtime::faults::tests::observed::Effect;
-use crate::run::runtime::faults::tests::observed::Observed;
-use crate::run::runtime::faults::tests::observed::chatter;
-use crate::run::runtime::faults::tests::MILLISECOND;
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::link;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::plan::fault::episode::Trigger;
-use crate::record::outcome::Outcome;
+use super::observed::{Effect, Observed, chatter};
+use super::{MILLISECOND, episode, link, ms, node, plan};
+use crate::fault::{Episode, Fault, Start, Target, Trigger};
+use crate::record::{Outcome, Run};
+use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
-use crate::record::run_report::Run;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::plan::event::DropCause;
-use crate::plan::event::NodeEvent;
-use crate::plan::event::TaskEvent;
-use crate::plan::event::TraceEvent;
+use crate::trace::{DropCause, NodeEvent, TaskEvent, TraceEvent};
 
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
 

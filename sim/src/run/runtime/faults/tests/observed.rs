@@ -5,14 +5,11 @@ use std::collections::BTreeMap;
 use steadfast::failure::Severity;
 use steadfast::runtime::{Clock, Identity, Network, NodeId, Port};
 
-use crate::run::runtime::faults::tests::ms;
-use crate::run::script::script;
-use crate::record::run_report::Run;
+use super::ms;
+use crate::record::Run;
 use crate::run::scenario::ScenarioBuilder;
-use crate::plan::event::DropCause;
-use crate::plan::event::MessageId;
-use crate::plan::event::NetEvent;
-use crate::plan::event::TraceEvent;
+use crate::run::script::script;
+use crate::trace::{DropCause, MessageId, NetEvent, TraceEvent};
 
 /// The outcome of one message or duplicate, and its time since sending.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]

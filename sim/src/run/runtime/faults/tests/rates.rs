@@ -9,28 +9,15 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use steadfast::runtime::{Clock, FileName, Network, NodeId, Port, Spawner, Storage};
 
-use crate::run::runtime::faults::tests::observed::Effect;
-use crate::run::runtime::faults::tests::observed::Observed;
-use crate::run::runtime::faults::tests::MILLISECOND;
-use crate::run::runtime::faults::tests::episode;
-use crate::run::runtime::faults::tests::link;
-use crate::run::runtime::faults::tests::ms;
-use crate::run::runtime::faults::tests::node;
-use crate::run::runtime::faults::tests::plan;
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::extended::ExtendedFault;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Target;
-use crate::record::outcome::Outcome;
-use crate::run::script::script;
-use crate::record::run_report::Run;
-use crate::run::runtime::disk::files::OpenFlags;
-use crate::run::runtime::node::instance::SimRuntime;
+use super::observed::{Effect, Observed};
+use super::{MILLISECOND, episode, link, ms, node, plan};
+use crate::fault::{Episode, ExtendedFault, Fault, Target};
+use crate::record::{Outcome, Run};
+use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
-use crate::run::runtime::sockets::tcp::TcpListener;
-use crate::run::runtime::sockets::tcp::TcpStream;
-use crate::run::runtime::sockets::address::address;
+use crate::run::script::script;
 use crate::run::world::World;
+use crate::sockets::{TcpListener, TcpStream, address};
 
 /// One kilobyte per millisecond.
 const RATE: u64 = 1_000_000;

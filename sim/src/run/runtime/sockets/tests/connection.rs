@@ -4,11 +4,9 @@
 use nix::errno::Errno;
 use proptest::prelude::*;
 
-use crate::plan::key::Key;
-use crate::run::runtime::sockets::connection::Connection;
-use crate::run::runtime::sockets::connection::Segment;
-use crate::run::runtime::sockets::connection::SegmentKind;
-use crate::run::runtime::sockets::variation::Variation;
+use crate::plan::Key;
+use crate::sockets::connection::{Connection, Segment, SegmentKind};
+use crate::sockets::variation::Variation;
 
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLISECOND;

@@ -7,16 +7,12 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::plan::fault::episode::Episode;
-use crate::plan::fault::kind::Fault;
-use crate::plan::fault::episode::Start;
-use crate::plan::fault::episode::Target;
-use crate::record::outcome::Outcome;
-use crate::plan::definition::Plan;
+use crate::fault::{Episode, Fault, Start, Target};
+use crate::plan::Plan;
+use crate::record::Outcome;
+use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
-use crate::run::runtime::node::instance::SimRuntime;
-use crate::run::runtime::sockets::udp::UdpSocket;
-use crate::run::runtime::sockets::address::address;
+use crate::sockets::{UdpSocket, address};
 
 const SECOND: Duration = Duration::from_secs(1);
 
