@@ -1,6 +1,7 @@
 //! The binary encoding of records. It is only hashed, never decoded.
 
 use postcard::ser_flavors::Flavor;
+use serde::Serialize;
 use steadfast::runtime::NodeId;
 
 use super::Record;

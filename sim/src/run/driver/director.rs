@@ -16,8 +16,9 @@ use super::recovery::{self, outage, probe_programs};
 use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
 use crate::run::runtime::{
-    Act, Due, NodeInstance, RECOVERY_MAX, Shared, SimRuntime, State, describe_outage, end_detached,
-    end_program, nanoseconds, recovering, run_on,
+    Act, Due, NodeInstance, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes, crash,
+    describe_outage, end_detached, end_program, heal_all, heal_core, heal_rest, nanoseconds,
+    pauses_at_start, recovering, run_due, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -78,7 +79,7 @@ impl<'a> Director<'a> {
                 let attention = {
                     let mut state = self.shared.lock();
                     state.event_queue.set_pump(context.waker());
-                    state.run_due(now, &mut wakers, &mut acts);
+                    run_due(&mut state, now, &mut wakers, &mut acts);
                     std::mem::take(&mut state.attention)
                 };
                 wakers.drain(..).for_each(Waker::wake);
@@ -100,7 +101,7 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let hosts = self.shared.lock().hosts();
         for node in hosts {
-            let remains = self.shared.lock().crash(now, node, false);
+            let remains = crash(&mut self.shared.lock(), now, node, false);
             self.kill(node);
             drop(remains);
         }
@@ -119,7 +120,7 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let ids = {
             let mut state = self.shared.lock();
-            state.arm_episodes(now);
+            arm_episodes(&mut state, now);
             state.ids()
         };
         ids.for_each(|node| self.start(node));
@@ -154,7 +155,7 @@ impl<'a> Director<'a> {
     async fn liveness(&self) -> Result<(), Over> {
         self.begin(Phase::Liveness);
         let core = self.choose_core();
-        self.change(|state, now, acts| state.heal_core(now, core, acts));
+        self.change(|state, now, acts| heal_core(state, now, core, acts));
         let workload = self.host(|world| self.scenario.settle(world))?;
         let limit = self.after(self.shared.plan.limits.liveness);
         self.wait(limit, |state| state.workload.is_some()).await?;
@@ -180,7 +181,7 @@ impl<'a> Director<'a> {
                 return Ok(());
             };
             let deadline = *deadline.get_or_insert_with(|| {
-                self.change(State::heal_all);
+                self.change(heal_all);
                 nanoseconds(self.after(RECOVERY_MAX))
             });
             if now >= deadline {
@@ -214,7 +215,7 @@ impl<'a> Director<'a> {
 
     async fn stop(&self) -> Result<(), Over> {
         self.begin(Phase::Stop);
-        self.change(State::heal_rest);
+        self.change(heal_rest);
         let now = self.shared.now();
         let limit = self.shared.plan.limits.stop;
         let mut stopping = 0;
@@ -400,7 +401,7 @@ impl<'a> Director<'a> {
         let pauses = {
             let mut state = self.shared.lock();
             state.install(now, &instance, processes.clone());
-            state.pauses_at_start(now, node)
+            pauses_at_start(&mut state, now, node)
         };
         if pauses {
             self.madsim.pause(id);

@@ -21,7 +21,7 @@ use madsim::time::TimeHandle;
 
 use self::director::Director;
 use super::panic::{Caught, Quiet, catch};
-use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator};
+use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash};
 use super::scenario::Scenario;
 use crate::plan::{Plan, PlanError, SimulationModel};
 use crate::record::{Outcome, Run, RunReport, Violation};
@@ -143,7 +143,7 @@ impl Drop for EndOfWorld<'_> {
         shared.lock().event_queue.set_alarm(Waker::noop().clone());
         let hosts = shared.lock().hosts();
         for node in hosts {
-            let remains = shared.lock().crash(now, node, false);
+            let remains = crash(&mut shared.lock(), now, node, false);
             drop(remains);
         }
     }

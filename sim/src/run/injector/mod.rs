@@ -14,7 +14,6 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
-use self::node_faults::Condition;
 use self::pattern::Awaited;
 use crate::fault::{Episode, ExtendedFault, Fault, Places, Start, Target};
 use crate::plan::event::{Kind, KindSet};
@@ -204,8 +203,9 @@ impl Injector {
         Some(course.episode.clone())
     }
 
-    /// Ends an episode, or returns `None` if it is not active or the injector is frozen.
-    pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<(Episode, Duration)> {
+    /// Ends an episode and returns how long it was active, or `None` if it is not active or the
+    /// injector is frozen.
+    pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<Duration> {
         if self.frozen {
             return None;
         }
@@ -346,22 +346,18 @@ impl Injector {
         self.await_events();
     }
 
-    fn finish(&mut self, now: u64, index: u32) -> Option<(Episode, Duration)> {
+    fn finish(&mut self, now: u64, index: u32) -> Option<Duration> {
         let course = self.courses.get_mut(index as usize)?;
         let fired = course.fired.filter(|_| course.active)?;
         course.active = false;
         course.healed = true;
         self.generation += 1;
-        let after = Duration::from_nanos(now.saturating_sub(fired));
-        Some((course.episode.clone(), after))
+        Some(Duration::from_nanos(now.saturating_sub(fired)))
     }
 
     fn finish_all(&mut self, now: u64, indexes: Vec<u32>) -> Vec<(u32, Duration)> {
-        let finished = indexes.into_iter().filter_map(|index| {
-            let (_, after) = self.finish(now, index)?;
-            Some((index, after))
-        });
-        finished.collect()
+        let finish = |index| Some((index, self.finish(now, index)?));
+        indexes.into_iter().filter_map(finish).collect()
     }
 }
 

@@ -127,7 +127,7 @@ impl Play<'_> {
                 self.crash(index, &episode);
             }
             Due::End(index) => {
-                let Some((_, after)) = self.injector.end(now, index) else {
+                let Some(after) = self.injector.end(now, index) else {
                     return;
                 };
                 self.healed(&[(index, after)]);

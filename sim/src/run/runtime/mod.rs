@@ -21,14 +21,13 @@
 mod board;
 mod clock;
 mod disk;
+mod dispatch;
 mod event_queue;
 mod faults;
 mod journal;
 mod network;
 mod node;
-mod plugin;
 mod real_node;
-mod reseed;
 mod shared;
 mod slab;
 pub mod sockets;
@@ -37,7 +36,11 @@ mod task;
 
 pub(crate) use clock::{WorldSleep, check_std_clocks};
 pub use disk::{FileStatus, OpenFlags, SimFile, SimFiles};
+pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, run_due};
 pub(crate) use event_queue::Due;
+pub(crate) use faults::{
+    Act, arm_episodes, crash, heal_all, heal_core, heal_rest, pauses_at_start,
+};
 pub(crate) use journal::Journal;
 pub(crate) use network::{delay_time, noting_payloads};
 pub(crate) use node::{
@@ -45,13 +48,11 @@ pub(crate) use node::{
     end_detached, end_program, failed, name_main_task, program_failed, recovering, run_program,
 };
 pub use node::{SimRuntime, asked_to_end, violate};
-pub(crate) use plugin::WorldSimulator;
 pub(crate) use real_node::{
     Announcer, DiskCondition, DiskFault, Forwarding, RealNode, Report, machine_time,
 };
-pub(crate) use reseed::Reseed;
 pub(crate) use shared::Shared;
-pub(crate) use state::{Act, Alarm, State, nanoseconds};
+pub(crate) use state::{State, nanoseconds};
 pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_libraries};
 
 /// Support for running plain tokio code on a node.

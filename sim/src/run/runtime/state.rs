@@ -1,37 +1,32 @@
-//! The mutable state of a simulated world: event dispatch and the effects of faults.
-//!
-//! Messages and timers are dispatched inside the callback of madsim's timer, without
-//! scheduling a task. Everything else, including anything that calls into madsim, is
-//! dispatched by the pump, a task of the world.
+//! The mutable state of a simulated world, and the recording of its events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::task::{Wake, Waker};
+use std::sync::atomic::Ordering;
+use std::task::Waker;
 use std::time::Duration;
 
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
+use steadfast::Label;
 use steadfast::process::Node;
 use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 
 use super::clock::NodeClock;
-use super::disk::{Disk, corrupt};
-use super::event_queue::{Due, Entry, EventQueue};
+use super::disk::Disk;
+use super::dispatch::Reseed;
+use super::event_queue::{Due, EventQueue};
+use super::faults::apply_clock_condition;
 use super::journal::Journal;
-use super::network::{Bandwidth, Links, release_throttled};
-use super::node::{NodeInstance, Program, SimRuntime, end_of_program};
-use super::reseed::Reseed;
-use super::shared::Shared;
-use super::sockets::{Kernel, Sockets};
+use super::network::{Bandwidth, Links};
+use super::node::{NodeInstance, Program, SimRuntime};
+use super::sockets::Sockets;
 use super::task::{LiveTask, Places, TaskPanic, WakerId, describe_workload, live_tasks};
-use crate::fault::{Episode, ExtendedFault, Fault};
 use crate::plan::{Key, Plan, SimulationModel};
 use crate::record::Outcome;
 use crate::run::injector::{Change, Condition, Injector};
 use crate::run::panic::unseen_panic;
-use crate::trace::{
-    Capture, DiskEvent, FaultEvent, NetEvent, NodeEvent, RunEvent, TaskEvent, TraceEvent,
-};
+use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, TaskEvent, TraceEvent};
 
 /// The state of one node. Per-incarnation fields are empty while the node is down.
 pub(crate) struct NodeState {
@@ -153,19 +148,6 @@ impl State {
         }
     }
 
-    /// Switches to the new seed if the switch is due.
-    fn reseed_at(&mut self, now: u64) {
-        let Some(reseed) = self.reseed.take_if(|reseed| now >= reseed.after) else {
-            return;
-        };
-        self.seed = Key::new(self.seed, "reseed").with(reseed.seed).bits();
-        self.links.reseed(self.seed);
-        // The scheduler has its own random stream; skip ahead in it.
-        for _ in 0..reseed.seed {
-            madsim::rand::random::<u64>();
-        }
-    }
-
     /// Returns the state of a node, which must exist.
     pub(crate) fn node(&self, node: NodeId) -> &NodeState {
         &self.nodes[node.0 as usize - 1]
@@ -193,6 +175,16 @@ impl State {
 
     pub(crate) fn madsim(&self, node: NodeId) -> MadsimId {
         self.node(node).madsim
+    }
+
+    /// Returns the name of the task that is currently running on a host.
+    pub(crate) fn polled_task(&self, host: NodeId) -> Label {
+        let state = self.node(host);
+        let polled = state.instance.as_ref();
+        let polled = polled.map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
+        let task = state.tasks.get(&polled).map(|task| task.name.clone());
+        let other = if state.booting { "boot" } else { "workload" };
+        task.unwrap_or_else(|| other.into())
     }
 
     /// Records an event and schedules the episode starts and ends that it triggers.
@@ -365,41 +357,7 @@ impl State {
         let incarnation = instance.incarnation;
         let event = TraceEvent::Node(NodeEvent::Started { incarnation });
         self.record(now, Some(instance.node), event);
-        self.apply_clock_condition(now, instance.node);
-    }
-
-    /// Crashes a node, discarding its memory and unsynced data. Returns `None` if it was
-    /// down.
-    pub(crate) fn crash(&mut self, now: u64, node: NodeId, wiped: bool) -> Option<Remains> {
-        let (incarnation, mut remains) = self.forget(node)?;
-        let (seed, model) = (self.seed, self.model);
-        let state = self.node_mut(node);
-        let torn = !state.condition.torn_tail.is_empty();
-        let key = Key::new(seed, "crash")
-            .with(u64::from(node.0))
-            .with(u64::from(incarnation.0));
-        let losses = state.disk.crash(torn.then_some(key), model);
-        let tails = losses.iter().any(|loss| loss.torn);
-        if wiped {
-            state.disk.wipe();
-        }
-        for loss in losses {
-            let event = TraceEvent::Disk(DiskEvent::Lost {
-                file: loss.file,
-                len: loss.len,
-                torn: loss.torn,
-            });
-            self.record(now, Some(node), event);
-        }
-        if tails {
-            for episode in self.node(node).condition.torn_tail.clone() {
-                self.mark_effective(now, episode);
-            }
-        }
-        let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
-        self.record(now, Some(node), event);
-        Kernel::new(self, now, &mut remains.wakers).crash(node);
-        Some(remains)
+        apply_clock_condition(self, now, instance.node);
     }
 
     /// Discards a node's in-memory state. The caller must close its sockets. Returns `None`
@@ -429,126 +387,6 @@ impl State {
         if count > 0 {
             let event = TraceEvent::Task(TaskEvent::Foreign { count });
             self.record(now, Some(node), event);
-        }
-    }
-}
-
-/// A call to make into madsim after the world's lock is released. Calls are made in order.
-pub(crate) enum Act {
-    /// Kills the tasks of a dead incarnation.
-    Kill {
-        /// The node.
-        node: NodeId,
-        /// Dropped after the kill.
-        remains: Box<Remains>,
-    },
-    /// Starts the node's next incarnation.
-    Start(NodeId),
-    /// Pauses the node.
-    Pause(NodeId),
-    /// Resumes the node.
-    Resume(NodeId),
-}
-
-impl State {
-    /// Arms all episodes.
-    pub(crate) fn arm_episodes(&mut self, now: u64) {
-        for (episode, start) in self.injector.arm() {
-            self.record_fault(now, FaultEvent::Armed { episode });
-            if let Some(start) = start {
-                let due = nanoseconds(start);
-                self.event_queue.push(now, due, Due::EpisodeStart(episode));
-            }
-        }
-    }
-
-    /// Starts an episode.
-    pub(crate) fn begin_episode(&mut self, now: u64, index: u32, acts: &mut Vec<Act>) {
-        let Some(episode) = self.injector.begin(now, index) else {
-            return;
-        };
-        let fired = FaultEvent::Fired {
-            episode: index,
-            fault: episode.fault,
-            target: episode.target.clone(),
-        };
-        self.record_fault(now, fired);
-        if let Some(duration) = episode.duration {
-            let due = now.saturating_add(nanoseconds(duration));
-            self.event_queue.push(now, due, Due::EpisodeEnd(index));
-        }
-        if episode.is_on_links() {
-            if episode.fault == (Fault::Cut { in_flight: true }) {
-                let target = episode.target;
-                if self.lose_in_flight(now, |from, to| target.covers_link(from, to)) {
-                    self.mark_effective(now, index);
-                }
-            }
-        } else if let Some(ExtendedFault::Corrupt(how)) = episode.fault.extended() {
-            for node in self.ids().filter(|node| episode.target.covers_node(*node)) {
-                corrupt(self, now, index, node, how);
-            }
-        } else {
-            self.crash_targets(now, index, &episode, acts);
-            self.update_nodes(now, acts);
-        }
-    }
-
-    /// Ends an episode that has expired or whose end trigger fired.
-    pub(crate) fn end_episode(&mut self, now: u64, index: u32, acts: &mut Vec<Act>) {
-        if let Some((episode, after)) = self.injector.end(now, index) {
-            self.over(now, &[(index, after)], acts);
-            drop(episode);
-        }
-    }
-
-    /// Heals a quorum of nodes; see
-    /// [`Injector::heal_core`](crate::fault::Injector::heal_core).
-    pub(crate) fn heal_core(&mut self, now: u64, core: Vec<NodeId>, acts: &mut Vec<Act>) {
-        let healed = self.injector.heal_core(now, &core);
-        self.record(now, None, TraceEvent::Run(RunEvent::CoreHealed { core }));
-        self.over(now, &healed, acts);
-    }
-
-    /// Heals the remaining faults, except that crashed nodes stay down.
-    pub(crate) fn heal_rest(&mut self, now: u64, acts: &mut Vec<Act>) {
-        let healed = self.injector.heal_rest(now);
-        self.over(now, &healed, acts);
-    }
-
-    /// Heals the remaining faults, including crashes, and makes the pending restarts due.
-    pub(crate) fn heal_all(&mut self, now: u64, acts: &mut Vec<Act>) {
-        let healed = self.injector.heal_all(now);
-        self.over(now, &healed, acts);
-        for node in self.ids() {
-            if let Some(due) = &mut self.node_mut(node).program.restart_at {
-                *due = now;
-            }
-            self.restart_if_due(now, node, acts);
-        }
-    }
-
-    /// Returns whether the node must be paused as soon as it starts, and records the pause
-    /// if so.
-    pub(crate) fn pauses_at_start(&mut self, now: u64, node: NodeId) -> bool {
-        let paused = !self.node(node).condition.pause.is_empty();
-        if paused {
-            self.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
-        }
-        paused
-    }
-
-    /// Applies the active clock faults to a node's clock.
-    pub(crate) fn apply_clock_condition(&mut self, now: u64, node: NodeId) {
-        let state = &mut self.nodes[node.0 as usize - 1];
-        state.clock.set_offset(state.condition.offset_ms);
-        let (rate, slow) = (state.condition.rate, state.condition.slow_factor);
-        let changed = state.clock.set_rates(now, rate, slow);
-        if let Some(instance) = &state.instance {
-            instance.set_plain(state.clock.ahead());
-        }
-        if changed && self.event_queue.reschedule(now, node, &state.clock) > 0 {
-            self.note_timer_set(now, node);
         }
     }
 
@@ -587,107 +425,9 @@ impl State {
         }
     }
 
-    /// Returns whether the node's disk is stalled. If so, `waker` is woken when the stall
-    /// may have ended.
-    pub(crate) fn is_stalled(&mut self, now: u64, node: NodeId, waker: &Waker) -> bool {
-        let stalls = self.node(node).condition.disk_stall.clone();
-        if stalls.is_empty() {
-            return false;
-        }
-        self.mark_all(now, &stalls);
-        self.node_mut(node).program.was_blocked = true;
-        let waiting = &mut self.node_mut(node).disk_waiting;
-        if !waiting.iter().any(|known| known.will_wake(waker)) {
-            waiting.push(waker.clone());
-        }
-        true
-    }
-
-    fn mark_all(&mut self, now: u64, episodes: &[u32]) {
+    pub(crate) fn mark_all(&mut self, now: u64, episodes: &[u32]) {
         for episode in episodes {
             self.mark_effective(now, *episode);
-        }
-    }
-
-    fn crash_targets(&mut self, now: u64, index: u32, episode: &Episode, acts: &mut Vec<Act>) {
-        let Fault::Crash { wipe_disk } = episode.fault else {
-            return;
-        };
-        for node in self.ids().filter(|node| episode.target.covers_node(*node)) {
-            let wiped = match self.crash(now, node, wipe_disk) {
-                Some(remains) => {
-                    let remains = Box::new(remains);
-                    acts.push(Act::Kill { node, remains });
-                    true
-                }
-                None => wipe_disk && self.node_mut(node).disk.wipe(),
-            };
-            if wiped {
-                self.mark_effective(now, index);
-            }
-        }
-    }
-
-    /// Records that episodes have healed and lifts the effects that no other episode
-    /// sustains.
-    fn over(&mut self, now: u64, episodes: &[(u32, Duration)], acts: &mut Vec<Act>) {
-        for &(episode, after) in episodes {
-            self.record_fault(now, FaultEvent::Healed { episode, after });
-        }
-        release_throttled(self, now);
-        self.release_held(now);
-        self.update_nodes(now, acts);
-    }
-
-    /// Transitions every node to the condition given by the active episodes.
-    fn update_nodes(&mut self, now: u64, acts: &mut Vec<Act>) {
-        for node in self.ids() {
-            let next = self.injector.condition(node);
-            if self.node(node).condition == next {
-                continue;
-            }
-            let last = std::mem::replace(&mut self.node_mut(node).condition, next);
-            self.node_mut(node).program.undisturbed_since = now;
-            let next = &self.node(node).condition;
-            let starts = !last.crash.is_empty() && next.crash.is_empty();
-            let (was_paused, is_paused) = (!last.pause.is_empty(), !next.pause.is_empty());
-            let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
-            if disk_recovers {
-                let mut waiting = std::mem::take(&mut self.node_mut(node).disk_waiting);
-                self.released.append(&mut waiting);
-                self.event_queue.wake_pump();
-            }
-            if self.node(node).instance.is_some() {
-                self.apply_clock_condition(now, node);
-                match (was_paused, is_paused) {
-                    (false, true) => {
-                        acts.push(Act::Pause(node));
-                        self.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
-                    }
-                    (true, false) => {
-                        self.node_mut(node).program.was_blocked = true;
-                        acts.push(Act::Resume(node));
-                        self.record(now, Some(node), TraceEvent::Node(NodeEvent::Resumed));
-                    }
-                    (false, false) | (true, true) => {}
-                }
-            } else if starts {
-                self.node_mut(node).program = Program::default();
-                acts.push(Act::Start(node));
-            } else {
-                self.restart_if_due(now, node, acts);
-            }
-        }
-    }
-
-    /// Starts a program whose restart is due, unless a crash or a stalled disk prevents it.
-    fn restart_if_due(&mut self, now: u64, id: NodeId, acts: &mut Vec<Act>) {
-        let is_stopping = self.is_stopping;
-        let node = self.node_mut(id);
-        let is_blocked = !node.condition.crash.is_empty() || !node.condition.disk_stall.is_empty();
-        let can_start = node.instance.is_none() && !is_blocked && !is_stopping;
-        if can_start && node.program.restart_at.take_if(|due| *due <= now).is_some() {
-            acts.push(Act::Start(id));
         }
     }
 
@@ -700,115 +440,8 @@ impl State {
     pub(crate) fn hosts(&self) -> impl Iterator<Item = NodeId> + use<> {
         (1..=self.nodes.len() as u32).map(NodeId)
     }
-
-    fn record_fault(&mut self, now: u64, event: FaultEvent) {
-        self.record(now, None, TraceEvent::Fault(event));
-    }
 }
 
 pub(crate) fn nanoseconds(duration: Duration) -> u64 {
     u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
-}
-
-impl State {
-    /// Dispatches all due events. The caller must process `wakers` and `acts` outside the
-    /// world's lock.
-    pub(crate) fn run_due(&mut self, now: u64, wakers: &mut Vec<Waker>, acts: &mut Vec<Act>) {
-        self.reseed_at(now);
-        while let Some(entry) = self.event_queue.pop_due(now) {
-            match entry.what {
-                Due::Timer(slot) => self.fire(now, slot, &entry, wakers),
-                Due::Message(slot) => self.deliver(now, slot, entry.sequence, wakers),
-                Due::Socket(slot) => Kernel::new(self, now, wakers).tick(slot, entry.sequence),
-                Due::EpisodeStart(episode) => self.begin_episode(now, episode, acts),
-                Due::EpisodeEnd(episode) => self.end_episode(now, episode, acts),
-                Due::Attention => {
-                    self.attention = true;
-                    for node in self.ids() {
-                        self.restart_if_due(now, node, acts);
-                    }
-                }
-                Due::ProgramEnd(node) => {
-                    if let Some(remains) = end_of_program(self, now, node) {
-                        let remains = Box::new(remains);
-                        acts.push(Act::Kill { node, remains });
-                        self.restart_if_due(now, node, acts);
-                    }
-                }
-            }
-        }
-        wakers.append(&mut self.released);
-        self.event_queue.rearm(now);
-    }
-
-    /// Dispatches the due events that need no call into madsim, and leaves the rest to the
-    /// pump. madsim's timers are locked here, so no alarm can be registered.
-    fn ring(&mut self, now: u64, wakers: &mut Vec<Waker>) {
-        self.reseed_at(now);
-        self.event_queue.set_ringing(true);
-        while let Some(what @ (Due::Timer(_) | Due::Message(_) | Due::Socket(_))) =
-            self.event_queue.peek_due(now)
-            && let Some(entry) = self.event_queue.pop_due(now)
-        {
-            match what {
-                Due::Timer(slot) => self.fire(now, slot, &entry, wakers),
-                Due::Message(slot) => self.deliver(now, slot, entry.sequence, wakers),
-                Due::Socket(slot) => Kernel::new(self, now, wakers).tick(slot, entry.sequence),
-                Due::EpisodeStart(_) | Due::EpisodeEnd(_) | Due::Attention | Due::ProgramEnd(_) => {
-                }
-            }
-        }
-        self.event_queue.set_ringing(false);
-        if self.event_queue.peek_due(now).is_some() || !self.event_queue.is_armed() {
-            self.event_queue.wake_pump();
-        }
-    }
-
-    fn fire(&mut self, now: u64, slot: u32, entry: &Entry, wakers: &mut Vec<Waker>) {
-        if let Some((node, waker)) = self.event_queue.fire(slot, entry) {
-            wakers.push(waker);
-            if let Some(node) = node {
-                self.note_wanted(now, node);
-            }
-        }
-    }
-}
-
-/// The callback of madsim's timers.
-pub(crate) struct Alarm(Arc<Shared>);
-
-impl Alarm {
-    /// Creates a waker that holds the world. It must be removed from the world at the end
-    /// of the run to break the cycle.
-    pub(crate) fn waker(world: &Arc<Shared>) -> Waker {
-        Arc::new(Self(world.clone())).into()
-    }
-}
-
-impl Wake for Alarm {
-    fn wake(self: Arc<Self>) {
-        let world = &self.0;
-        let (one, mut several) = {
-            let mut state = world.lock();
-            let mut wakers = std::mem::take(&mut state.fired);
-            // madsim fires its timers before it advances the readable time.
-            let now = state.event_queue.rung();
-            state.ring(now, &mut wakers);
-            if wakers.len() > 1 {
-                (None, wakers)
-            } else {
-                // The common case; keep the buffer in place.
-                let one = wakers.pop();
-                state.fired = wakers;
-                (one, Vec::new())
-            }
-        };
-        if let Some(waker) = one {
-            waker.wake();
-        }
-        if !several.is_empty() {
-            several.drain(..).for_each(Waker::wake);
-            world.lock().fired = several;
-        }
-    }
 }

@@ -86,7 +86,7 @@ pub struct SimFile {
 }
 
 impl SimFiles {
-    pub(super) const fn new(runtime: SimRuntime) -> Self {
+    pub(crate) const fn new(runtime: SimRuntime) -> Self {
         Self(runtime)
     }
 

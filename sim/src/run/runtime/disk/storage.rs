@@ -14,6 +14,7 @@ use super::disk_throughput::take_turn;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use crate::plan::Key;
+use crate::run::runtime::faults::is_stalled;
 use crate::run::runtime::network::NOTES_PAYLOADS;
 use crate::run::runtime::real_node::tell;
 use crate::run::runtime::{SimRuntime, State, delay_time};
@@ -314,7 +315,7 @@ impl SimRuntime {
             let now = instance.shared.now();
             let mut state = instance.shared.lock();
             // An operation of a dead incarnation never completes.
-            if !instance.is_alive() || state.is_stalled(now, instance.node, task.waker()) {
+            if !instance.is_alive() || is_stalled(&mut state, now, instance.node, task.waker()) {
                 return Poll::Pending;
             }
             Poll::Ready(())

@@ -1,4 +1,277 @@
 //! Applies the injector's decisions to the simulated world.
+//!
+//! A plan's [`Episode`] becomes an entry of the event queue when it is armed or triggered. When
+//! that entry is due, the injector marks the episode as active, and [`update_nodes`] brings each
+//! node in line with its active faults. Anything that needs a call into madsim, such as killing
+//! the tasks of a crashed node, is returned to the director as an [`Act`].
 
 #[cfg(test)]
 mod tests;
+
+use std::task::Waker;
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use super::disk::corrupt;
+use super::event_queue::Due;
+use super::network::release_throttled;
+use super::node::Program;
+use super::sockets::Kernel;
+use super::state::{Remains, State, nanoseconds};
+use crate::fault::{Episode, ExtendedFault, Fault};
+use crate::plan::Key;
+use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
+
+/// A call to make into madsim after the world's lock is released. Calls are made in order.
+pub(crate) enum Act {
+    /// Kills the tasks of a dead incarnation.
+    Kill {
+        /// The node.
+        node: NodeId,
+        /// Dropped after the kill.
+        remains: Box<Remains>,
+    },
+    /// Starts the node's next incarnation.
+    Start(NodeId),
+    /// Pauses the node.
+    Pause(NodeId),
+    /// Resumes the node.
+    Resume(NodeId),
+}
+
+/// Arms all episodes.
+pub(crate) fn arm_episodes(state: &mut State, now: u64) {
+    for (episode, start) in state.injector.arm() {
+        record_fault(state, now, FaultEvent::Armed { episode });
+        if let Some(start) = start {
+            let due = nanoseconds(start);
+            state.event_queue.push(now, due, Due::EpisodeStart(episode));
+        }
+    }
+}
+
+/// Starts an episode.
+pub(crate) fn begin_episode(state: &mut State, now: u64, index: u32, acts: &mut Vec<Act>) {
+    let Some(episode) = state.injector.begin(now, index) else {
+        return;
+    };
+    let fired = FaultEvent::Fired {
+        episode: index,
+        fault: episode.fault,
+        target: episode.target.clone(),
+    };
+    record_fault(state, now, fired);
+    if let Some(duration) = episode.duration {
+        let due = now.saturating_add(nanoseconds(duration));
+        state.event_queue.push(now, due, Due::EpisodeEnd(index));
+    }
+    if episode.is_on_links() {
+        if episode.fault == (Fault::Cut { in_flight: true }) {
+            let target = episode.target;
+            if state.lose_in_flight(now, |from, to| target.covers_link(from, to)) {
+                state.mark_effective(now, index);
+            }
+        }
+    } else if let Some(ExtendedFault::Corrupt(how)) = episode.fault.extended() {
+        for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
+            corrupt(state, now, index, node, how);
+        }
+    } else {
+        crash_targets(state, now, index, &episode, acts);
+        update_nodes(state, now, acts);
+    }
+}
+
+fn crash_targets(state: &mut State, now: u64, index: u32, episode: &Episode, acts: &mut Vec<Act>) {
+    let Fault::Crash { wipe_disk } = episode.fault else {
+        return;
+    };
+    for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
+        let wiped = match crash(state, now, node, wipe_disk) {
+            Some(remains) => {
+                let remains = Box::new(remains);
+                acts.push(Act::Kill { node, remains });
+                true
+            }
+            None => wipe_disk && state.node_mut(node).disk.wipe(),
+        };
+        if wiped {
+            state.mark_effective(now, index);
+        }
+    }
+}
+
+/// Crashes a node, discarding its memory and unsynced data. Returns `None` if it was
+/// down.
+pub(crate) fn crash(state: &mut State, now: u64, node: NodeId, wiped: bool) -> Option<Remains> {
+    let (incarnation, mut remains) = state.forget(node)?;
+    let (seed, model) = (state.seed, state.model);
+    let host = state.node_mut(node);
+    let torn = !host.condition.torn_tail.is_empty();
+    let key = Key::new(seed, "crash")
+        .with(u64::from(node.0))
+        .with(u64::from(incarnation.0));
+    let losses = host.disk.crash(torn.then_some(key), model);
+    let tails = losses.iter().any(|loss| loss.torn);
+    if wiped {
+        host.disk.wipe();
+    }
+    for loss in losses {
+        let event = TraceEvent::Disk(DiskEvent::Lost {
+            file: loss.file,
+            len: loss.len,
+            torn: loss.torn,
+        });
+        state.record(now, Some(node), event);
+    }
+    if tails {
+        for episode in state.node(node).condition.torn_tail.clone() {
+            state.mark_effective(now, episode);
+        }
+    }
+    let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
+    state.record(now, Some(node), event);
+    Kernel::new(state, now, &mut remains.wakers).crash(node);
+    Some(remains)
+}
+
+/// Ends an episode that has expired or whose end trigger fired.
+pub(crate) fn end_episode(state: &mut State, now: u64, index: u32, acts: &mut Vec<Act>) {
+    if let Some(after) = state.injector.end(now, index) {
+        over(state, now, &[(index, after)], acts);
+    }
+}
+
+/// Heals a quorum of nodes; see
+/// [`Injector::heal_core`](crate::run::injector::Injector::heal_core).
+pub(crate) fn heal_core(state: &mut State, now: u64, core: Vec<NodeId>, acts: &mut Vec<Act>) {
+    let healed = state.injector.heal_core(now, &core);
+    state.record(now, None, TraceEvent::Run(RunEvent::CoreHealed { core }));
+    over(state, now, &healed, acts);
+}
+
+/// Heals the remaining faults, except that crashed nodes stay down.
+pub(crate) fn heal_rest(state: &mut State, now: u64, acts: &mut Vec<Act>) {
+    let healed = state.injector.heal_rest(now);
+    over(state, now, &healed, acts);
+}
+
+/// Heals the remaining faults, including crashes, and makes the pending restarts due.
+pub(crate) fn heal_all(state: &mut State, now: u64, acts: &mut Vec<Act>) {
+    let healed = state.injector.heal_all(now);
+    over(state, now, &healed, acts);
+    for node in state.ids() {
+        if let Some(due) = &mut state.node_mut(node).program.restart_at {
+            *due = now;
+        }
+        restart_if_due(state, now, node, acts);
+    }
+}
+
+/// Records that episodes have healed and lifts the effects that no other episode
+/// sustains.
+fn over(state: &mut State, now: u64, episodes: &[(u32, Duration)], acts: &mut Vec<Act>) {
+    for &(episode, after) in episodes {
+        record_fault(state, now, FaultEvent::Healed { episode, after });
+    }
+    release_throttled(state, now);
+    state.release_held(now);
+    update_nodes(state, now, acts);
+}
+
+/// Transitions every node to the condition given by the active episodes.
+fn update_nodes(state: &mut State, now: u64, acts: &mut Vec<Act>) {
+    for node in state.ids() {
+        let next = state.injector.condition(node);
+        if state.node(node).condition == next {
+            continue;
+        }
+        let last = std::mem::replace(&mut state.node_mut(node).condition, next);
+        state.node_mut(node).program.undisturbed_since = now;
+        let next = &state.node(node).condition;
+        let starts = !last.crash.is_empty() && next.crash.is_empty();
+        let (was_paused, is_paused) = (!last.pause.is_empty(), !next.pause.is_empty());
+        let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
+        if disk_recovers {
+            let mut waiting = std::mem::take(&mut state.node_mut(node).disk_waiting);
+            state.released.append(&mut waiting);
+            state.event_queue.wake_pump();
+        }
+        if state.node(node).instance.is_some() {
+            apply_clock_condition(state, now, node);
+            match (was_paused, is_paused) {
+                (false, true) => {
+                    acts.push(Act::Pause(node));
+                    state.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
+                }
+                (true, false) => {
+                    state.node_mut(node).program.was_blocked = true;
+                    acts.push(Act::Resume(node));
+                    state.record(now, Some(node), TraceEvent::Node(NodeEvent::Resumed));
+                }
+                (false, false) | (true, true) => {}
+            }
+        } else if starts {
+            state.node_mut(node).program = Program::default();
+            acts.push(Act::Start(node));
+        } else {
+            restart_if_due(state, now, node, acts);
+        }
+    }
+}
+
+/// Starts a program whose restart is due, unless a crash or a stalled disk prevents it.
+pub(super) fn restart_if_due(state: &mut State, now: u64, id: NodeId, acts: &mut Vec<Act>) {
+    let is_stopping = state.is_stopping;
+    let node = state.node_mut(id);
+    let is_blocked = !node.condition.crash.is_empty() || !node.condition.disk_stall.is_empty();
+    let can_start = node.instance.is_none() && !is_blocked && !is_stopping;
+    if can_start && node.program.restart_at.take_if(|due| *due <= now).is_some() {
+        acts.push(Act::Start(id));
+    }
+}
+
+/// Returns whether the node must be paused as soon as it starts, and records the pause
+/// if so.
+pub(crate) fn pauses_at_start(state: &mut State, now: u64, node: NodeId) -> bool {
+    let paused = !state.node(node).condition.pause.is_empty();
+    if paused {
+        state.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
+    }
+    paused
+}
+
+/// Applies the active clock faults to a node's clock.
+pub(crate) fn apply_clock_condition(state: &mut State, now: u64, node: NodeId) {
+    let host = &mut state.nodes[node.0 as usize - 1];
+    host.clock.set_offset(host.condition.offset_ms);
+    let (rate, slow) = (host.condition.rate, host.condition.slow_factor);
+    let changed = host.clock.set_rates(now, rate, slow);
+    if let Some(instance) = &host.instance {
+        instance.set_plain(host.clock.ahead());
+    }
+    if changed && state.event_queue.reschedule(now, node, &host.clock) > 0 {
+        state.note_timer_set(now, node);
+    }
+}
+
+/// Returns whether the node's disk is stalled. If so, `waker` is woken when the stall
+/// may have ended.
+pub(crate) fn is_stalled(state: &mut State, now: u64, node: NodeId, waker: &Waker) -> bool {
+    let stalls = state.node(node).condition.disk_stall.clone();
+    if stalls.is_empty() {
+        return false;
+    }
+    state.mark_all(now, &stalls);
+    state.node_mut(node).program.was_blocked = true;
+    let waiting = &mut state.node_mut(node).disk_waiting;
+    if !waiting.iter().any(|known| known.will_wake(waker)) {
+        waiting.push(waker.clone());
+    }
+    true
+}
+
+fn record_fault(state: &mut State, now: u64, event: FaultEvent) {
+    state.record(now, None, TraceEvent::Fault(event));
+}

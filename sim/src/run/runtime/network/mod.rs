@@ -16,7 +16,7 @@ use steadfast::runtime::{
 use xxhash_rust::xxh3::xxh3_64;
 
 use self::bandwidth::throttle;
-use self::links::{InFlight, Links, Packet};
+use self::links::{InFlight, Packet};
 use self::message_faults::{MessageEffect, decide};
 use super::event_queue::Due;
 use super::node::SimRuntime;

@@ -49,7 +49,7 @@ pub(crate) struct Program {
 
 impl Program {
     /// Resets the state for a new incarnation, keeping the history of its failures.
-    pub(super) fn begin(&mut self, now: u64) {
+    pub(crate) fn begin(&mut self, now: u64) {
         *self = Self {
             restarts: self.restarts,
             last_error: self.last_error.take(),

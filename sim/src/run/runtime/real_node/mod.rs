@@ -13,7 +13,6 @@ use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use serde::{Deserialize, Serialize};
 use steadfast::runtime::tokio::TokioRuntime;
 
-use self::reporter::Announcer;
 use super::state::nanoseconds;
 use crate::fault::Delay;
 

@@ -58,61 +58,59 @@ pub fn name_host(runtime: &SimRuntime, name: &str) {
     });
 }
 
-impl State {
-    /// Returns the address of a host in this world.
-    pub(super) fn address_of(&self, host: NodeId) -> IpAddr {
-        if host == self.workload_host() {
-            WORKLOAD.into()
-        } else {
-            address(host)
-        }
+/// Returns the address of a host in this world.
+pub(super) fn address_of(state: &State, host: NodeId) -> IpAddr {
+    if host == state.workload_host() {
+        WORKLOAD.into()
+    } else {
+        address(host)
     }
+}
 
-    /// Returns the host that an address refers to, as seen from `from`.
-    ///
-    /// A loopback address refers to the host itself. From the workload, it also refers to
-    /// the single node listening on that port, so that tests need not know where a server
-    /// runs.
-    pub(super) fn host_at(
-        &self,
-        from: NodeId,
-        to: SocketAddr,
-        listens: impl Fn(NodeId) -> bool,
-    ) -> io::Result<NodeId> {
-        let address = to.ip().to_canonical();
-        if address.is_loopback() || address.is_unspecified() {
-            if from != self.workload_host() || listens(from) {
-                return Ok(from);
-            }
-            let listening: Vec<NodeId> = self.ids().filter(|node| listens(*node)).collect();
-            return match listening[..] {
-                [] => Ok(from),
-                [node] => Ok(node),
-                [one, other, ..] => {
-                    let text = format!(
-                        "{to}: {one} and {other} listen on this port; select one by its address, \
-                         such as {}",
-                        SocketAddr::new(self.address_of(one), to.port())
-                    );
-                    Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text))
-                }
-            };
+/// Returns the host that an address refers to, as seen from `from`.
+///
+/// A loopback address refers to the host itself. From the workload, it also refers to
+/// the single node listening on that port, so that tests need not know where a server
+/// runs.
+pub(super) fn host_at(
+    state: &State,
+    from: NodeId,
+    to: SocketAddr,
+    listens: impl Fn(NodeId) -> bool,
+) -> io::Result<NodeId> {
+    let address = to.ip().to_canonical();
+    if address.is_loopback() || address.is_unspecified() {
+        if from != state.workload_host() || listens(from) {
+            return Ok(from);
         }
-        let known = match address {
-            IpAddr::V4(WORKLOAD) => Some(self.workload_host()),
-            IpAddr::V4(address) => {
-                let [network, high, middle, low] = address.octets();
-                let node = NodeId(u32::from_be_bytes([0, high, middle, low]));
-                (network == 10 && self.find(node).is_some()).then_some(node)
+        let listening: Vec<NodeId> = state.ids().filter(|node| listens(*node)).collect();
+        return match listening[..] {
+            [] => Ok(from),
+            [node] => Ok(node),
+            [one, other, ..] => {
+                let text = format!(
+                    "{to}: {one} and {other} listen on this port; select one by its address, \
+                     such as {}",
+                    SocketAddr::new(address_of(state, one), to.port())
+                );
+                Err(io::Error::new(io::ErrorKind::AddrNotAvailable, text))
             }
-            IpAddr::V6(_) => None,
         };
-        known.ok_or_else(|| {
-            let text = format!(
-                "{to}: no simulated host has this address; n1 has {}",
-                self::address(NodeId(1))
-            );
-            io::Error::new(io::ErrorKind::NetworkUnreachable, text)
-        })
     }
+    let known = match address {
+        IpAddr::V4(WORKLOAD) => Some(state.workload_host()),
+        IpAddr::V4(address) => {
+            let [network, high, middle, low] = address.octets();
+            let node = NodeId(u32::from_be_bytes([0, high, middle, low]));
+            (network == 10 && state.find(node).is_some()).then_some(node)
+        }
+        IpAddr::V6(_) => None,
+    };
+    known.ok_or_else(|| {
+        let text = format!(
+            "{to}: no simulated host has this address; n1 has {}",
+            self::address(NodeId(1))
+        );
+        io::Error::new(io::ErrorKind::NetworkUnreachable, text)
+    })
 }

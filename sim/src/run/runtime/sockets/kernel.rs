@@ -6,13 +6,13 @@
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::io;
 use std::net::{IpAddr, SocketAddr};
-use std::sync::atomic::Ordering;
 use std::task::Waker;
 
 use nix::errno::Errno;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
+use super::address::{address_of, host_at};
 use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Connection, Segment, SegmentKind};
 use super::packet::{Destination, EndId, SocketPacket, TcpPacket};
@@ -243,7 +243,7 @@ impl<'a> Kernel<'a> {
     /// Checks that the host can bind to the address.
     pub(super) fn check_bindable(&self, host: NodeId, address: SocketAddr) -> io::Result<IpAddr> {
         let ip = address.ip().to_canonical();
-        let is_own = ip.is_unspecified() || ip.is_loopback() || ip == self.state.address_of(host);
+        let is_own = ip.is_unspecified() || ip.is_loopback() || ip == address_of(self.state, host);
         is_own
             .then_some(ip)
             .ok_or_else(|| Errno::EADDRNOTAVAIL.into())
@@ -369,14 +369,14 @@ impl<'a> Kernel<'a> {
     ) -> io::Result<EndId> {
         let sockets = &self.state.sockets;
         let listens = |node| sockets.listener_at(self.state.model, node, to).is_some();
-        let peer_host = self.state.host_at(host, to, listens)?;
+        let peer_host = host_at(self.state, host, to, listens)?;
         let ip = match from {
             Some(from) if !from.ip().is_unspecified() => {
                 self.check_bindable(host, from)?;
                 from.ip()
             }
             _ if to.ip().to_canonical().is_loopback() || to.ip().is_unspecified() => to.ip(),
-            _ => self.state.address_of(host),
+            _ => address_of(self.state, host),
         };
         let number = self.state.sockets.next_number();
         let sockets = self.state.sockets.host(host);
@@ -772,17 +772,5 @@ impl<'a> Kernel<'a> {
         let text = Label::from(text);
         let event = TraceEvent::Run(RunEvent::Note { text });
         self.state.record(self.now, Some(host), event);
-    }
-}
-
-impl State {
-    /// Returns the name of the task that is currently running on a host.
-    fn polled_task(&self, host: NodeId) -> Label {
-        let state = self.node(host);
-        let polled = state.instance.as_ref();
-        let polled = polled.map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
-        let task = state.tasks.get(&polled).map(|task| task.name.clone());
-        let other = if state.booting { "boot" } else { "workload" };
-        task.unwrap_or_else(|| other.into())
     }
 }

@@ -8,6 +8,7 @@ use std::{fmt, io};
 use nix::errno::Errno;
 use steadfast::runtime::{Identity, NodeId};
 
+use super::address::{address_of, host_at};
 use super::binding::{Bound, bound_at, has_port, is_in_use, reported};
 use super::kernel::{HostSockets, Kernel, crashed, with_kernel};
 use super::packet::{Datagram, SocketPacket};
@@ -296,7 +297,7 @@ impl Kernel<'_> {
         {
             return Err(Errno::EAFNOSUPPORT.into());
         }
-        self.state.host_at(socket.runtime.node(), to, |node| {
+        host_at(self.state, socket.runtime.node(), to, |node| {
             let udp = &self.state.sockets.hosts[node.0 as usize - 1].udp;
             bound_at(model, udp, to).is_some()
         })
@@ -312,7 +313,7 @@ impl Kernel<'_> {
         if host == peer_host && is_loopback {
             to.ip()
         } else {
-            self.state.address_of(host)
+            address_of(self.state, host)
         }
     }
 

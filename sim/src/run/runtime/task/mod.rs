@@ -21,8 +21,7 @@ use steadfast::runtime::{
     BoxFuture, NodeId, Spawner, TaskEnd, TaskHandle, supervised_boxed_task, supervised_task,
 };
 
-use self::current::{exchange, run_on};
-use self::live_tasks::WakerId;
+use self::current::exchange;
 use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
 use super::real_node;

@@ -1,0 +1,192 @@
+//! Dispatch of the due entries of the event queue, and madsim's callbacks into the world.
+//!
+//! Messages and timers are dispatched inside the callback of madsim's timer, without
+//! scheduling a task. Everything else, including anything that calls into madsim, is
+//! dispatched by the pump, a task of the world.
+
+use std::sync::{Arc, OnceLock, Weak};
+use std::task::{Wake, Waker};
+use std::time::Duration;
+
+use madsim::Config;
+use madsim::plugin::Simulator;
+use madsim::rand::GlobalRng;
+use madsim::task::NodeId as MadsimId;
+use madsim::time::TimeHandle;
+
+use super::event_queue::{Due, Entry};
+use super::faults::{Act, begin_episode, crash, end_episode, restart_if_due};
+use super::node::end_of_program;
+use super::shared::Shared;
+use super::sockets::Kernel;
+use super::state::State;
+use crate::plan::Key;
+
+/// Dispatches all due events. The caller must process `wakers` and `acts` outside the
+/// world's lock.
+pub(crate) fn run_due(state: &mut State, now: u64, wakers: &mut Vec<Waker>, acts: &mut Vec<Act>) {
+    reseed_at(state, now);
+    while let Some(entry) = state.event_queue.pop_due(now) {
+        match entry.what {
+            Due::Timer(slot) => fire(state, now, slot, &entry, wakers),
+            Due::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
+            Due::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
+            Due::EpisodeStart(episode) => begin_episode(state, now, episode, acts),
+            Due::EpisodeEnd(episode) => end_episode(state, now, episode, acts),
+            Due::Attention => {
+                state.attention = true;
+                for node in state.ids() {
+                    restart_if_due(state, now, node, acts);
+                }
+            }
+            Due::ProgramEnd(node) => {
+                if let Some(remains) = end_of_program(state, now, node) {
+                    let remains = Box::new(remains);
+                    acts.push(Act::Kill { node, remains });
+                    restart_if_due(state, now, node, acts);
+                }
+            }
+        }
+    }
+    wakers.append(&mut state.released);
+    state.event_queue.rearm(now);
+}
+
+/// Dispatches the due events that need no call into madsim, and leaves the rest to the
+/// pump. madsim's timers are locked here, so no alarm can be registered.
+fn ring(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
+    reseed_at(state, now);
+    state.event_queue.set_ringing(true);
+    while let Some(what @ (Due::Timer(_) | Due::Message(_) | Due::Socket(_))) =
+        state.event_queue.peek_due(now)
+        && let Some(entry) = state.event_queue.pop_due(now)
+    {
+        match what {
+            Due::Timer(slot) => fire(state, now, slot, &entry, wakers),
+            Due::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
+            Due::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
+            Due::EpisodeStart(_) | Due::EpisodeEnd(_) | Due::Attention | Due::ProgramEnd(_) => {}
+        }
+    }
+    state.event_queue.set_ringing(false);
+    if state.event_queue.peek_due(now).is_some() || !state.event_queue.is_armed() {
+        state.event_queue.wake_pump();
+    }
+}
+
+fn fire(state: &mut State, now: u64, slot: u32, entry: &Entry, wakers: &mut Vec<Waker>) {
+    if let Some((node, waker)) = state.event_queue.fire(slot, entry) {
+        wakers.push(waker);
+        if let Some(node) = node {
+            state.note_wanted(now, node);
+        }
+    }
+}
+
+/// Switches to the new seed if the switch is due.
+fn reseed_at(state: &mut State, now: u64) {
+    let Some(reseed) = state.reseed.take_if(|reseed| now >= reseed.after) else {
+        return;
+    };
+    state.seed = Key::new(state.seed, "reseed").with(reseed.seed).bits();
+    state.links.reseed(state.seed);
+    // The scheduler has its own random stream; skip ahead in it.
+    for _ in 0..reseed.seed {
+        madsim::rand::random::<u64>();
+    }
+}
+
+/// The callback of madsim's timers.
+pub(crate) struct Alarm(Arc<Shared>);
+
+impl Alarm {
+    /// Creates a waker that holds the world. It must be removed from the world at the end
+    /// of the run to break the cycle.
+    pub(crate) fn waker(world: &Arc<Shared>) -> Waker {
+        Arc::new(Self(world.clone())).into()
+    }
+}
+
+impl Wake for Alarm {
+    fn wake(self: Arc<Self>) {
+        let world = &self.0;
+        let (one, mut several) = {
+            let mut state = world.lock();
+            let mut wakers = std::mem::take(&mut state.fired);
+            // madsim fires its timers before it advances the readable time.
+            let now = state.event_queue.rung();
+            ring(&mut state, now, &mut wakers);
+            if wakers.len() > 1 {
+                (None, wakers)
+            } else {
+                // The common case; keep the buffer in place.
+                let one = wakers.pop();
+                state.fired = wakers;
+                (one, Vec::new())
+            }
+        };
+        if let Some(waker) = one {
+            waker.wake();
+        }
+        if !several.is_empty() {
+            several.drain(..).for_each(Waker::wake);
+            world.lock().fired = several;
+        }
+    }
+}
+
+/// A switch to another seed at a simulated time. The new seed determines task scheduling,
+/// message and write latencies, and the effects of faults on them. Before the switch, the
+/// trace is identical to that of the plan.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Reseed {
+    pub(crate) after: u64,
+    pub(crate) seed: u64,
+}
+
+impl Reseed {
+    /// Creates variant `number` of a run, identical to the original up to `after`.
+    #[must_use]
+    pub(crate) fn new(after: Duration, number: u32) -> Self {
+        Self {
+            after: u64::try_from(after.as_nanos()).unwrap_or(u64::MAX),
+            seed: u64::from(number) + 1,
+        }
+    }
+}
+
+/// A madsim plugin that notifies the world when a node is killed. It is registered with the
+/// madsim runtime before the run and bound to the world during it.
+pub(crate) struct WorldSimulator {
+    world: OnceLock<Weak<Shared>>,
+}
+
+impl WorldSimulator {
+    /// Binds the world. Later calls have no effect.
+    pub(crate) fn bind(&self, world: &Arc<Shared>) {
+        self.world.get_or_init(|| Arc::downgrade(world));
+    }
+}
+
+impl Simulator for WorldSimulator {
+    fn new(_rand: &GlobalRng, _time: &TimeHandle, _config: &Config) -> Self {
+        Self {
+            world: OnceLock::new(),
+        }
+    }
+
+    fn reset_node(&self, id: MadsimId) {
+        let Some(world) = self.world.get().and_then(Weak::upgrade) else {
+            return;
+        };
+        let now = world.now();
+        let remains = {
+            let mut state = world.lock();
+            state
+                .find_madsim(id)
+                .and_then(|node| crash(&mut state, now, node, false))
+        };
+        // Drop outside the lock, because destructors of the code under test may run.
+        drop(remains);
+    }
+}
