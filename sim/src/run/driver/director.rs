@@ -12,13 +12,12 @@ use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
 use super::hosted::{Boot, Workload};
-use super::recovery::{self, outage, probe_programs};
 use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
 use crate::run::runtime::{
     Act, Due, NodeInstance, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes, crash,
-    describe_outage, end_detached, end_program, heal_all, heal_core, heal_rest, nanoseconds,
-    pauses_at_start, recovering, run_due, run_on,
+    describe_outage, end_detached, end_program, failed, heal_all, heal_core, heal_rest,
+    nanoseconds, pauses_at_start, program_failed, recovering, run_due, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -187,10 +186,10 @@ impl<'a> Director<'a> {
             if now >= deadline {
                 let mut state = self.shared.lock();
                 let outage = describe_outage(&state, node);
-                recovery::violate(&mut state, now, &outage);
+                fail_recovery(&mut state, now, &outage);
                 return Err(Over);
             }
-            let next = self.after(recovery::POLL_INTERVAL);
+            let next = self.after(RECOVERY_POLL_INTERVAL);
             self.wait(next, |_| false).await?;
         }
     }
@@ -202,7 +201,7 @@ impl<'a> Director<'a> {
         let Some(outage) = outage(&state) else {
             return Ok(());
         };
-        recovery::violate(&mut state, now, &outage);
+        fail_recovery(&mut state, now, &outage);
         Err(Over)
     }
 
@@ -461,4 +460,38 @@ async fn stop_node(
     }
     state.stopped += 1;
     state.call_attention();
+}
+
+/// The interval at which the director checks the recovering programs, in simulated time.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(…)` or allow it \
+                      with `.allow_failure(…)`";
+
+/// Terminates the programs that have failed without exiting, as their `main` would.
+fn probe_programs(shared: &Shared) {
+    let ids = shared.lock().ids();
+    for node in ids {
+        let probe = {
+            let state = shared.lock();
+            let node = state.node(node);
+            node.instance.as_ref().and(node.program.probe.clone())
+        };
+        if let Some(error) = probe.and_then(|probe| probe()) {
+            program_failed(&mut shared.lock(), shared.now(), node, error);
+        }
+    }
+}
+
+/// Describes the first program that is down with an error and will not start again.
+fn outage(state: &State) -> Option<String> {
+    let node = failed(state).filter(|_| state.model >= SimulationModel::V2)?;
+    Some(describe_outage(state, node))
+}
+
+/// Ends the run with the violation for a program that did not recover.
+fn fail_recovery(state: &mut State, now: u64, outage: &str) {
+    let invariant = "every program runs after the faults have healed";
+    let detail = format!("{outage}\n{REMEDY}");
+    state.journal.violate(now, "host", invariant, detail);
 }

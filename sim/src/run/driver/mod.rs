@@ -6,7 +6,6 @@
 mod director;
 mod hang;
 mod hosted;
-mod recovery;
 #[cfg(test)]
 mod tests;
 

@@ -18,7 +18,6 @@
 //! | `disk` | storage, path-based files, and durability |
 //! | `real_node` | the backend of a node that runs as an operating-system process |
 
-mod board;
 mod clock;
 mod disk;
 mod dispatch;

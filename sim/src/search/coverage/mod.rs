@@ -5,12 +5,11 @@ mod features;
 mod node_phases;
 mod protocol_phase;
 mod run_coverage;
-mod run_covered;
 #[cfg(test)]
 mod tests;
 mod total;
 
 pub use protocol_phase::ProtocolPhase;
-pub use run_coverage::RunCoverage;
-pub use run_covered::run_covered;
+pub use run_coverage::{RunCoverage, run_covered};
+
 pub use total::{Cell, Coverage};

@@ -10,16 +10,14 @@ mod figures;
 mod guided;
 mod pool;
 mod seeds;
-mod sweep_digest;
 #[cfg(test)]
 mod tests;
 
-pub use figures::{FaultFigures, Figures, ScenarioFigures};
+pub use figures::{FaultFigures, Figures, ScenarioFigures, SweepDigest};
 pub use guided::{CoveredResult, Exploration, Explored};
 pub(crate) use pool::Pool;
 pub use pool::PoolError;
 pub use seeds::{Seeds, SeedsError};
-pub use sweep_digest::SweepDigest;
 
 pub use driver::{Hunt, SeedResult, Sweep};
 

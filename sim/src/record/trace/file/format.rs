@@ -1,10 +1,12 @@
-//! The contents of a trace file.
+//! The contents of a trace file, and its writer.
+
+use std::io::{self, Write};
 
 use serde::{Deserialize, Serialize};
 
 use crate::plan::Plan;
 use crate::record::outcome::Outcome;
-use crate::trace::{Digest, Record, VectorClock};
+use crate::trace::{Clocks, Digest, Record, VectorClock};
 
 /// The format version that is written. No other version can be read.
 pub const FORMAT_VERSION: u32 = 1;
@@ -83,11 +85,37 @@ impl Line {
 /// One line, for serialization.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(super) enum LineRef<'a> {
+enum LineRef<'a> {
     Header(&'a Header),
     Entry {
         clock: VectorClock,
         record: &'a Record,
     },
     Footer(&'a Footer),
+}
+
+/// Writes a trace file: the header, the records with their vector clocks, and the footer.
+/// This makes many small writes, so pass a buffered writer and flush it afterwards.
+///
+/// # Errors
+///
+/// Returns an error if writing fails. The output may then be incomplete.
+pub fn write<W: Write>(
+    output: &mut W,
+    header: &Header,
+    records: &[Record],
+    footer: &Footer,
+) -> io::Result<()> {
+    write_line(output, &LineRef::Header(header))?;
+    let mut clocks = Clocks::new();
+    for record in records {
+        let clock = clocks.next(record);
+        write_line(output, &LineRef::Entry { clock, record })?;
+    }
+    write_line(output, &LineRef::Footer(footer))
+}
+
+fn write_line<W: Write>(output: &mut W, line: &LineRef<'_>) -> io::Result<()> {
+    serde_json::to_writer(&mut *output, line)?;
+    output.write_all(b"\n")
 }

@@ -12,11 +12,9 @@ mod format;
 mod reader;
 #[cfg(test)]
 mod tests;
-mod writer;
 
 pub use error::TraceFileError;
-pub use format::{FORMAT_VERSION, Footer, Header, LINE_BYTES_MAX, TraceFile};
+pub use format::{FORMAT_VERSION, Footer, Header, LINE_BYTES_MAX, TraceFile, write};
 pub use reader::read;
-pub use writer::write;
 
 pub use crate::record::DecodedText;

@@ -5,12 +5,10 @@
 //! `file_content`, which decides what survives a crash. `corruption` damages synced data.
 
 mod corruption;
-mod disk_throughput;
 mod file_content;
 mod file_tree;
 mod files;
 mod storage;
-mod sync_history;
 
 use std::collections::BTreeMap;
 

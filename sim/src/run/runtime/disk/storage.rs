@@ -10,14 +10,13 @@ use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
-use super::disk_throughput::take_turn;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use crate::plan::Key;
 use crate::run::runtime::faults::is_stalled;
-use crate::run::runtime::network::NOTES_PAYLOADS;
+use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
 use crate::run::runtime::real_node::tell;
-use crate::run::runtime::{SimRuntime, State, delay_time};
+use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
 use crate::trace::{DiskEvent, TraceEvent};
 
 /// The latency of an operation on a healthy disk.
@@ -475,4 +474,25 @@ impl SimRuntime {
             reason: format!("{}.{} is dead", self.0.node, self.0.incarnation),
         }
     }
+}
+
+/// The number of turns per second that concurrent operations take on a disk. A small
+/// operation waits for one turn of each other operation, not for all of its data.
+const TURNS_PER_SECOND: u64 = 250;
+
+/// Reserves the disk's next turn for up to `len` bytes. Returns their number and the
+/// time until the turn ends, or `None` if there is nothing to wait for.
+fn take_turn(instance: &NodeInstance, len: u64) -> Option<(u64, Duration)> {
+    if len == 0 || !instance.is_alive() {
+        return None;
+    }
+    let now = instance.shared.now();
+    let mut state = instance.shared.lock();
+    let node = state.node_mut(instance.node);
+    let limit = node.condition.disk_throughput?;
+    let len = len.min(limit.bytes_per_second.div_ceil(TURNS_PER_SECOND));
+    let end = now.max(node.disk.busy_until) + transfer_time(len, limit.bytes_per_second);
+    node.disk.busy_until = end;
+    state.mark_effective(now, limit.episode);
+    Some((len, Duration::from_nanos(end - now)))
 }

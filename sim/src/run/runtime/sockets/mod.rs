@@ -29,7 +29,6 @@ mod tcp;
 mod tests;
 mod udp;
 mod variation;
-mod waiters;
 
 pub use address::{address, lookup, name_host};
 pub(crate) use kernel::{Kernel, Sockets};

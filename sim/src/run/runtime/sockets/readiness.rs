@@ -1,4 +1,6 @@
-//! The state of a socket as `poll(2)` reports it.
+//! The state of a socket as `poll(2)` reports it, and the tasks that wait for it to change.
+
+use std::task::Waker;
 
 /// A snapshot of a socket's readiness, from which a process host implements `poll` and
 /// `epoll`.
@@ -19,4 +21,37 @@ pub struct Readiness {
     pub available: usize,
     /// A counter that increases whenever data, a connection or an error arrives.
     pub arrivals: u64,
+}
+
+/// Tasks waiting for the same socket event.
+#[derive(Default)]
+pub(super) struct Waiters(Vec<Waker>);
+
+impl Waiters {
+    /// The maximum number of wakers. When full, the oldest is woken and evicted, and its
+    /// task polls again. This bounds stale entries from tasks that polled with many
+    /// different wakers.
+    const MAX: usize = 64;
+
+    /// Registers `waker`.
+    pub(super) fn add(&mut self, waker: &Waker, wakers: &mut Vec<Waker>) {
+        let is_known = |known: &Waker| known.will_wake(waker);
+        if self.0.iter().any(is_known) || waker.will_wake(Waker::noop()) {
+            return;
+        }
+        if self.0.len() == Self::MAX {
+            wakers.push(self.0.remove(0));
+        }
+        self.0.push(waker.clone());
+    }
+
+    /// Returns whether any waker satisfies the predicate.
+    pub(super) fn any(&self, is_task: impl Fn(&Waker) -> bool) -> bool {
+        self.0.iter().any(is_task)
+    }
+
+    /// Moves all wakers to `wakers`. The caller wakes them outside the world's lock.
+    pub(super) fn wake(&mut self, wakers: &mut Vec<Waker>) {
+        wakers.append(&mut self.0);
+    }
 }

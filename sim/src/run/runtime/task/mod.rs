@@ -4,19 +4,19 @@
 //! `tokio_task` and `tokio_runtime` run plain tokio code on a node.
 
 mod current;
-mod handle_marker;
 mod live_tasks;
 mod tokio_runtime;
 mod tokio_task;
 
 use std::future::Future;
-use std::panic::Location;
+use std::panic::{AssertUnwindSafe, Location};
 use std::pin::Pin;
-use std::sync::Arc;
 use std::sync::atomic::Ordering;
+use std::sync::{Arc, Weak};
 use std::task::{Context, Poll, Waker};
 
 use steadfast::Label;
+use steadfast::runtime::audit::{Evidence, WorkEvidence};
 use steadfast::runtime::{
     BoxFuture, NodeId, Spawner, TaskEnd, TaskHandle, supervised_boxed_task, supervised_task,
 };
@@ -96,7 +96,7 @@ where
     let owner = instance.polled.load(Ordering::Relaxed);
     let ordinal = announce(instance, (owner != 0).then_some(owner), name, place, false);
     run(instance, ordinal, task, handle.end_is_seen());
-    handle_marker::audited(handle, instance, ordinal)
+    audited(handle, instance, ordinal)
 }
 
 /// Spawns a task with no owner. `is_seen` returns whether its result has been observed.
@@ -299,4 +299,38 @@ impl Places {
 /// Returns a one-line description of a task.
 pub(crate) fn describe(node: NodeId, incarnation: u32, task: &LiveTask) -> String {
     format!("{node}.{incarnation} {} ({})", task.name, task.place)
+}
+
+/// Evidence that the handle of a raw task was dropped.
+struct Marker {
+    instance: Weak<NodeInstance>,
+    ordinal: u64,
+}
+
+/// Makes the handle of the task `ordinal` notify the checkers when it is dropped.
+fn audited(handle: TaskHandle, instance: &Arc<NodeInstance>, ordinal: u64) -> TaskHandle {
+    let instance = Arc::downgrade(instance);
+    handle.with_marker(AssertUnwindSafe(Marker { instance, ordinal }))
+}
+
+impl Drop for Marker {
+    fn drop(&mut self) {
+        let Some(instance) = self.instance.upgrade().filter(|it| it.is_alive()) else {
+            return;
+        };
+        // The simulator itself may drop a handle while it holds the lock.
+        let Some(mut state) = instance.shared.try_lock() else {
+            return;
+        };
+        if !state.journal.is_closed() {
+            let dropped = WorkEvidence::TaskHandleDropped {
+                node: instance.node,
+                incarnation: instance.incarnation,
+                ordinal: self.ordinal,
+            };
+            state
+                .journal
+                .audit(instance.shared.now(), &Evidence::Work(dropped));
+        }
+    }
 }
