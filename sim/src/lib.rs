@@ -61,6 +61,7 @@ mod plan;
 mod record;
 mod run;
 mod search;
+mod sync;
 mod testing;
 pub mod view;
 

@@ -3,7 +3,7 @@
 //! A hung run is killed and its state is lost. Because runs are deterministic, it is
 //! repeated with an observer that samples where it is stuck.
 
-use std::sync::{Arc, Mutex, OnceLock, PoisonError, Weak};
+use std::sync::{Arc, OnceLock, Weak};
 use std::time::Duration;
 
 use nix::sys::resource::{UsageWho, getrusage};
@@ -12,6 +12,7 @@ use nix::sys::time::TimeValLike as _;
 use crate::isolation::{IsolationError, Stopwatch, isolate_watched};
 use crate::run::os::wait_readable;
 use crate::run::runtime::{Shared, polled_tasks};
+use crate::sync::Mutex;
 
 /// The wall-clock time without simulated progress after which a run counts as stuck.
 const STANDSTILL: Duration = Duration::from_secs(2);
@@ -32,7 +33,7 @@ static WATCHED: OnceLock<Mutex<Weak<Shared>>> = OnceLock::new();
 /// Publishes the world to this process's observer, if there is one.
 pub(super) fn show(shared: &Arc<Shared>) {
     if let Some(watched) = WATCHED.get() {
-        *watched.lock().unwrap_or_else(PoisonError::into_inner) = Arc::downgrade(shared);
+        *watched.lock() = Arc::downgrade(shared);
     }
 }
 
@@ -54,8 +55,7 @@ pub(crate) fn busy_tasks(
         while !has_ended() {
             // With no file descriptors, this only sleeps.
             drop(wait_readable(&[], Some(SAMPLING_INTERVAL)));
-            let world = watched.lock().unwrap_or_else(PoisonError::into_inner);
-            let Some(world) = world.upgrade() else {
+            let Some(world) = watched.lock().upgrade() else {
                 continue;
             };
             let now = world.now();

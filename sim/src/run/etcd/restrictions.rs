@@ -1,13 +1,14 @@
 //! Conditions under which the members of a cluster reject requests.
 
 use std::collections::BTreeSet;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::Arc;
 
 use steadfast::runtime::NodeId;
 use steadfast::store::etcd::{WireError, WireRefusal};
 use steadfast::store::{KeyRange, Operation, Transaction};
 
 use super::rpc::Ask;
+use crate::sync::Mutex;
 
 /// The state of the store's space quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
@@ -34,52 +35,47 @@ struct State {
 pub struct Restrictions(Arc<Mutex<State>>);
 
 impl Restrictions {
-    fn lock(&self) -> MutexGuard<'_, State> {
-        // Nothing that can panic runs under this lock.
-        self.0.lock().unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Marks the store as over its quota. A member detects this after executing a request,
     /// and still returns an error for it. From then on, all requests that need space are
     /// rejected.
     pub fn run_out_of_room(&self) {
-        self.lock().room = Room::RunsOut;
+        self.0.lock().room = Room::RunsOut;
     }
 
     /// Frees space and disarms the alarm, as an operator would.
     pub fn make_room(&self) {
-        self.lock().room = Room::Enough;
+        self.0.lock().room = Room::Enough;
     }
 
     /// Restricts all reads, writes and watches to this key range.
     pub fn permit_only(&self, range: KeyRange) {
-        self.lock().permitted = Some(range);
+        self.0.lock().permitted = Some(range);
     }
 
     /// Simulates a change of users or roles. Existing connections then serve only their
     /// established watches.
     pub fn change_users(&self) {
-        self.lock().users += 1;
+        self.0.lock().users += 1;
     }
 
     /// Makes the member on this node a learner, which rejects requests.
     pub fn demote(&self, member: NodeId) {
-        self.lock().learners.insert(member);
+        self.0.lock().learners.insert(member);
     }
 
     /// Promotes the member on this node, so that it serves requests again.
     pub fn promote(&self, member: NodeId) {
-        self.lock().learners.remove(&member);
+        self.0.lock().learners.remove(&member);
     }
 
     /// Returns the number of user changes.
     pub(super) fn users(&self) -> u64 {
-        self.lock().users
+        self.0.lock().users
     }
 
     /// Checks whether a member may serve a request.
     pub(super) fn check(&self, member: NodeId, ask: &Ask) -> Result<(), WireError> {
-        let state = self.lock();
+        let state = self.0.lock();
         if state.learners.contains(&member) {
             let reason = "etcdserver: rpc not supported for learner".to_owned();
             return Err(WireError::NotTaken { reason });
@@ -112,7 +108,7 @@ impl Restrictions {
             | Ask::Compact(_) => false,
         };
         if takes {
-            self.lock().room
+            self.0.lock().room
         } else {
             Room::Enough
         }
@@ -120,7 +116,7 @@ impl Restrictions {
 
     /// Raises the alarm after a member has detected the exceeded quota.
     pub(super) fn raise_alarm(&self) {
-        let mut state = self.lock();
+        let mut state = self.0.lock();
         // Space may have been freed in the meantime.
         if state.room == Room::RunsOut {
             state.room = Room::Nothing;

@@ -1,7 +1,6 @@
 //! A member's request handlers, with etcd's semantics.
 
 use std::pin::pin;
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::task::Poll;
 use std::time::Duration;
 
@@ -15,6 +14,7 @@ use steadfast::store::{
 use super::connections::{Arrival, Connections};
 use super::restrictions::{Restrictions, Room};
 use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId};
+use crate::sync::Mutex;
 
 /// Long-poll timeout of a watch.
 pub(super) const NEXT_WAIT: Duration = Duration::from_millis(500);
@@ -55,18 +55,15 @@ impl<R: Runtime> Service<R> {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, Connections<Watching>> {
-        // Nothing that can panic runs under this lock.
-        self.connections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Handles a message. Returns `None` for a duplicate.
     pub(super) async fn serve(&self, message: Message) -> Option<Reply> {
         let (now, users) = (self.runtime.now(), self.restrictions.users());
         let (connection, serial, ask) = match message {
-            Message::Connect => return Some(Reply::Connected(self.lock().connect(users, now))),
+            Message::Connect => {
+                return Some(Reply::Connected(
+                    self.connections.lock().connect(users, now),
+                ));
+            }
             Message::Call {
                 connection,
                 serial,
@@ -74,7 +71,7 @@ impl<R: Runtime> Service<R> {
             } => (connection, serial, ask),
         };
         let (arrival, known) = {
-            let mut connections = self.lock();
+            let mut connections = self.connections.lock();
             let arrival = connections.arrive(connection, serial, now);
             (arrival, connections.users(connection))
         };
@@ -161,7 +158,7 @@ impl<R: Runtime> Service<R> {
             Err(error) => return Err(not_taken(&error)),
         };
         let now = self.runtime.now();
-        let begun = self.lock().begin(connection, watching, now);
+        let begun = self.connections.lock().begin(connection, watching, now);
         begun
             .map(Told::Watching)
             .ok_or_else(|| WireError::NotTaken {
@@ -174,7 +171,7 @@ impl<R: Runtime> Service<R> {
         connection: ConnectionId,
         number: WatchId,
     ) -> Result<WireEvent, WireError> {
-        let taken = self.lock().take(connection, number);
+        let taken = self.connections.lock().take(connection, number);
         let mut watch = match taken {
             Some(Watching::Goes(watch)) => watch,
             Some(Watching::Over(error)) => return self.over(connection, number, &error),
@@ -198,7 +195,9 @@ impl<R: Runtime> Service<R> {
         };
         let watching = over.map_or(Watching::Goes(watch), Watching::Over);
         let now = self.runtime.now();
-        self.lock().put_back(connection, number, watching, now);
+        self.connections
+            .lock()
+            .put_back(connection, number, watching, now);
         Ok(event)
     }
 
@@ -209,7 +208,7 @@ impl<R: Runtime> Service<R> {
         number: WatchId,
         error: &WatchError,
     ) -> Result<WireEvent, WireError> {
-        self.lock().end(connection, number);
+        self.connections.lock().end(connection, number);
         match error {
             WatchError::Compacted { compacted, .. } => Ok(WireEvent::Compacted(*compacted)),
             WatchError::Invalid(_)

@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::fmt;
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, ready};
 use std::time::Duration;
 
@@ -19,6 +19,7 @@ use steadfast::store::{
 
 use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId, decode, encode};
 use super::service::NEXT_WAIT;
+use crate::sync::Mutex;
 
 /// Maximum number of in-flight requests.
 const IN_FLIGHT_MAX: usize = 4_096;
@@ -89,16 +90,9 @@ impl<R: Runtime> MemberWire<R> {
 }
 
 impl<R: Runtime> Asking<R> {
-    fn lock(&self) -> MutexGuard<'_, BTreeMap<usize, ConnectionId>> {
-        // Nothing that can panic runs under this lock.
-        self.connections
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     /// Discards a connection, so that the next request opens a new one.
     fn forget(&self, endpoint: usize, connection: ConnectionId) {
-        let mut connections = self.lock();
+        let mut connections = self.connections.lock();
         if connections.get(&endpoint) == Some(&connection) {
             connections.remove(&endpoint);
         }
@@ -109,7 +103,7 @@ impl<R: Runtime> Asking<R> {
         let asked = self.request(endpoint, message, CONNECT_LIMIT);
         let reason = match asked.await {
             Ok(Reply::Connected(connection)) => {
-                self.lock().insert(endpoint, connection);
+                self.connections.lock().insert(endpoint, connection);
                 return Ok(connection);
             }
             Ok(Reply::NotConnected | Reply::Done(_)) => {
@@ -141,7 +135,7 @@ impl<R: Runtime> Asking<R> {
         ask: Ask,
         limit: Duration,
     ) -> Result<(ConnectionId, Told), WireError> {
-        let known = self.lock().get(&endpoint).copied();
+        let known = self.connections.lock().get(&endpoint).copied();
         let connection = match known {
             Some(connection) => connection,
             None => self.connect(endpoint).await?,

@@ -6,8 +6,10 @@
 use std::collections::VecDeque;
 use std::fs::File;
 use std::os::unix::fs::FileExt;
-use std::sync::{Arc, Mutex, OnceLock, PoisonError};
+use std::sync::{Arc, OnceLock};
 use std::{io, process};
+
+use crate::sync::Mutex;
 
 /// The number of panics kept. In a double panic the first is the relevant one, and the Rust
 /// runtime adds a third.
@@ -39,7 +41,7 @@ impl PanicMessage {
     /// Returns an empty buffer. It is reused for every child of this process, which has one
     /// child at a time.
     pub(crate) fn new() -> io::Result<Self> {
-        let mut common = COMMON.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut common = COMMON.lock();
         let process = process::id();
         if let Some((owner, file)) = &*common
             && *owner == process
@@ -90,7 +92,7 @@ pub(crate) fn keep_panic_message(panic: &str) {
     let Some(shared) = SHARED.get() else {
         return;
     };
-    let mut panics = shared.panics.lock().unwrap_or_else(PoisonError::into_inner);
+    let mut panics = shared.panics.lock();
     if panics.len() == PANICS_MAX {
         panics.pop_front();
     }

@@ -2,7 +2,6 @@
 
 use std::net::SocketAddr;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::sync::{Mutex, MutexGuard, PoisonError};
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
@@ -12,6 +11,7 @@ use crate::fault::{Delay, Fault};
 use crate::plan::Key;
 use crate::run::injector::LinkFault;
 use crate::run::runtime::delay_time;
+use crate::sync::Mutex;
 
 /// The current state of a path.
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -95,15 +95,8 @@ impl Path {
         }
     }
 
-    fn lock(&self) -> MutexGuard<'_, PathCondition> {
-        // Nothing that can panic runs under this lock.
-        self.condition
-            .lock()
-            .unwrap_or_else(PoisonError::into_inner)
-    }
-
     pub(super) fn set(&self, condition: PathCondition) {
-        *self.lock() = condition;
+        *self.condition.lock() = condition;
         self.changed.notify_waiters();
     }
 
@@ -113,7 +106,7 @@ impl Path {
     }
 
     pub(super) fn is_blocked(&self) -> bool {
-        let blocked = self.lock().is_blocked();
+        let blocked = self.condition.lock().is_blocked();
         if blocked {
             self.struck.store(true, Ordering::Relaxed);
         }
@@ -123,7 +116,7 @@ impl Path {
     /// Samples the delay of the next chunk.
     pub(super) fn delay(&self) -> Duration {
         let piece = self.pieces.fetch_add(1, Ordering::Relaxed);
-        let faults = self.lock().delays.clone();
+        let faults = self.condition.lock().delays.clone();
         if !faults.is_empty() {
             self.struck.store(true, Ordering::Relaxed);
         }
@@ -156,7 +149,7 @@ impl Path {
         loop {
             // Create the future before checking, so that no change is missed.
             let changed = self.changed.notified();
-            if holds(&self.lock()) {
+            if holds(&self.condition.lock()) {
                 return;
             }
             changed.await;

@@ -3,7 +3,7 @@
 use std::any::{Any, TypeId};
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, OnceLock, PoisonError};
+use std::sync::{Arc, MutexGuard, OnceLock};
 
 use madsim::time::TimeHandle;
 
@@ -11,6 +11,7 @@ use super::real_node::RealNode;
 use super::state::State;
 use super::task::TokioRuntimes;
 use crate::plan::Plan;
+use crate::sync::Mutex;
 
 /// A simulated world. Its mutable state is behind one lock, which is never held while code
 /// under test runs, or during a call to madsim to kill, restart, pause or resume a node,
@@ -97,12 +98,11 @@ impl Shared {
 
     /// Tries to lock the state, for other threads that must not block on the run.
     pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, State>> {
-        self.state.try_lock().ok()
+        self.state.try_lock()
     }
 
     pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
-        // A checker may panic under the lock, which ends the run.
-        self.state.lock().unwrap_or_else(PoisonError::into_inner)
+        self.state.lock()
     }
 }
 
@@ -116,8 +116,7 @@ pub(crate) struct Board(Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 
 impl Board {
     pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        // A panic in `T::default` leaves the map unchanged.
-        let mut values = self.0.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut values = self.0.lock();
         let value = values
             .entry(TypeId::of::<T>())
             .or_insert_with(|| Arc::<T>::default());
@@ -127,7 +126,7 @@ impl Board {
 
     /// Drops all values, which may form a reference cycle with the board.
     pub(crate) fn clear(&self) {
-        let values = std::mem::take(&mut *self.0.lock().unwrap_or_else(PoisonError::into_inner));
+        let values = std::mem::take(&mut *self.0.lock());
         // Drop outside the lock, because scenario destructors may run.
         drop(values);
     }

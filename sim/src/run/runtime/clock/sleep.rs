@@ -2,7 +2,7 @@
 
 use std::future::Future;
 use std::pin::Pin;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 use std::task::{Context, Poll};
 use std::time::Duration;
 
@@ -10,6 +10,7 @@ use steadfast::runtime::{BoxFuture, Clock, Timestamp};
 
 use crate::run::runtime::event_queue::TimerId;
 use crate::run::runtime::{NodeInstance, Shared, SimRuntime};
+use crate::sync::Mutex;
 
 impl Clock for SimRuntime {
     fn now(&self) -> Timestamp {
@@ -58,7 +59,7 @@ impl RealSleep {
     }
 
     fn poll(&mut self, context: &mut Context<'_>) -> Poll<()> {
-        let sleep = self.0.get_mut().unwrap_or_else(PoisonError::into_inner);
+        let sleep = self.0.get_mut();
         sleep.as_mut().poll(context)
     }
 }

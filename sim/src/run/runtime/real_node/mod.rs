@@ -8,13 +8,14 @@ mod reporter;
 mod task;
 
 use std::path::PathBuf;
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use serde::{Deserialize, Serialize};
 use steadfast::runtime::tokio::TokioRuntime;
 
 use super::state::nanoseconds;
 use crate::fault::Delay;
+use crate::sync::Mutex;
 
 pub(crate) use disk::tell;
 pub(crate) use reporter::{Announcer, DiskFault, Forwarding, Report};
@@ -57,7 +58,7 @@ impl RealNode {
 
     /// Locks and returns the active disk faults.
     pub(crate) fn disk(&self) -> MutexGuard<'_, DiskCondition> {
-        self.disk.lock().unwrap_or_else(PoisonError::into_inner)
+        self.disk.lock()
     }
 }
 

@@ -3,7 +3,7 @@
 use std::fs::File;
 use std::io;
 use std::os::fd::AsFd as _;
-use std::sync::{Arc, Mutex, PoisonError};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
@@ -11,6 +11,7 @@ use super::machine_time;
 use crate::check::{Checker, Findings};
 use crate::record::Outcome;
 use crate::run::os::write_frame;
+use crate::sync::Mutex;
 use crate::trace::{Record, TraceEvent};
 
 /// A message from a node to the controller.
@@ -75,7 +76,7 @@ impl Announcer {
     /// Writes a report stamped with the current time. The time is read under the lock, so
     /// timestamps are ordered.
     fn write(&self, report: impl FnOnce(u64) -> Report) {
-        let mut output = self.output.lock().unwrap_or_else(PoisonError::into_inner);
+        let mut output = self.output.lock();
         let report = report(machine_time().saturating_sub(self.start));
         let written = postcard::to_stdvec(&report)
             .map_err(io::Error::other)

@@ -14,8 +14,8 @@
 
 use std::future::Future;
 use std::pin::Pin;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU32, AtomicU64, Ordering};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
@@ -24,6 +24,7 @@ use super::current::{current, exchange, run_on};
 use crate::plan::SimulationModel;
 use crate::run::panic::{contained, unseen_panic};
 use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep};
+use crate::sync::Mutex;
 
 /// The maximum timer lateness on a busy node, equal to tokio's own resolution.
 const LOOK_MIN: u64 = 1_000_000;
@@ -80,7 +81,7 @@ impl TokioRuntime {
 
     fn wake_driver(&self) {
         // Keep the waker, so that the last reference to the driver is never dropped here.
-        if let Some(driver) = &*lock(&self.driver) {
+        if let Some(driver) = &*self.driver.lock() {
             driver.wake_by_ref();
         }
     }
@@ -98,7 +99,8 @@ impl TokioRuntimes {
     /// Wakes the drivers that have ready tasks. Call this after waking wakers of any node.
     pub(crate) fn wakers_ran(&self) {
         if self.any.load(Ordering::Relaxed) {
-            lock(&self.runtimes)
+            self.runtimes
+                .lock()
                 .iter()
                 .for_each(|runtime| runtime.wakers_ran());
         }
@@ -106,11 +108,11 @@ impl TokioRuntimes {
 
     fn add(&self, runtime: Arc<TokioRuntime>) {
         self.any.store(true, Ordering::Relaxed);
-        lock(&self.runtimes).push(runtime);
+        self.runtimes.lock().push(runtime);
     }
 
     fn remove(&self, runtime: &Arc<TokioRuntime>) {
-        let mut runtimes = lock(&self.runtimes);
+        let mut runtimes = self.runtimes.lock();
         let place = runtimes
             .iter()
             .position(|other| Arc::ptr_eq(other, runtime));
@@ -257,7 +259,7 @@ impl Future for Driver {
             return Poll::Pending;
         };
         let shared = &instance.shared;
-        *lock(&shown.driver) = Some(context.waker().clone());
+        *shown.driver.lock() = Some(context.waker().clone());
         let outer_time = shared.hold_time();
         let now = shared.now();
         if shown.metrics.global_queue_depth() > 0 {
@@ -314,7 +316,7 @@ impl Parked {
     /// Called when the runtime is about to park. The wake-up keeps it from blocking.
     fn now(&self) {
         self.times.fetch_add(1, Ordering::Relaxed);
-        if let Some(waiting) = lock(&self.waiting).take() {
+        if let Some(waiting) = self.waiting.lock().take() {
             waiting.wake();
         }
     }
@@ -328,12 +330,8 @@ impl Parked {
             if times >= 2 || times == 1 && metrics.num_alive_tasks() == 0 {
                 return Poll::Ready(());
             }
-            *lock(&self.waiting) = Some(context.waker().clone());
+            *self.waiting.lock() = Some(context.waker().clone());
             Poll::Pending
         })
     }
-}
-
-fn lock<T>(mutex: &Mutex<T>) -> MutexGuard<'_, T> {
-    mutex.lock().unwrap_or_else(PoisonError::into_inner)
 }

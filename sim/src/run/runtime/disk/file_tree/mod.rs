@@ -9,7 +9,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::ops::Bound;
 use std::path::{Component, Path, PathBuf};
-use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
+use std::sync::{Arc, MutexGuard};
 
 use nix::errno::Errno;
 use steadfast::runtime::FileName;
@@ -20,6 +20,7 @@ use super::Loss;
 use super::file_content::{FileContent, Survivors, SyncPoint, lost_bytes};
 use super::files::OpenFlags;
 use crate::plan::{Key, SimulationModel};
+use crate::sync::Mutex;
 
 pub(super) use self::background::Write;
 
@@ -50,7 +51,7 @@ impl Entry {
     pub(super) fn content(&self) -> Result<MutexGuard<'_, FileContent>, Errno> {
         match self {
             Self::Folder(_) => Err(Errno::EISDIR),
-            Self::File(_, content) => Ok(lock(content)),
+            Self::File(_, content) => Ok(content.lock()),
         }
     }
 
@@ -482,8 +483,4 @@ fn traced(path: &Path) -> FileName {
     let start = text.len().saturating_sub(FileName::LEN_MAX);
     let name = FileName::new(text[start..].trim_start_matches('/'));
     name.unwrap_or_else(|_| FileName::new("unnamed").expect("the name is valid"))
-}
-
-fn lock(content: &Mutex<FileContent>) -> MutexGuard<'_, FileContent> {
-    content.lock().unwrap_or_else(PoisonError::into_inner)
 }
