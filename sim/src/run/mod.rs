@@ -36,6 +36,7 @@ pub use driver::run_plan;
 pub use history_recorder::{HistoryRecorder, RecordedCall};
 pub(crate) use os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
 pub(crate) use panic::{Quiet, catch};
+pub(crate) use scenario::error_chain;
 pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 #[cfg(test)]
 pub(crate) use script::script;

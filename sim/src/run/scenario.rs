@@ -367,16 +367,17 @@ impl Scenario for Functions {
 
 /// Maps the future's error to a string that includes its chain of causes.
 fn with_text(future: Answer<TestError>) -> Answer<String> {
-    Box::pin(async move {
-        future.await.map_err(|error| {
-            let mut text = error.to_string();
-            let mut cause = error.source();
-            while let Some(error) = cause {
-                text.push_str(": ");
-                text.push_str(&error.to_string());
-                cause = error.source();
-            }
-            text
-        })
-    })
+    Box::pin(async move { future.await.map_err(|error| error_chain(&*error)) })
+}
+
+/// Formats an error with its chain of causes.
+pub(crate) fn error_chain(error: &dyn Error) -> String {
+    let mut text = error.to_string();
+    let mut cause = error.source();
+    while let Some(error) = cause {
+        text.push_str(": ");
+        text.push_str(&error.to_string());
+        cause = error.source();
+    }
+    text
 }

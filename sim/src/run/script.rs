@@ -5,10 +5,10 @@ use std::future::Future;
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
-use super::driver::run_plan;
-use super::runtime::SimRuntime;
+use super::driver::run_plan_reseeded;
+use super::runtime::{Reseed, SimRuntime};
 use super::scenario::ScenarioBuilder;
-use crate::plan::Plan;
+use crate::plan::{Plan, SimulationModel};
 use crate::record::Run;
 use crate::trace::{Capture, Record};
 
@@ -37,8 +37,19 @@ impl ScenarioBuilder {
 
     /// Runs the scenario on a fresh thread and captures the whole trace.
     pub(crate) fn run(&self, plan: &Plan) -> Run {
+        self.run_with(plan, SimulationModel::default(), None)
+    }
+
+    /// Like [`run`](Self::run), under a model and optionally with a switch to another seed.
+    pub(crate) fn run_with(
+        &self,
+        plan: &Plan,
+        model: SimulationModel,
+        reseed: Option<Reseed>,
+    ) -> Run {
         std::thread::scope(|scope| {
-            let thread = scope.spawn(|| run_plan(&self.0, plan, Capture::All));
+            let thread =
+                scope.spawn(|| run_plan_reseeded(&self.0, plan, Capture::All, model, reseed));
             thread.join().expect("a run does not panic")
         })
     }
@@ -49,3 +60,16 @@ pub(crate) fn of_node(trace: &[Record], node: u32) -> impl Iterator<Item = &Reco
     let node = (node > 0).then_some(NodeId(node));
     trace.iter().filter(move |record| record.node == node)
 }
+
+/// Returns the events of one variant of `TraceEvent` among some records, with their times.
+macro_rules! events {
+    ($records:expr, $variant:ident) => {
+        $records.filter_map(|record| {
+            let $crate::trace::TraceEvent::$variant(event) = &record.event else {
+                return None;
+            };
+            Some((record.time, event.clone()))
+        })
+    };
+}
+pub(crate) use events;

@@ -1,6 +1,5 @@
 //! Runs a scenario once in its own process.
 
-use std::collections::VecDeque;
 use std::time::Duration;
 
 use super::driver::{busy_tasks, run_plan_reseeded};
@@ -21,6 +20,15 @@ pub enum Source<'a> {
     Seed(u64),
     /// The plan is given.
     Plan(&'a Plan),
+}
+
+impl Source<'_> {
+    pub(crate) fn plan(self, scenario: &dyn Scenario) -> Plan {
+        match self {
+            Self::Seed(seed) => scenario.plan(seed),
+            Self::Plan(plan) => plan.clone(),
+        }
+    }
 }
 
 /// The data to keep from a run.
@@ -160,10 +168,7 @@ fn run_here(
     reseed: Option<Reseed>,
     keep: Keep,
 ) -> PlannedRun {
-    let plan = match source {
-        Source::Seed(seed) => scenario.plan(seed),
-        Source::Plan(plan) => plan.clone(),
-    };
+    let plan = source.plan(scenario);
     let capture = match keep {
         Keep::Report => Capture::Nothing,
         // The last lines of the event log may be far apart in the trace.
@@ -171,15 +176,11 @@ fn run_here(
     };
     let mut run = run_plan_reseeded(scenario, &plan, capture, model, reseed);
     if let Keep::Tail(lines) = keep {
-        run.report.tail = match &run.report.outcome {
-            Outcome::Passed => story_tail(&run, lines),
-            outcome @ (Outcome::Violated(_)
-            | Outcome::Stalled { .. }
-            | Outcome::Diverged { .. }
-            | Outcome::Panicked { .. }) => {
-                let lines = lines.min(story_lines_max(&plan, &run.report));
-                explain(&run.trace, outcome).lines(lines)
-            }
+        run.report.tail = if run.report.outcome == Outcome::Passed {
+            story_tail(&run, lines)
+        } else {
+            let lines = lines.min(story_lines_max(&plan, &run.report));
+            explain(&run.trace, &run.report.outcome).lines(lines)
         };
         run.trace = Vec::new();
     }
@@ -189,14 +190,12 @@ fn run_here(
 /// Returns the last lines of the run's event log.
 fn story_tail(run: &Run, lines: usize) -> Vec<String> {
     let mut renderer = Renderer::new(Options::STORY);
-    let mut tail = VecDeque::with_capacity(lines + 1);
-    for line in run.trace.iter().filter_map(|record| renderer.line(record)) {
-        tail.push_back(line);
-        if tail.len() > lines {
-            tail.pop_front();
-        }
-    }
-    tail.into()
+    let mut all: Vec<_> = run
+        .trace
+        .iter()
+        .filter_map(|record| renderer.line(record))
+        .collect();
+    all.split_off(all.len().saturating_sub(lines))
 }
 
 /// Recovers the plan of a run whose process died. If generating the plan is what killed it,

@@ -61,18 +61,15 @@ pub fn nearest_passing(
     let stopwatch = Stopwatch::start();
     let mut best: Option<(usize, Candidate)> = None;
     let mut runs = 0;
+    let run = |candidate: &Candidate, keep| {
+        run_reseeded(scenario, &candidate.plan, candidate.reseed, keep, watchdog)
+    };
     for candidate in candidates(failed) {
         if stopwatch.elapsed() > TIME_MAX {
             break;
         }
         runs += 1;
-        let found = run_reseeded(
-            scenario,
-            &candidate.plan,
-            candidate.reseed,
-            Keep::Report,
-            watchdog,
-        )?;
+        let found = run(&candidate, Keep::Report)?;
         if found.run.report.outcome != Outcome::Passed {
             continue;
         }
@@ -85,13 +82,7 @@ pub fn nearest_passing(
     let Some((_, candidate)) = best else {
         return Ok(None);
     };
-    let planned = run_reseeded(
-        scenario,
-        &candidate.plan,
-        candidate.reseed,
-        Keep::Trace,
-        watchdog,
-    )?;
+    let planned = run(&candidate, Keep::Trace)?;
     Ok(Some(Nearest {
         change: candidate.change,
         planned,
@@ -158,12 +149,6 @@ pub(super) fn end(failed: &PlannedRun) -> Duration {
     match (record, &failed.run.report.outcome) {
         (Some(record), _) => Duration::from_nanos(record.time),
         (None, Outcome::Violated(violation)) => Duration::from_nanos(violation.time),
-        (
-            None,
-            Outcome::Passed
-            | Outcome::Stalled { .. }
-            | Outcome::Diverged { .. }
-            | Outcome::Panicked { .. },
-        ) => failed.run.report.simulated,
+        (None, _) => failed.run.report.simulated,
     }
 }

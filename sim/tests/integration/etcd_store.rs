@@ -344,17 +344,19 @@ fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
 const WORKLOAD: Duration = Duration::from_secs(10);
 const DEADLINE: Duration = Duration::from_secs(16);
 
-#[test]
-fn watch_misses_nothing_while_members_crash() {
-    test("etcd_cluster")
+
+
+/// Runs the workload while random faults affect `members`.
+fn run_under_faults(name: &'static str, seeds: u64, members: &'static [NodeId]) {
+    test(name)
         .nodes(4)
-        .seeds(0..4)
+        .seeds(0..seeds)
         .watchdog(WATCHDOG)
-        .boot(|node| async move { boot(node, &MEMBERS).await })
-        .faults(|seed| random_faults(seed, &MEMBERS))
+        .boot(move |node| async move { boot(node, members).await })
+        .faults(move |seed| random_faults(seed, members))
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let observed = run_workload(&world, &MEMBERS, WORKLOAD, DEADLINE).await?;
+        .run(move |world| async move {
+            let observed = run_workload(&world, members, WORKLOAD, DEADLINE).await?;
             if observed.put.len() < 60 {
                 return Err(format!("only {} keys were put", observed.put.len()).into());
             }
@@ -363,21 +365,13 @@ fn watch_misses_nothing_while_members_crash() {
 }
 
 #[test]
+fn watch_misses_nothing_while_members_crash() {
+    run_under_faults("etcd_cluster", 4, &MEMBERS);
+}
+
+#[test]
 fn watch_misses_nothing_while_the_only_member_restarts() {
-    test("etcd_restart")
-        .nodes(4)
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(|node| async move { boot(node, &MEMBERS[..1]).await })
-        .faults(|seed| random_faults(seed, &MEMBERS[..1]))
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let observed = run_workload(&world, &MEMBERS[..1], WORKLOAD, DEADLINE).await?;
-            if observed.put.len() < 60 {
-                return Err(format!("only {} keys were put", observed.put.len()).into());
-            }
-            Ok(())
-        });
+    run_under_faults("etcd_restart", 6, &MEMBERS[..1]);
 }
 
 #[test]

@@ -95,24 +95,12 @@ pub fn story_between(records: &[Record], from: u64, to: u64, max: usize) -> Vec<
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::RunEvent;
-
-    fn trace(notes: &[&str]) -> Vec<Record> {
-        let record = |(index, text): (u64, &&str)| Record {
-            index,
-            time: index,
-            node: None,
-            event: TraceEvent::Run(RunEvent::Note {
-                text: (*text).into(),
-            }),
-        };
-        (0..).zip(notes).map(record).collect()
-    }
+    use crate::trace::fixture::notes;
 
     #[test]
     fn traces_diverge_at_their_first_difference() {
-        let left = trace(&["a", "b", "c", "d", "e", "left", "f"]);
-        let right = trace(&["a", "b", "c", "d", "e"]);
+        let left = notes(&["a", "b", "c", "d", "e", "left", "f"]);
+        let right = notes(&["a", "b", "c", "d", "e"]);
         assert_eq!(parting(&left, &left), None);
         let parting = parting(&left, &right).unwrap();
         assert_eq!(parting.index, 5);

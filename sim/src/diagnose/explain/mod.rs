@@ -21,7 +21,7 @@ use std::collections::BTreeMap;
 use self::mentions::Mentions;
 use crate::history::history_of;
 use crate::record::Outcome;
-use crate::trace::{Record, RunEvent, TraceEvent};
+use crate::trace::{Record, TraceEvent};
 
 pub use divergence::{Divergence, parting, story_between};
 pub use explanation::Explanation;
@@ -42,16 +42,8 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     };
     // A workload that checks its own history uses positions that are not trace indices.
     mentions.records.retain(|index| {
-        place(index).is_some_and(|place| match &records[place].event {
-            TraceEvent::Run(RunEvent::Note { text }) => history_of(text).is_some(),
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => false,
-        })
+        let text = place(index).and_then(|place| origins::note(&records[place]));
+        text.and_then(history_of).is_some()
     });
     let named: Vec<usize> = mentions.records.iter().filter_map(place).collect();
     let last = records.len().saturating_sub(1);

@@ -71,7 +71,7 @@ fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
     Some(found)
 }
 
-fn note(record: &Record) -> Option<&str> {
+pub(super) fn note(record: &Record) -> Option<&str> {
     let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
         return None;
     };

@@ -269,15 +269,11 @@ fn add_world(
 ) {
     let effective: BTreeSet<u32> = records
         .iter()
-        .filter_map(|record| match &record.event {
-            TraceEvent::Fault(FaultEvent::Effective { episode }) => Some(*episode),
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => None,
+        .filter_map(|record| {
+            let TraceEvent::Fault(FaultEvent::Effective { episode }) = record.event else {
+                return None;
+            };
+            Some(episode)
         })
         .collect();
     let mut later: BTreeMap<(Option<NodeId>, World), u32> = BTreeMap::new();
@@ -292,22 +288,12 @@ fn add_world(
             continue;
         }
         // A fault stays active until it is healed.
-        let until = match &record.event {
-            TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
-                healed.insert(*episode, place);
-                place
-            }
-            TraceEvent::Fault(FaultEvent::Fired { episode, .. }) => {
-                healed.get(episode).copied().unwrap_or(records.len())
-            }
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => place,
-        };
+        let mut until = place;
+        if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = record.event {
+            healed.insert(episode, place);
+        } else if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
+            until = healed.get(&episode).copied().unwrap_or(records.len());
+        }
         let later = later.entry((record.node, what)).or_default();
         let near = concerned.is_empty() || record.node.is_none_or(|node| concerned.contains(&node));
         let far = if near { 1 } else { 3 } * if until >= since { 1 } else { 3 };

@@ -9,7 +9,7 @@ use steadfast::store::{LeaseId, Revision};
 
 use super::explain;
 use crate::record::{Outcome, Violation};
-use crate::trace::{DiskEvent, MessageId, NetEvent, NodeEvent, Record, TraceEvent};
+use crate::trace::{DiskEvent, MessageId, NetEvent, NodeEvent, Record, TraceEvent, fixture};
 
 fn message(ordinal: u64) -> TraceEvent {
     TraceEvent::Net(NetEvent::Sent {
@@ -42,13 +42,7 @@ fn trace(events: Vec<(u32, TraceEvent)>) -> Vec<Record> {
         let messages = (0..1_000).map(|ordinal| (1, message(ordinal)));
         messages.chain([event])
     });
-    let record = |(index, (node, event)): (u64, (u32, TraceEvent))| Record {
-        index,
-        time: index * 1_000,
-        node: Some(NodeId(node)),
-        event,
-    };
-    (0..).zip(all).map(record).collect()
+    fixture::trace(1_000, all)
 }
 
 fn violated(records: &[Record], detail: &str) -> Outcome {

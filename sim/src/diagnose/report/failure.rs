@@ -309,10 +309,10 @@ fn tasks(live: &[String]) -> Vec<String> {
 /// be the conclusion.
 fn capped(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     if lines.len() <= lines_max {
-        return lines.iter().map(|line| format!("{indent}{line}")).collect();
+        return indented(lines, indent);
     }
     let (last, first) = (&lines[lines.len() - 1], &lines[..lines_max - 2]);
-    let mut capped: Vec<_> = first.iter().map(|line| format!("{indent}{line}")).collect();
+    let mut capped = indented(first, indent);
     let more = lines.len() - first.len() - 1;
     capped.push(format!("{indent}… {more} more lines"));
     capped.push(format!("{indent}{last}"));
@@ -323,14 +323,15 @@ fn capped(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
 fn capped_end(lines: &[String], lines_max: usize, indent: &str) -> Vec<String> {
     let more = lines.len().saturating_sub(lines_max - 1);
     let shown = if more > 1 { lines_max - 1 } else { lines.len() };
-    let mut capped: Vec<_> = lines[..shown]
-        .iter()
-        .map(|line| format!("{indent}{line}"))
-        .collect();
+    let mut capped = indented(&lines[..shown], indent);
     if more > 1 {
         capped.push(format!("{indent}and {more} more"));
     }
     capped
+}
+
+fn indented(lines: &[String], indent: &str) -> Vec<String> {
+    lines.iter().map(|line| format!("{indent}{line}")).collect()
 }
 
 /// Wraps a long line into at most `WRAPPED_MAX` lines.

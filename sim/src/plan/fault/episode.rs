@@ -125,10 +125,18 @@ impl Target {
             Self::EVENT_PEER => places.event_peer,
             named => Some(named),
         };
-        let nodes = |nodes: &[NodeId]| nodes.iter().copied().map(node).collect::<Option<Vec<_>>>();
+        if *self == Self::Leader {
+            return places.leader.map(Self::Node);
+        }
+        self.try_map(node)
+    }
+
+    /// Replaces each node that the target names. Returns `None` if `node` does.
+    pub(crate) fn try_map(&self, node: impl Fn(NodeId) -> Option<NodeId>) -> Option<Self> {
+        let nodes = |nodes: &[NodeId]| nodes.iter().copied().map(&node).collect::<Option<Vec<_>>>();
         Some(match self {
             Self::All => Self::All,
-            Self::Leader => Self::Node(places.leader?),
+            Self::Leader => Self::Leader,
             Self::Node(named) => Self::Node(node(*named)?),
             Self::Link { from, to } => Self::Link {
                 from: node(*from)?,
@@ -149,25 +157,27 @@ impl Target {
     /// event.
     pub(crate) fn needs_event(&self) -> bool {
         let needs = |node: &NodeId| [Self::EVENT_NODE, Self::EVENT_PEER].contains(node);
+        self.named().iter().any(needs)
+    }
+
+    /// Returns the nodes and placeholders that the target names.
+    fn named(&self) -> Vec<NodeId> {
         match self {
-            Self::All | Self::Leader => false,
-            Self::Node(node) => needs(node),
-            Self::Link { from, to } => needs(from) || needs(to),
-            Self::Between { left, right } => left.iter().chain(right).any(needs),
-            Self::OneWay { from, to } => from.iter().chain(to).any(needs),
+            Self::All | Self::Leader => Vec::new(),
+            Self::Node(node) => vec![*node],
+            Self::Link { from, to } => vec![*from, *to],
+            Self::Between {
+                left: from,
+                right: to,
+            }
+            | Self::OneWay { from, to } => [&from[..], to].concat(),
         }
     }
 
     /// Returns the nodes that the target names explicitly, excluding placeholders.
     #[must_use]
     pub fn nodes(&self) -> Vec<NodeId> {
-        let mut nodes = match self {
-            Self::All | Self::Leader => Vec::new(),
-            Self::Node(node) => vec![*node],
-            Self::Link { from, to } => vec![*from, *to],
-            Self::Between { left, right } => left.iter().chain(right).copied().collect(),
-            Self::OneWay { from, to } => from.iter().chain(to).copied().collect(),
-        };
+        let mut nodes = self.named();
         let has_disk = self.is_disk();
         nodes.retain(|node| !is_placeholder(*node) && (!has_disk || *node != Self::DISK));
         nodes

@@ -152,22 +152,15 @@ impl Fault {
         if let Some(extended) = self.extended() {
             return matches!(extended, ExtendedFault::LinkBandwidth { .. });
         }
-        match self {
+        matches!(
+            self,
             Self::Drop { .. }
-            | Self::Delay(_)
-            | Self::Duplicate { .. }
-            | Self::Reorder { .. }
-            | Self::Hold
-            | Self::Cut { .. } => true,
-            Self::Crash { .. }
-            | Self::Pause
-            | Self::Slow { .. }
-            | Self::ClockOffset { .. }
-            | Self::ClockDrift { .. }
-            | Self::TornTail
-            | Self::DiskError { .. }
-            | Self::DiskFull => false,
-        }
+                | Self::Delay(_)
+                | Self::Duplicate { .. }
+                | Self::Reorder { .. }
+                | Self::Hold
+                | Self::Cut { .. }
+        )
     }
 
     /// Checks the parameters. The error holds the field, its value and its allowed range.

@@ -100,19 +100,10 @@ impl Trigger {
     /// Returns the event specification of a trigger created by [`event`](Self::event) or
     /// [`between`](Self::between).
     pub(crate) fn event_words(&self) -> Option<&str> {
-        match self {
-            Self::Note(text) => text.strip_prefix(MARK),
-            Self::Restart
-            | Self::ChildStarted(_)
-            | Self::SupervisorStopping
-            | Self::AbnormalExit
-            | Self::NodeStarted(_)
-            | Self::MessageSent { .. }
-            | Self::Led
-            | Self::LeaderStored
-            | Self::FollowerStored
-            | Self::LeaderApplied => None,
-        }
+        let Self::Note(text) = self else {
+            return None;
+        };
+        text.strip_prefix(MARK)
     }
 }
 

@@ -83,6 +83,7 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
+    use crate::trace::fixture::trace;
     use crate::trace::{NodeEvent, RunEvent};
 
     fn message(ordinal: u64) -> MessageId {
@@ -109,34 +110,26 @@ mod tests {
         })
     }
 
-    fn clocks_of(events: Vec<(Option<u32>, TraceEvent)>) -> Vec<Vec<(u32, u64)>> {
-        let record = |(index, (node, event)): (usize, (Option<u32>, TraceEvent))| Record {
-            index: index as u64,
-            time: 0,
-            node: node.map(NodeId),
-            event,
+    fn clocks_of(events: Vec<(u32, TraceEvent)>) -> Vec<Vec<(u32, u64)>> {
+        let counts = |clock: VectorClock| {
+            clock
+                .0
+                .iter()
+                .map(|(node, count)| (node.0, *count))
+                .collect()
         };
-        let records: Vec<Record> = events.into_iter().enumerate().map(record).collect();
-        clocks(&records)
-            .map(|clock| {
-                clock
-                    .0
-                    .iter()
-                    .map(|(node, count)| (node.0, *count))
-                    .collect()
-            })
-            .collect()
+        clocks(&trace(0, events)).map(counts).collect()
     }
 
     #[test]
     fn a_delivery_has_seen_what_its_sending_had_seen_and_no_more() {
         let clocks = clocks_of(vec![
-            (Some(1), sent(1)),
-            (Some(1), sent(2)),
-            (Some(2), delivered(1, 0)),
-            (Some(2), delivered(2, 0)),
-            (Some(2), delivered(1, 1)),
-            (Some(2), TraceEvent::Node(NodeEvent::Paused)),
+            (1, sent(1)),
+            (1, sent(2)),
+            (2, delivered(1, 0)),
+            (2, delivered(2, 0)),
+            (2, delivered(1, 1)),
+            (2, TraceEvent::Node(NodeEvent::Paused)),
         ]);
         assert_eq!(clocks[2], [(1, 1), (2, 1)]);
         assert_eq!(clocks[3], [(1, 2), (2, 2)]);
@@ -147,8 +140,8 @@ mod tests {
     #[test]
     fn the_world_and_unknown_messages_add_nothing() {
         let clocks = clocks_of(vec![
-            (None, TraceEvent::Run(RunEvent::Finished)),
-            (Some(2), delivered(9, 0)),
+            (0, TraceEvent::Run(RunEvent::Finished)),
+            (2, delivered(9, 0)),
         ]);
         assert!(clocks[0].is_empty());
         assert_eq!(clocks[1], [(2, 1)]);

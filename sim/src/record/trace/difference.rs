@@ -67,30 +67,18 @@ pub fn first_difference(expected: &[Record], found: &[Record]) -> Option<Differe
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::{RunEvent, TraceEvent};
-
-    fn trace(notes: &[&str]) -> Vec<Record> {
-        let record = |(index, text): (usize, &&str)| Record {
-            index: index as u64,
-            time: 10 * index as u64,
-            node: None,
-            event: TraceEvent::Run(RunEvent::Note {
-                text: (*text).into(),
-            }),
-        };
-        notes.iter().enumerate().map(record).collect()
-    }
+    use crate::trace::fixture::notes;
 
     #[test]
     fn equal_traces_have_no_difference() {
         assert_eq!(first_difference(&[], &[]), None);
-        let both = trace(&["a", "b"]);
+        let both = notes(&["a", "b"]);
         assert_eq!(first_difference(&both, &both), None);
     }
 
     #[test]
     fn the_first_difference_is_found_and_shown() {
-        let difference = first_difference(&trace(&["a", "b", "c"]), &trace(&["a", "x", "y"]));
+        let difference = first_difference(&notes(&["a", "b", "c"]), &notes(&["a", "x", "y"]));
         assert_eq!(
             difference.unwrap().to_string(),
             "record 1: expected `+0.000000010s world note b`, found `+0.000000010s world note x`"
@@ -99,9 +87,9 @@ mod tests {
 
     #[test]
     fn a_trace_that_ends_early_differs_at_its_end() {
-        let difference = first_difference(&trace(&["a", "b"]), &trace(&["a"])).unwrap();
+        let difference = first_difference(&notes(&["a", "b"]), &notes(&["a"])).unwrap();
         assert_eq!((difference.index, &*difference.found), (1, Difference::END));
-        let difference = first_difference(&trace(&[]), &trace(&["a"])).unwrap();
+        let difference = first_difference(&notes(&[]), &notes(&["a"])).unwrap();
         assert_eq!(
             (difference.index, &*difference.expected),
             (0, Difference::END)
@@ -110,9 +98,9 @@ mod tests {
 
     #[test]
     fn a_difference_that_no_line_shows_is_shown_in_full() {
-        let mut moved = trace(&["a"]);
+        let mut moved = notes(&["a"]);
         moved[0].index = 5;
-        let difference = first_difference(&trace(&["a"]), &moved).unwrap();
+        let difference = first_difference(&notes(&["a"]), &moved).unwrap();
         assert_ne!(difference.expected, difference.found);
     }
 }

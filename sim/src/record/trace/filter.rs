@@ -327,6 +327,7 @@ mod tests {
 
     use super::*;
     use crate::trace::NodeEvent;
+    use crate::trace::fixture::note;
     use crate::trace::render::Domain;
 
     fn records() -> Vec<Record> {
@@ -350,7 +351,7 @@ mod tests {
                 }),
             ))
         };
-        let note = |text: &str| TraceEvent::Run(RunEvent::Note { text: text.into() });
+
         let discarded = ProcessEvent::MessageDiscarded {
             process: process(1, 2),
             discarded: 1,

@@ -197,11 +197,8 @@ fn fresh_hasher() -> Xxh3 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::{MessageId, NetEvent, RunEvent};
-
-    fn note(text: &str) -> TraceEvent {
-        TraceEvent::Run(RunEvent::Note { text: text.into() })
-    }
+    use crate::trace::fixture::note;
+    use crate::trace::{MessageId, NetEvent};
 
     fn delivered(ordinal: u64) -> TraceEvent {
         TraceEvent::Net(NetEvent::Delivered {

@@ -69,6 +69,7 @@ mod tests {
     use steadfast::runtime::Port;
 
     use super::*;
+    use crate::trace::fixture::trace;
     use crate::trace::{MessageId, NetEvent, RunEvent, TraceEvent};
 
     #[test]
@@ -86,19 +87,11 @@ mod tests {
         };
         let delivered = NetEvent::Delivered { message, copy: 0 };
         let events = [
-            (Some(NodeId(1)), TraceEvent::Net(sent)),
-            (Some(NodeId(2)), TraceEvent::Net(delivered)),
-            (None, TraceEvent::Run(RunEvent::Finished)),
+            (1, TraceEvent::Net(sent)),
+            (2, TraceEvent::Net(delivered)),
+            (0, TraceEvent::Run(RunEvent::Finished)),
         ];
-        let records: Vec<Record> = (0..)
-            .zip(events)
-            .map(|(index, (node, event))| Record {
-                index,
-                time: 0,
-                node,
-                event,
-            })
-            .collect();
+        let records = trace(0, events);
         insta::assert_snapshot!(shiviz(&records, Options::FULL.without_times()), @r#"
         n1 {"n1":1}
         n1 message n1->n2#1 sent to port 3, 2 bytes, hash 0000000000000001

@@ -23,8 +23,8 @@ use super::panic::{Caught, Quiet, catch};
 use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash};
 use super::scenario::Scenario;
 use crate::plan::{Plan, PlanError, SimulationModel};
-use crate::record::{Outcome, Run, RunReport, Violation};
-use crate::trace::{Capture, Recorder};
+use crate::record::{Outcome, Run, Violation};
+use crate::trace::Capture;
 
 pub(crate) use hang::busy_tasks;
 
@@ -34,9 +34,6 @@ const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
 /// A simulated duration after which all alarms have fired. Time is counted in 64-bit
 /// nanoseconds, which covers 584 years.
 const AGES: Duration = Duration::from_secs(500 * 365 * 24 * 60 * 60);
-
-/// The maximum number of explanation lines in a report.
-const TAIL_MAX: usize = 30;
 
 /// Holds the world so that it is available after madsim has finished or panicked.
 type Slot = RefCell<Option<Arc<Shared>>>;
@@ -171,42 +168,14 @@ fn refused(error: &PlanError) -> Run {
 }
 
 /// Builds the report. If there is no world, the run never started.
-fn report(shared: Option<&Shared>, broken: Option<Outcome>) -> Run {
-    let mut state = shared.map(Shared::lock);
-    let journal = state.as_deref_mut().map(State::take_journal);
-    let (recorder, mut violations, ending) = match journal {
-        Some(journal) => journal.into_parts(),
-        None => (Recorder::new(Capture::Nothing, 1), Vec::new(), None),
+fn report(shared: Option<&Shared>, failure: Option<Outcome>) -> Run {
+    let Some(mut state) = shared.map(Shared::lock) else {
+        return Journal::new(Capture::Nothing, 1, Vec::new()).into_run(failure);
     };
-    let outcome = broken.or(ending).unwrap_or(Outcome::Passed);
-    if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
-        violations.push(violation.clone());
-    }
-    let state = state.as_deref();
-    let (digest, records) = (recorder.digest(), recorder.records());
-    let prefix_digests = recorder.prefix_digests().to_vec();
-    let trace = recorder.into_trace();
-    let tail = match &outcome {
-        Outcome::Passed => Vec::new(),
-        failed @ (Outcome::Violated(_)
-        | Outcome::Stalled { .. }
-        | Outcome::Diverged { .. }
-        | Outcome::Panicked { .. }) => crate::explain(&trace, failed).lines(TAIL_MAX),
-    };
-    let report = RunReport {
-        outcome,
-        digest,
-        records,
-        simulated: Duration::from_nanos(state.and_then(|state| state.concluded).unwrap_or(0)),
-        messages: state.map_or(0, |state| state.links.delivered),
-        tasks: state.map_or(0, |state| state.tasks),
-        episodes: state.map_or_else(Vec::new, |state| state.injector.reports()),
-        violations,
-        tail,
-    };
-    Run {
-        report,
-        trace,
-        prefix_digests,
-    }
+    let mut run = state.take_journal().into_run(failure);
+    run.report.simulated = Duration::from_nanos(state.concluded.unwrap_or(0));
+    run.report.messages = state.links.delivered;
+    run.report.tasks = state.tasks;
+    run.report.episodes = state.injector.reports();
+    run
 }

@@ -9,7 +9,6 @@ use steadfast::failure::Severity;
 use steadfast::process::{ExitReason, Node, ProcessSpec};
 use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Timestamp};
 
-use super::run_plan_reseeded;
 use crate::check::{Checker, Findings};
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::Plan;
@@ -17,7 +16,7 @@ use crate::record::{Outcome, Run};
 use crate::run::runtime::{Reseed, SimRuntime};
 use crate::run::scenario::ScenarioBuilder;
 use crate::run::script::{of_node, script};
-use crate::trace::{Capture, DropCause, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+use crate::trace::{DropCause, NetEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 
@@ -50,21 +49,14 @@ fn gossip() -> ScenarioBuilder {
 fn a_run_passes_through_its_phases_and_finishes() {
     let run = gossip().run(&plan(3));
     assert_eq!(run.report.outcome, Outcome::Passed);
-    let world = of_node(&run.trace, 0).map(|record| record.event.clone());
-    let phases: Vec<_> = world
-        .filter_map(|event| match event {
-            TraceEvent::Run(RunEvent::PhaseStarted { phase }) => Some(phase),
-            TraceEvent::Run(_)
-            | TraceEvent::Core(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => None,
-        })
-        .collect();
+    let phases = of_node(&run.trace, 0).filter_map(|record| {
+        let TraceEvent::Run(RunEvent::PhaseStarted { phase }) = record.event else {
+            return None;
+        };
+        Some(phase)
+    });
     let all = [Phase::Boot, Phase::Safety, Phase::Liveness, Phase::Stop];
-    assert_eq!(phases, all);
+    assert_eq!(Vec::from_iter(phases), all);
     let last = run.trace.last().unwrap();
     assert_eq!(last.event, TraceEvent::Run(RunEvent::Finished));
     assert!(run.report.messages > 100, "{}", run.report.messages);
@@ -72,14 +64,7 @@ fn a_run_passes_through_its_phases_and_finishes() {
 
 #[test]
 fn a_reseeded_run_is_the_same_up_to_its_time_and_not_after_it() {
-    let run = |reseed| {
-        let gossip = gossip().build();
-        std::thread::scope(|scope| {
-            let work =
-                || run_plan_reseeded(&*gossip, &plan(3), Capture::All, Default::default(), reseed);
-            scope.spawn(work).join().unwrap()
-        })
-    };
+    let run = |reseed| gossip().run_with(&plan(3), Default::default(), reseed);
     let half = Duration::from_millis(500);
     let whole = run(None);
     let [one, again, other] = [0, 0, 1].map(|number| run(Some(Reseed::new(half, number))));

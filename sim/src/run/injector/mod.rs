@@ -56,8 +56,8 @@ pub(crate) struct LinkFault {
     pub(crate) fault: Fault,
 }
 
-/// The effect of an event on an episode.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+/// The start or end of the episode with this index. Starts are ordered before ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum Change {
     Begins(u32),
     Ends(u32),
@@ -83,6 +83,7 @@ impl Injector {
     pub(crate) fn new(plan: &Plan) -> Self {
         let mut alike: BTreeMap<u64, u64> = BTreeMap::new();
         let courses = plan.episodes.iter().map(|episode| {
+            // This makes the `Debug` output of `Target` a stored format.
             let said = Key::new(plan.seed, episode.fault.word())
                 .with_text(&format!("{:?}", episode.target));
             let before = alike.entry(said.bits()).or_default();

@@ -57,26 +57,15 @@ impl Condition {
 
     /// Adds a fault that targets the node's disk.
     pub(crate) fn add_to_disk(&mut self, episode: u32, key: u64, fault: &Fault) {
-        match *fault {
-            Fault::Hold => self.disk_stall.push(episode),
-            Fault::Delay(delay) => self.disk_delay.push(DiskDelay {
+        // Plan validation rejects all other faults on a disk.
+        if let Fault::Delay(delay) = *fault {
+            self.disk_delay.push(DiskDelay {
                 episode,
                 key,
                 delay,
-            }),
-            // Plan validation rejects these faults on a disk.
-            Fault::Drop { .. }
-            | Fault::Duplicate { .. }
-            | Fault::Reorder { .. }
-            | Fault::Cut { .. }
-            | Fault::Crash { .. }
-            | Fault::Pause
-            | Fault::Slow { .. }
-            | Fault::ClockOffset { .. }
-            | Fault::ClockDrift { .. }
-            | Fault::TornTail
-            | Fault::DiskError { .. }
-            | Fault::DiskFull => {}
+            });
+        } else if *fault == Fault::Hold {
+            self.disk_stall.push(episode);
         }
     }
 

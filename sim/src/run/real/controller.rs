@@ -15,9 +15,8 @@ use super::process::Told;
 use super::protocol::Order;
 use super::proxy::Proxy;
 use crate::check::REAL_TIME;
-use crate::explain::explain;
 use crate::plan::{Plan, PlanError};
-use crate::record::{Outcome, PlannedRun, Run, RunReport};
+use crate::record::{Outcome, PlannedRun};
 use crate::run::injector::{Change, Injector};
 use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
 use crate::run::scenario::Scenario;
@@ -43,9 +42,6 @@ const TOLD_MAX: usize = 4_096;
 
 /// The number of records kept of a run. The checkers see all records.
 const RECORDS_KEPT: usize = 400_000;
-
-/// The maximum number of explanation lines in a report.
-const TAIL_MAX: usize = 30;
 
 /// An error that prevented a run on real processes. All started processes have been
 /// terminated.
@@ -134,13 +130,6 @@ pub(super) enum Over {
     Interrupted,
 }
 
-/// A scheduled episode start or end.
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Due {
-    Begin(u32),
-    End(u32),
-}
-
 /// A run in progress. Fault injection is in `faults.rs`.
 pub(super) struct Play<'a> {
     scenario: &'a dyn Scenario,
@@ -153,7 +142,7 @@ pub(super) struct Play<'a> {
     pub(super) injector: Injector,
     journal: Journal,
     merge: Merge,
-    pub(super) due: BTreeSet<(u64, Due)>,
+    pub(super) due: BTreeSet<(u64, Change)>,
     figures: Figures,
     tasks: u64,
     next_sample: u64,
@@ -326,10 +315,7 @@ impl Play<'_> {
     pub(super) fn trigger(&mut self, node: Option<NodeId>, event: &TraceEvent) {
         let now = self.now();
         for change in self.injector.triggered(node, event) {
-            self.due.insert(match change {
-                Change::Begins(episode) => (now, Due::Begin(episode)),
-                Change::Ends(episode) => (now, Due::End(episode)),
-            });
+            self.due.insert((now, change));
         }
     }
 
@@ -442,35 +428,10 @@ impl Play<'_> {
         self.journal.conclude(now);
         (self.figures.processes, self.figures.left) = self.nodes.count();
         self.figures.time = Duration::from_nanos(now);
-        let (recorder, mut violations, ending) = self.journal.into_parts();
-        let outcome = ending.unwrap_or(Outcome::Passed);
-        if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
-            violations.push(violation.clone());
-        }
-        let (digest, records) = (recorder.digest(), recorder.records());
-        let prefix_digests = recorder.prefix_digests().to_vec();
-        let trace = recorder.into_trace();
-        let tail = if outcome == Outcome::Passed {
-            Vec::new()
-        } else {
-            explain(&trace, &outcome).lines(TAIL_MAX)
-        };
-        let report = RunReport {
-            outcome,
-            digest,
-            records,
-            simulated: self.figures.time,
-            messages: 0,
-            tasks: self.tasks,
-            episodes: self.injector.reports(),
-            violations,
-            tail,
-        };
-        let run = Run {
-            report,
-            trace,
-            prefix_digests,
-        };
+        let mut run = self.journal.into_run(None);
+        run.report.simulated = self.figures.time;
+        run.report.tasks = self.tasks;
+        run.report.episodes = self.injector.reports();
         Played {
             planned: PlannedRun {
                 plan: self.plan,

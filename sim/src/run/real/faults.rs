@@ -7,13 +7,13 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::controller::{Due, Play};
+use super::controller::Play;
 use super::nodes::Leaving;
 use super::path::PathCondition;
 use super::protocol::{Begin, Order};
 use crate::fault::{Episode, Fault};
 use crate::plan::Plan;
-use crate::run::injector::Condition;
+use crate::run::injector::{Change, Condition};
 use crate::run::runtime::{DiskCondition, DiskFault, nanoseconds};
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
@@ -70,7 +70,8 @@ impl Play<'_> {
         for (episode, start) in self.injector.arm() {
             self.record_fault(FaultEvent::Armed { episode });
             if let Some(start) = start {
-                self.due.insert((nanoseconds(start), Due::Begin(episode)));
+                self.due
+                    .insert((nanoseconds(start), Change::Begins(episode)));
             }
         }
     }
@@ -107,11 +108,11 @@ impl Play<'_> {
     }
 
     /// Starts or ends an episode.
-    pub(super) fn change(&mut self, due: Due) {
+    pub(super) fn change(&mut self, due: Change) {
         self.count_packets();
         let now = self.now();
         match due {
-            Due::Begin(index) => {
+            Change::Begins(index) => {
                 let Some(episode) = self.injector.begin(now, index) else {
                     return;
                 };
@@ -122,11 +123,11 @@ impl Play<'_> {
                 });
                 if let Some(duration) = episode.duration {
                     let end = now.saturating_add(nanoseconds(duration));
-                    self.due.insert((end, Due::End(index)));
+                    self.due.insert((end, Change::Ends(index)));
                 }
                 self.crash(index, &episode);
             }
-            Due::End(index) => {
+            Change::Ends(index) => {
                 let Some(after) = self.injector.end(now, index) else {
                     return;
                 };

@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::NODES_MAX;
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Start};
 use crate::plan::{Key, Plan};
 use crate::run::scenario::Scenario;
 
@@ -134,7 +134,9 @@ fn moved(
     part: u32,
     node: &impl Fn(NodeId) -> NodeId,
 ) -> Episode {
-    episode.target = renamed(episode.target, node);
+    if let Some(target) = episode.target.try_map(|named| Some(node(named))) {
+        episode.target = target;
+    }
     match &mut episode.start {
         Start::At(at) => {
             // An episode that would last until the end of its run lasts until the end of
@@ -153,27 +155,6 @@ fn moved(
     episode
 }
 
-fn renamed(target: Target, node: &impl Fn(NodeId) -> NodeId) -> Target {
-    let all = |nodes: Vec<NodeId>| nodes.into_iter().map(node).collect();
-    match target {
-        Target::All => Target::All,
-        Target::Leader => Target::Leader,
-        Target::Node(named) => Target::Node(node(named)),
-        Target::Link { from, to } => Target::Link {
-            from: node(from),
-            to: node(to),
-        },
-        Target::Between { left, right } => Target::Between {
-            left: all(left),
-            right: all(right),
-        },
-        Target::OneWay { from, to } => Target::OneWay {
-            from: all(from),
-            to: all(to),
-        },
-    }
-}
-
 /// Returns all nodes, shuffled by the key.
 fn chosen(key: Key, nodes: u32) -> Vec<NodeId> {
     let mut all: Vec<_> = (1..=nodes).map(NodeId).collect();
@@ -184,6 +165,7 @@ fn chosen(key: Key, nodes: u32) -> Vec<NodeId> {
 #[cfg(test)]
 mod tests {
     use super::*;
+    use crate::fault::Target;
     use crate::plan::Operation;
     use crate::run::scenario::ScenarioBuilder;
     use crate::run::script::script;

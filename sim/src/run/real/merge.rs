@@ -86,7 +86,8 @@ impl Merge {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::trace::{NodeEvent, RunEvent};
+    use crate::trace::NodeEvent;
+    use crate::trace::fixture::note;
 
     const N1: Option<NodeId> = Some(NodeId(1));
     const N2: Option<NodeId> = Some(NodeId(2));
@@ -133,7 +134,7 @@ mod tests {
     #[test]
     fn the_order_of_a_source_is_kept() {
         let mut merge = Merge::default();
-        let note = |text: &str| TraceEvent::Run(RunEvent::Note { text: text.into() });
+
         for (time, text) in [(10, "a"), (9, "b")] {
             let (node, event) = (N1, note(text));
             merge.take(N1, Event { time, node, event });

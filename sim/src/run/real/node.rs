@@ -178,7 +178,7 @@ impl LiveNode {
             let mut state = self.world.shared.lock();
             let is_over = state.journal.is_closed();
             is_over
-                .then(|| state.take_journal().into_parts().2)
+                .then(|| state.take_journal().into_outcome())
                 .flatten()
         };
         match ending {

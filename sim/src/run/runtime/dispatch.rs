@@ -19,7 +19,7 @@ use super::faults::{Act, begin_episode, crash, end_episode, restart_if_due};
 use super::node::end_of_program;
 use super::shared::Shared;
 use super::sockets::Kernel;
-use super::state::State;
+use super::state::{State, nanoseconds};
 use crate::plan::Key;
 
 /// Dispatches all due events. The caller must process `wakers` and `acts` outside the
@@ -149,7 +149,7 @@ impl Reseed {
     #[must_use]
     pub(crate) fn new(after: Duration, number: u32) -> Self {
         Self {
-            after: u64::try_from(after.as_nanos()).unwrap_or(u64::MAX),
+            after: nanoseconds(after),
             seed: u64::from(number) + 1,
         }
     }

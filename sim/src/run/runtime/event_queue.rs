@@ -47,6 +47,14 @@ pub(crate) struct Entry {
 }
 
 impl Entry {
+    const fn new(due: u64, sequence: u64, what: Due) -> Self {
+        Self {
+            due,
+            sequence,
+            what,
+        }
+    }
+
     /// Returns the time and sequence number as one comparison key.
     const fn key(&self) -> u128 {
         (self.due as u128) << 64 | self.sequence as u128
@@ -183,14 +191,7 @@ impl EventQueue {
     pub(crate) fn push(&mut self, now: u64, due: u64, what: Due) -> u64 {
         self.sequence += 1;
         let sequence = self.sequence;
-        self.insert(
-            now,
-            Entry {
-                due,
-                sequence,
-                what,
-            },
-        );
+        self.insert(now, Entry::new(due, sequence, what));
         sequence
     }
 
@@ -263,14 +264,7 @@ impl EventQueue {
             waker: waker.clone(),
         });
         let what = Due::Timer(slot);
-        self.insert(
-            now,
-            Entry {
-                due,
-                sequence,
-                what,
-            },
-        );
+        self.insert(now, Entry::new(due, sequence, what));
         TimerId { slot, sequence }
     }
 
@@ -342,14 +336,7 @@ impl EventQueue {
                 let sequence = timer.sequence;
                 let what = Due::Timer(slot);
                 self.withdrawn += 1;
-                self.insert(
-                    now,
-                    Entry {
-                        due,
-                        sequence,
-                        what,
-                    },
-                );
+                self.insert(now, Entry::new(due, sequence, what));
                 moved += 1;
             }
         }
@@ -381,18 +368,12 @@ impl EventQueue {
     }
 
     fn is_live(&self, entry: &Entry) -> bool {
-        match entry.what {
-            Due::Timer(slot) => {
-                let timer = self.timers.get(slot);
-                timer.is_some_and(|timer| timer.is_of(entry))
-            }
-            Due::Message(_)
-            | Due::Socket(_)
-            | Due::EpisodeStart(_)
-            | Due::EpisodeEnd(_)
-            | Due::Attention
-            | Due::ProgramEnd(_) => true,
-        }
+        let Due::Timer(slot) = entry.what else {
+            return true;
+        };
+        self.timers
+            .get(slot)
+            .is_some_and(|timer| timer.is_of(entry))
     }
 
     fn insert(&mut self, now: u64, entry: Entry) {

@@ -4,9 +4,13 @@ use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::Evidence;
 
 use crate::check::{Checker, Findings};
-use crate::record::{Outcome, Violation};
+use crate::explain::explain;
+use crate::record::{Outcome, Run, RunReport, Violation};
 use crate::run::panic::{Caught, catch};
 use crate::trace::{Capture, NetEvent, Recorder, RunEvent, TraceEvent};
+
+/// The maximum number of explanation lines in a report.
+const TAIL_MAX: usize = 30;
 
 /// Records events, passes each to the checkers, and holds the outcome of the run.
 ///
@@ -138,10 +142,39 @@ impl Journal {
         self.full
     }
 
-    /// Returns the recorder, the violations, and the outcome unless the run passed.
-    pub(crate) fn into_parts(self) -> (Recorder, Vec<Violation>, Option<Outcome>) {
-        let violations = self.findings.violations().to_vec();
-        (self.recorder, violations, self.ending)
+    /// Returns the outcome, unless the run passed.
+    pub(crate) fn into_outcome(self) -> Option<Outcome> {
+        self.ending
+    }
+
+    /// Returns the finished run, without its statistics. A `failure` outside the journal takes
+    /// precedence over the recorded outcome.
+    pub(crate) fn into_run(self, failure: Option<Outcome>) -> Run {
+        let outcome = failure.or(self.ending).unwrap_or(Outcome::Passed);
+        let mut violations = self.findings.violations().to_vec();
+        if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
+            violations.push(violation.clone());
+        }
+        let (digest, records) = (self.recorder.digest(), self.recorder.records());
+        let prefix_digests = self.recorder.prefix_digests().to_vec();
+        let trace = self.recorder.into_trace();
+        let tail = if outcome == Outcome::Passed {
+            Vec::new()
+        } else {
+            explain(&trace, &outcome).lines(TAIL_MAX)
+        };
+        let report = RunReport {
+            digest,
+            records,
+            violations,
+            tail,
+            ..RunReport::lost(outcome)
+        };
+        Run {
+            report,
+            trace,
+            prefix_digests,
+        }
     }
 
     fn close_if_full(&mut self) -> bool {

@@ -242,6 +242,24 @@ impl State {
         }
     }
 
+    /// Marks one kind of a node's active episodes as effective. Returns whether there are any.
+    #[inline]
+    pub(crate) fn mark_effective_on(
+        &mut self,
+        now: u64,
+        node: NodeId,
+        episodes: impl FnOnce(&Condition) -> &Vec<u32>,
+    ) -> bool {
+        let episodes = episodes(&self.node(node).condition);
+        if episodes.is_empty() {
+            return false;
+        }
+        for episode in episodes.clone() {
+            self.mark_effective(now, episode);
+        }
+        true
+    }
+
     /// Makes the director poll the phases of the run.
     pub(crate) fn call_attention(&mut self) {
         self.attention = true;
@@ -392,43 +410,24 @@ impl State {
 
     /// Marks slowdown and drift episodes as effective when a node's timer is set or moved.
     pub(crate) fn note_timer_set(&mut self, now: u64, node: NodeId) {
-        let condition = &self.node(node).condition;
-        if condition.slow.is_empty() && condition.drift.is_empty() {
-            return;
-        }
-        let episodes = [&condition.slow[..], &condition.drift[..]].concat();
-        self.mark_all(now, &episodes);
+        self.mark_effective_on(now, node, |faults| &faults.slow);
+        self.mark_effective_on(now, node, |faults| &faults.drift);
     }
 
     /// Marks drift episodes as effective when a node's monotonic clock is read.
     pub(crate) fn note_clock_read(&mut self, now: u64, node: NodeId) {
-        if !self.node(node).condition.drift.is_empty() {
-            let drift = self.node(node).condition.drift.clone();
-            self.mark_all(now, &drift);
-        }
+        self.mark_effective_on(now, node, |faults| &faults.drift);
     }
 
     /// Marks drift and offset episodes as effective when a node's wall clock is read.
     pub(crate) fn note_wall_read(&mut self, now: u64, node: NodeId) {
         self.note_clock_read(now, node);
-        if !self.node(node).condition.offset.is_empty() {
-            let offset = self.node(node).condition.offset.clone();
-            self.mark_all(now, &offset);
-        }
+        self.mark_effective_on(now, node, |faults| &faults.offset);
     }
 
     /// Marks pause episodes as effective when a task of the node becomes runnable.
     pub(crate) fn note_wanted(&mut self, now: u64, node: NodeId) {
-        if !self.node(node).condition.pause.is_empty() {
-            let pause = self.node(node).condition.pause.clone();
-            self.mark_all(now, &pause);
-        }
-    }
-
-    pub(crate) fn mark_all(&mut self, now: u64, episodes: &[u32]) {
-        for episode in episodes {
-            self.mark_effective(now, *episode);
-        }
+        self.mark_effective_on(now, node, |faults| &faults.pause);
     }
 
     /// Returns the nodes of the plan.

@@ -199,10 +199,7 @@ pub fn run_covered(
     watchdog: Watchdog,
 ) -> Result<(PlannedRun, RunCoverage), IsolationError> {
     let ending = isolate(watchdog.limit, || {
-        let plan = match source {
-            Source::Seed(seed) => scenario.plan(seed),
-            Source::Plan(plan) => plan.clone(),
-        };
+        let plan = source.plan(scenario);
         let mut run = run_plan(scenario, &plan, Capture::All);
         let coverage = RunCoverage::of(&run.trace);
         run.trace = Vec::new();

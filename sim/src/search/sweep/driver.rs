@@ -1,6 +1,5 @@
 //! The driver of a sweep.
 
-use std::error::Error;
 use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -11,7 +10,7 @@ use super::pool::{Pool, PoolError};
 use super::seeds::Seeds;
 use crate::isolation::IsolationError;
 use crate::record::{Outcome, PlannedRun};
-use crate::run::{Scenario, Watchdog};
+use crate::run::{Scenario, Watchdog, error_chain};
 use crate::sweep::run_seed;
 
 /// A set of scenarios to run with many seeds on a pool of workers.
@@ -103,7 +102,7 @@ impl Sweep {
         take: impl FnMut(SeedResult) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
         let pool = Pool::fork(self.workers, |hunt| {
-            self.follow(hunt).map_err(|error| chain(&error))
+            self.follow(hunt).map_err(|error| error_chain(&error))
         })?;
         pool.stopped_by(self.stop.clone())
             .run(hunts.into_iter(), tick, take)
@@ -130,16 +129,4 @@ impl Sweep {
             seed += 1;
         }
     }
-}
-
-/// Formats an error with its chain of causes.
-pub(super) fn chain(error: &dyn Error) -> String {
-    let mut text = error.to_string();
-    let mut cause = error.source();
-    while let Some(error) = cause {
-        text.push_str(": ");
-        text.push_str(&error.to_string());
-        cause = error.source();
-    }
-    text
 }

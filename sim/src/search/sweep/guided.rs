@@ -4,14 +4,14 @@ use std::ops::ControlFlow;
 
 use serde::{Deserialize, Serialize};
 
-use super::driver::{Hunt, SeedResult, Sweep, chain};
+use super::driver::{Hunt, SeedResult, Sweep};
 use super::pool::{Pool, PoolError};
 use super::seeds::Seeds;
 use crate::coverage::{RunCoverage, run_covered};
 use crate::guided::{Choice, Guide};
 use crate::isolation::IsolationError;
 use crate::record::{Outcome, PlannedRun};
-use crate::run::Source;
+use crate::run::{Source, error_chain};
 
 /// The number of plans chosen per round. Their coverage only affects later rounds, so the
 /// choice does not depend on the number of workers.
@@ -105,7 +105,7 @@ impl Sweep {
         let mut guides = vec![Guide::new(seeds.range().start); scenarios];
         let mut explored = vec![Explored::new(); scenarios];
         let mut pool = Pool::fork(self.workers, |job: Job| {
-            self.cover(job).map_err(|error| chain(&error))
+            self.cover(job).map_err(|error| error_chain(&error))
         })?
         .stopped_by(self.stop.clone());
         let mut is_over = false;
@@ -157,7 +157,7 @@ impl Sweep {
         take: impl FnMut(CoveredResult) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
         let pool = Pool::fork(self.workers, |hunt| {
-            self.follow_guide(hunt).map_err(|error| chain(&error))
+            self.follow_guide(hunt).map_err(|error| error_chain(&error))
         })?;
         pool.stopped_by(self.stop.clone())
             .run(hunts.into_iter(), tick, take)

@@ -1,8 +1,7 @@
 //! Swarm episodes that are triggered by events and target the node where the event occurs.
 
-use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use super::generator::Draw;
+use super::generator::{Draw, extra_indexes, one_of};
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::key::Key;
 
@@ -24,11 +23,11 @@ pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
     if events.is_empty() || kinds.is_empty() || draw.nodes.is_empty() {
         return Vec::new();
     }
-    let count = (2.0 * draw.swarm.at_events * all.unit()).round() as u64;
-    let episodes = (0..count.min(Swarm::EPISODES_MAX as u64)).map(|index| {
+
+    let episodes = extra_indexes(all, draw.swarm.at_events).map(|index| {
         let key = all.with(index);
-        let kind = kinds[key.with_text("kind").below(kinds.len() as u64) as usize];
-        let event = &events[key.with_text("event").below(events.len() as u64) as usize];
+        let kind = *one_of(key.with_text("kind"), &kinds);
+        let event = one_of(key.with_text("event"), events);
         // Some events occur once in a run, others hundreds of times.
         let is_domain = event
             .event_words()
@@ -61,20 +60,11 @@ fn kinds_at_events(draw: &Draw<'_>, key: Key) -> Vec<FaultKind> {
     let allowed = draw.swarm.kinds.iter().copied();
     let allowed = allowed.filter(|(kind, _)| !FaultKind::CLOCKS.contains(kind));
     let ranked = allowed.map(|(kind, weight)| {
-        let weight = match kind {
-            FaultKind::Crash | FaultKind::Cut | FaultKind::Hold | FaultKind::Pause => 4 * weight,
-            FaultKind::Drop
-            | FaultKind::Delay
-            | FaultKind::Duplicate
-            | FaultKind::Reorder
-            | FaultKind::CrashWiped
-            | FaultKind::Slow
-            | FaultKind::ClockOffset
-            | FaultKind::ClockDrift
-            | FaultKind::TornTail
-            | FaultKind::DiskError
-            | FaultKind::DiskFull => weight,
-        };
+        let is_immediate = matches!(
+            kind,
+            FaultKind::Crash | FaultKind::Cut | FaultKind::Hold | FaultKind::Pause
+        );
+        let weight = if is_immediate { 4 * weight } else { weight };
         let unit = key.with_text("mixture").with(kind as u64).unit();
         (unit.powf(1.0 / f64::from(weight)), kind)
     });
@@ -91,12 +81,7 @@ fn strike(draw: &Draw<'_>, key: Key, kind: FaultKind) -> (Fault, Target) {
     let place = key.with_text("target");
     if !draw.swarm.nodes.is_empty() {
         // Only the configured nodes may be targeted, wherever the event occurs.
-        let target = if kind.is_on_links() {
-            draw.links(place)
-        } else {
-            draw.node(place)
-        };
-        return (fault, target);
+        return (fault, draw.target(place, kind));
     }
     if draw.swarm.slow_disks > 0.0 && place.with(1).chance(0.2) {
         return (Fault::Hold, Target::disk(Target::EVENT_NODE));

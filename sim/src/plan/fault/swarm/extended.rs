@@ -1,8 +1,7 @@
 //! Extended faults in a swarm.
 
-use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use super::generator::Draw;
+use super::generator::{Draw, extra_indexes, one_of};
 use crate::fault::{Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target};
 use crate::plan::key::Key;
 
@@ -15,11 +14,11 @@ const RATE_SPAN: f64 = 1e3;
 /// Generates the episodes of extended faults, independently of all other episodes.
 pub(super) fn extended(draw: &Draw<'_>) -> Vec<Episode> {
     let all = draw.part("extended");
-    let count = (2.0 * draw.swarm.extended * all.unit()).round() as u64;
+
     if draw.swarm.extended_kinds.is_empty() || draw.nodes.is_empty() {
         return Vec::new();
     }
-    let indexes = 0..count.min(Swarm::EPISODES_MAX as u64);
+    let indexes = extra_indexes(all, draw.swarm.extended);
     let episodes = indexes.flat_map(|index| episodes(draw, all.with(index)));
     episodes.collect()
 }
@@ -69,8 +68,4 @@ fn fault(key: Key, kind: ExtendedFaultKind) -> ExtendedFault {
         ExtendedFaultKind::UplinkBandwidth => ExtendedFault::UplinkBandwidth { bytes_per_second },
         ExtendedFaultKind::DiskThroughput => ExtendedFault::DiskThroughput { bytes_per_second },
     }
-}
-
-fn one_of<T>(key: Key, items: &[T]) -> &T {
-    &items[key.below(items.len() as u64) as usize]
 }

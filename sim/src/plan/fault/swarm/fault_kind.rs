@@ -60,20 +60,7 @@ impl FaultKind {
         Self::DiskFull,
     ];
 
-    pub(super) const fn is_on_links(self) -> bool {
-        match self {
-            Self::Drop | Self::Delay | Self::Duplicate | Self::Reorder | Self::Hold | Self::Cut => {
-                true
-            }
-            Self::Crash
-            | Self::CrashWiped
-            | Self::Pause
-            | Self::Slow
-            | Self::ClockOffset
-            | Self::ClockDrift
-            | Self::TornTail
-            | Self::DiskError
-            | Self::DiskFull => false,
-        }
+    pub(super) fn is_on_links(self) -> bool {
+        Self::MESSAGES.contains(&self)
     }
 }

@@ -1,5 +1,6 @@
 //! Generation of a swarm's episodes for one seed.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use steadfast::runtime::NodeId;
@@ -69,11 +70,11 @@ impl<'a> Draw<'a> {
     /// not change it.
     fn slow_disks(&self) -> Vec<Episode> {
         let all = self.part("slow disks");
-        let count = (2.0 * self.swarm.slow_disks * all.unit()).round() as u64;
+
         if self.nodes.is_empty() {
             return Vec::new();
         }
-        let episodes = (0..count.min(Swarm::EPISODES_MAX as u64)).map(|index| {
+        let episodes = extra_indexes(all, self.swarm.slow_disks).map(|index| {
             let key = all.with(index);
             let kind = if key.with_text("kind").chance(0.5) {
                 FaultKind::Hold
@@ -82,7 +83,7 @@ impl<'a> Draw<'a> {
             };
             Episode {
                 fault: self.fault(key.with_text("strength"), kind),
-                target: Target::disk(self.pick(key.with_text("target"))),
+                target: Target::disk(*one_of(key.with_text("target"), &self.nodes)),
                 start: self.start(key.with_text("start")),
                 duration: self.duration(key),
             }
@@ -122,11 +123,7 @@ impl<'a> Draw<'a> {
                 ..last.clone()
             };
         }
-        let target = if kind.is_on_links() {
-            self.links(key.with_text("target"))
-        } else {
-            self.node(key.with_text("target"))
-        };
+        let target = self.target(key.with_text("target"), kind);
         Episode {
             fault,
             target,
@@ -148,9 +145,8 @@ impl<'a> Draw<'a> {
     pub(super) fn start(&self, key: Key) -> Start {
         let triggers = &self.swarm.triggers;
         if !triggers.is_empty() && key.chance(self.swarm.triggered) {
-            let index = key.with(1).below(triggers.len() as u64) as usize;
             return Start::On {
-                event: triggers[index].clone(),
+                event: one_of(key.with(1), triggers).clone(),
                 // Favor early occurrences, because there may be few.
                 count: 1 + (8.0 * key.with(2).unit().powi(2)) as u32,
             };
@@ -164,12 +160,21 @@ impl<'a> Draw<'a> {
         self.swarm.first + uniform(key, Duration::ZERO, span)
     }
 
+    /// Samples a target that suits the kind of fault.
+    pub(super) fn target(&self, key: Key, kind: FaultKind) -> Target {
+        if kind.is_on_links() {
+            self.links(key)
+        } else {
+            self.node(key)
+        }
+    }
+
     /// Samples a node target: usually one node, occasionally all, as in a power failure.
-    pub(super) fn node(&self, key: Key) -> Target {
+    fn node(&self, key: Key) -> Target {
         if key.chance(0.05) && self.swarm.nodes.is_empty() {
             return Target::All;
         }
-        Target::Node(self.pick(key.with(1)))
+        Target::Node(*one_of(key.with(1), &self.nodes))
     }
 
     /// Samples a link target: one link, an isolated node, a one-way or two-way partition,
@@ -203,10 +208,6 @@ impl<'a> Draw<'a> {
         let size = 1 + key.with_text("size").below(most) as usize;
         let right = left.split_off(size.min(left.len()));
         (left, right)
-    }
-
-    fn pick(&self, key: Key) -> NodeId {
-        self.nodes[key.below(self.nodes.len() as u64) as usize]
     }
 
     pub(super) fn fault(&self, key: Key, kind: FaultKind) -> Fault {
@@ -293,4 +294,15 @@ fn signed(key: Key, least: u32, most: u32) -> i64 {
     let size = f64::from(least) * (f64::from(most) / f64::from(least)).powf(key.unit());
     let size = size as i64;
     if key.with(1).chance(0.5) { size } else { -size }
+}
+
+/// Samples the indexes of additional episodes: from none to twice the `average`.
+pub(super) fn extra_indexes(key: Key, average: f64) -> Range<u64> {
+    let count = (2.0 * average * key.unit()).round() as u64;
+    0..count.min(Swarm::EPISODES_MAX as u64)
+}
+
+/// Samples one of `items`, which must not be empty.
+pub(super) fn one_of<T>(key: Key, items: &[T]) -> &T {
+    &items[key.below(items.len() as u64) as usize]
 }

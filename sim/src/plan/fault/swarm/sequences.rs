@@ -2,9 +2,8 @@
 
 use std::time::Duration;
 
-use super::config::Swarm;
 use super::fault_kind::FaultKind;
-use super::generator::{Draw, logarithmic};
+use super::generator::{Draw, extra_indexes, logarithmic, one_of};
 use crate::fault::{Episode, Target};
 use crate::plan::key::Key;
 
@@ -22,22 +21,19 @@ enum Pattern {
 /// Generates sequences of episodes, independently of the mix of kinds.
 pub(super) fn sequences(draw: &Draw<'_>) -> Vec<Episode> {
     let all = draw.part("sequences");
-    let count = (2.0 * draw.swarm.sequences * all.unit()).round() as u64;
+
     if draw.swarm.kinds.is_empty() || draw.nodes.is_empty() {
         return Vec::new();
     }
-    let sequences = (0..count.min(Swarm::EPISODES_MAX as u64))
-        .flat_map(|index| sequence(draw, all.with(index)));
+    let sequences =
+        extra_indexes(all, draw.swarm.sequences).flat_map(|index| sequence(draw, all.with(index)));
     sequences.collect()
 }
 
 fn sequence(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
     let patterns = [Pattern::Across, Pattern::Succession, Pattern::Flapping];
     let pattern = patterns[key.with_text("pattern").below(3) as usize];
-    let any_kind = |key: Key| {
-        let index = key.with_text("kind").below(draw.swarm.kinds.len() as u64);
-        draw.swarm.kinds[index as usize].0
-    };
+    let any_kind = |key: Key| one_of(key.with_text("kind"), &draw.swarm.kinds).0;
     let first = any_kind(key);
     let longest = draw.swarm.longest.max(draw.swarm.shortest);
     let step = logarithmic(key.with_text("step"), draw.swarm.shortest, longest / 2);
@@ -48,13 +44,7 @@ fn sequence(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
         let end = end.max(start + Duration::from_nanos(1 + index));
         Episode::during(draw.fault(strength, kind), target, start..end)
     };
-    let target = |kind: FaultKind| {
-        if kind.is_on_links() {
-            draw.links(key.with_text("target"))
-        } else {
-            draw.node(key.with_text("target"))
-        }
-    };
+    let target = |kind| draw.target(key.with_text("target"), kind);
     match pattern {
         Pattern::Across => {
             let mut nodes = draw.nodes.clone();

@@ -6,7 +6,14 @@ use super::*;
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::Plan;
 use crate::record::outcome::Outcome;
+use crate::trace::fixture::{note, trace};
 use crate::trace::{MessageId, NetEvent, NodeEvent, Record, RunEvent, TraceEvent, digest_of};
+
+macro_rules! assert_error {
+    ($error:ident, $($variant:tt)+) => {
+        assert!(matches!($error, TraceFileError::$($variant)+), "{}", $error)
+    };
+}
 
 fn a_trace() -> (Header, Vec<Record>, Footer) {
     let mut plan = Plan::new("echo", u64::MAX, 2);
@@ -36,30 +43,14 @@ fn a_trace() -> (Header, Vec<Record>, Footer) {
         })
     };
     let events = [
-        (Some(1), started(1)),
-        (Some(2), started(1)),
-        (Some(1), TraceEvent::Net(sent)),
-        (
-            Some(2),
-            TraceEvent::Net(NetEvent::Delivered { message, copy: 0 }),
-        ),
-        (
-            None,
-            TraceEvent::Run(RunEvent::Note {
-                text: "\u{e4}\n\"".into(),
-            }),
-        ),
-        (None, TraceEvent::Run(RunEvent::Finished)),
+        (1, started(1)),
+        (2, started(1)),
+        (1, TraceEvent::Net(sent)),
+        (2, TraceEvent::Net(NetEvent::Delivered { message, copy: 0 })),
+        (0, note("\u{e4}\n\"")),
+        (0, TraceEvent::Run(RunEvent::Finished)),
     ];
-    let records: Vec<Record> = (0..)
-        .zip(events)
-        .map(|(index, (node, event))| Record {
-            index,
-            time: index * 1_000,
-            node: node.map(NodeId),
-            event,
-        })
-        .collect();
+    let records = trace(1_000, events);
     let footer = Footer {
         digest: digest_of(&records),
         records: records.len() as u64,
@@ -121,66 +112,42 @@ fn a_file_of_another_version_is_refused_whatever_else_it_holds() {
     let error = error_after(1, |_| {
         "{\"header\":{\"format_version\":7,\"new\":1}}\n".to_owned()
     });
-    assert!(
-        matches!(
-            error,
-            TraceFileError::Version {
-                line: 1,
-                found: 7,
-                ..
-            }
-        ),
-        "{error}"
+    assert_error!(
+        error,
+        Version {
+            line: 1,
+            found: 7,
+            ..
+        }
     );
 }
 
 #[test]
 fn a_file_that_was_cut_off_is_refused() {
     let error = read(&b""[..]).unwrap_err();
-    assert!(
-        matches!(error, TraceFileError::Truncated { line: 1, .. }),
-        "{error}"
-    );
+    assert_error!(error, Truncated { line: 1, .. });
     let error = error_after(8, |_| String::new());
-    assert!(
-        matches!(error, TraceFileError::Truncated { line: 8, .. }),
-        "{error}"
-    );
+    assert_error!(error, Truncated { line: 8, .. });
     let error = error_after(8, |text| text[..20].to_owned());
-    assert!(
-        matches!(error, TraceFileError::Malformed { line: 8, .. }),
-        "{error}"
-    );
+    assert_error!(error, Malformed { line: 8, .. });
 }
 
 #[test]
 fn lines_out_of_place_are_refused() {
     let error = error_after(1, |_| String::new());
-    assert!(
-        matches!(error, TraceFileError::Misplaced { line: 1, .. }),
-        "{error}"
-    );
+    assert_error!(error, Misplaced { line: 1, .. });
     let error = error_after(1, |text| format!("{text}\n{text}\n"));
-    assert!(
-        matches!(error, TraceFileError::Misplaced { line: 2, .. }),
-        "{error}"
-    );
+    assert_error!(error, Misplaced { line: 2, .. });
     let error = error_after(8, |text| format!("{text}\n\n"));
-    assert!(
-        matches!(error, TraceFileError::Misplaced { line: 9, .. }),
-        "{error}"
-    );
+    assert_error!(error, Misplaced { line: 9, .. });
     let error = error_after(3, |_| String::new());
-    assert!(
-        matches!(
-            error,
-            TraceFileError::Sequence {
-                line: 3,
-                expected: 1,
-                found: 2
-            }
-        ),
-        "{error}"
+    assert_error!(
+        error,
+        Sequence {
+            line: 3,
+            expected: 1,
+            found: 2
+        }
     );
 }
 
@@ -206,44 +173,26 @@ fn lines_that_are_not_of_the_format_are_refused_with_line_and_column() {
         assert!(!reason.is_empty() && !reason.contains("line"), "{reason}");
     }
     let error = read(&b"\xff\xfe\n"[..]).unwrap_err();
-    assert!(
-        matches!(error, TraceFileError::Malformed { line: 1, .. }),
-        "{error}"
-    );
+    assert_error!(error, Malformed { line: 1, .. });
 }
 
 #[test]
 fn a_line_without_an_end_is_refused_before_it_fills_the_memory() {
     let endless = std::io::BufReader::new(std::io::repeat(b'x'));
     let error = read(endless).unwrap_err();
-    assert!(
-        matches!(error, TraceFileError::LineTooLong { line: 1 }),
-        "{error}"
-    );
+    assert_error!(error, LineTooLong { line: 1 });
 }
 
 #[test]
 fn changes_of_the_content_are_refused() {
     let error = replaced(5, "\"time\":3000", "\"time\":1");
-    assert!(
-        matches!(error, TraceFileError::TimeWentBack { line: 5, .. }),
-        "{error}"
-    );
+    assert_error!(error, TimeWentBack { line: 5, .. });
     let error = replaced(5, "\"clock\":{\"1\":2", "\"clock\":{\"1\":1");
-    assert!(
-        matches!(error, TraceFileError::Clock { line: 5 }),
-        "{error}"
-    );
+    assert_error!(error, Clock { line: 5 });
     let error = replaced(8, "\"records\":6", "\"records\":7");
-    assert!(
-        matches!(error, TraceFileError::Count { line: 8, .. }),
-        "{error}"
-    );
+    assert_error!(error, Count { line: 8, .. });
     let error = replaced(5, "\"time\":3000", "\"time\":3001");
-    assert!(
-        matches!(error, TraceFileError::DigestMismatch { line: 8, .. }),
-        "{error}"
-    );
+    assert_error!(error, DigestMismatch { line: 8, .. });
 }
 
 #[test]

@@ -4,22 +4,12 @@ use std::time::Duration;
 
 use steadfast::coordination::{FencingToken, LockKind};
 use steadfast::event::{CoordinationEvent, Event, LockEvent};
-use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
 use super::StableTrace;
+use crate::trace::TraceEvent;
+use crate::trace::fixture::{note, trace};
 use crate::trace::render::Domain;
-use crate::trace::{Record, RunEvent, TraceEvent};
-
-fn records(events: impl IntoIterator<Item = (u32, TraceEvent)>) -> Vec<Record> {
-    let record = |(index, (node, event))| Record {
-        index,
-        time: index,
-        node: Some(NodeId(node)),
-        event,
-    };
-    (0..).zip(events).map(record).collect()
-}
 
 /// Renders a lock history: each node acquires at its first mention and releases at its second.
 /// Its token is ten times its number.
@@ -50,7 +40,7 @@ fn lock_history(nodes: &[u32]) -> String {
         let event = Event::Coordination(CoordinationEvent::Lock(event));
         (*node, TraceEvent::Core(event))
     };
-    let records = records(nodes.iter().enumerate().map(event));
+    let records = trace(1, nodes.iter().enumerate().map(event));
     StableTrace::new().render(&records).unwrap()
 }
 
@@ -75,8 +65,8 @@ fn a_grant_out_of_token_order_is_marked() {
 #[test]
 fn identifiers_in_free_text_are_renumbered_and_other_words_are_kept() {
     let text = "<n7.1.9> on n7: token 90 < token 400, n3.1!8, lease 5 at r12; n7x run2 Zoë\n";
-    let note = TraceEvent::Run(RunEvent::Note { text: text.into() });
-    let records = records([(3, note)]);
+
+    let records = trace(1, [(3, note(text))]);
     let notes = StableTrace::new().domain(Domain::Run);
     insta::assert_snapshot!(notes.render(&records).unwrap(), @r#"
     run

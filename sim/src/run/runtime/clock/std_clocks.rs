@@ -103,10 +103,8 @@ mod tests {
     use super::*;
     use crate::fault::{Episode, Target};
     use crate::record::{Outcome, Run};
-    use crate::run::driver::run_plan_reseeded;
     use crate::run::scenario::ScenarioBuilder;
     use crate::run::script::script;
-    use crate::trace::Capture;
 
     const SECOND: Duration = Duration::from_secs(1);
     const OFFSET: Fault = Fault::ClockOffset { offset_ms: 60_000 };
@@ -119,10 +117,8 @@ mod tests {
         plan
     }
 
-    fn run(script: ScenarioBuilder, faults: &[Fault], model: SimulationModel) -> Run {
-        let (scenario, plan) = (script.build(), plan(faults));
-        let run = move || run_plan_reseeded(&*scenario, &plan, Capture::All, model, None);
-        let run = std::thread::scope(|scope| scope.spawn(run).join().unwrap());
+    fn run(script: &ScenarioBuilder, faults: &[Fault], model: SimulationModel) -> Run {
+        let run = script.run_with(&plan(faults), model, None);
         assert_eq!(run.report.outcome, Outcome::Passed);
         run
     }
@@ -155,15 +151,15 @@ mod tests {
                 assert_eq!(tokio::time::Instant::now().into_std(), runtime.instant());
             }
         });
-        run(script, &[OFFSET, DRIFT], SimulationModel::V2);
+        run(&script, &[OFFSET, DRIFT], SimulationModel::V2);
     }
 
     #[test]
     #[cfg(target_os = "linux")]
     fn reading_the_standard_clocks_makes_an_offset_effective_without_changing_the_trace() {
-        let read = run(measuring((64_000, 4_000)), &[OFFSET], SimulationModel::V2);
+        let read = run(&measuring((64_000, 4_000)), &[OFFSET], SimulationModel::V2);
         let sleeper = script().process(|context| async move { context.sleep(4 * SECOND).await });
-        let unread = run(sleeper, &[OFFSET], SimulationModel::V2);
+        let unread = run(&sleeper, &[OFFSET], SimulationModel::V2);
         assert!(read.report.episodes[0].effective && !unread.report.episodes[0].effective);
         assert_eq!(read.report.digest, unread.report.digest);
     }
@@ -172,7 +168,7 @@ mod tests {
     fn model_v1_keeps_clock_faults_from_the_standard_clocks() {
         // The sleep takes 1 second, and then 3 seconds at one and a half times the rate.
         run(
-            measuring((3_000, 3_000)),
+            &measuring((3_000, 3_000)),
             &[OFFSET, DRIFT],
             SimulationModel::V1,
         );

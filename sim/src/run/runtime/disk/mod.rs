@@ -14,7 +14,7 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::FileName;
 
-use self::file_content::{FileContent, Survivors, SyncPoint};
+use self::file_content::{FileContent, Survivors};
 use self::file_tree::FileTree;
 use crate::plan::{Key, SimulationModel};
 
@@ -91,36 +91,8 @@ impl Disk {
         self.files.get(file)?.content.read()
     }
 
-    pub(crate) fn append(&mut self, file: &FileName, data: &[u8]) {
-        self.file(file).content.append(data);
-    }
-
-    pub(crate) fn replace(&mut self, file: &FileName, data: &[u8]) {
-        self.file(file).content.replace(data);
-    }
-
-    pub(crate) fn remove(&mut self, file: &FileName) {
-        self.file(file).content.remove();
-    }
-
-    pub(super) fn content(&mut self, file: &FileName) -> &mut FileContent {
+    fn content(&mut self, file: &FileName) -> &mut FileContent {
         &mut self.file(file).content
-    }
-
-    /// Starts a sync that covers all changes so far.
-    pub(crate) fn begin_sync(&mut self, file: &FileName) -> SyncPoint {
-        self.file(file).content.begin_sync()
-    }
-
-    /// Completes a sync; see [`FileContent::finish_sync`].
-    pub(crate) fn finish_sync(&mut self, file: &FileName, point: SyncPoint) -> u64 {
-        self.file(file).content.finish_sync(point)
-    }
-
-    /// Fails a sync. The changes that it covers are lost in the next crash unless
-    /// rewritten.
-    pub(crate) fn fail_sync(&mut self, file: &FileName, point: SyncPoint) {
-        self.file(file).content.fail_sync(point);
     }
 
     /// Returns the names that start with `prefix`, in ascending order.
@@ -185,16 +157,16 @@ mod tests {
     }
 
     fn sync(disk: &mut Disk, file: &FileName) {
-        let point = disk.begin_sync(file);
-        disk.finish_sync(file, point);
+        let point = disk.content(file).begin_sync();
+        disk.content(file).finish_sync(point);
     }
 
     #[test]
     fn a_crash_keeps_what_is_synced_and_loses_the_rest() {
         let (mut disk, file) = (Disk::new(), name("log"));
-        disk.append(&file, b"kept ");
+        disk.content(&file).append(b"kept ");
         sync(&mut disk, &file);
-        disk.append(&file, b"lost");
+        disk.content(&file).append(b"lost");
         assert_eq!(disk.read(&file), Some(&b"kept lost"[..]));
         let losses = disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"kept "[..]));
@@ -210,7 +182,7 @@ mod tests {
     #[test]
     fn a_file_that_was_never_synced_is_gone_after_a_crash() {
         let (mut disk, file) = (Disk::new(), name("a"));
-        disk.replace(&file, b"x");
+        disk.content(&file).replace(b"x");
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), None);
         assert!(disk.list("").is_empty());
@@ -219,16 +191,16 @@ mod tests {
     #[test]
     fn a_crash_undoes_a_replace_or_a_removal_that_is_not_synced() {
         let (mut disk, file) = (Disk::new(), name("a"));
-        disk.replace(&file, b"old");
+        disk.content(&file).replace(b"old");
         sync(&mut disk, &file);
-        disk.replace(&file, b"new");
+        disk.content(&file).replace(b"new");
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
-        disk.remove(&file);
+        disk.content(&file).remove();
         assert_eq!(disk.read(&file), None);
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"old"[..]));
-        disk.remove(&file);
+        disk.content(&file).remove();
         sync(&mut disk, &file);
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), None);
@@ -237,10 +209,10 @@ mod tests {
     #[test]
     fn a_sync_covers_what_was_done_before_it_began() {
         let (mut disk, file) = (Disk::new(), name("a"));
-        disk.append(&file, b"1");
-        let point = disk.begin_sync(&file);
-        disk.append(&file, b"2");
-        assert_eq!(disk.finish_sync(&file, point), 1);
+        disk.content(&file).append(b"1");
+        let point = disk.content(&file).begin_sync();
+        disk.content(&file).append(b"2");
+        assert_eq!(disk.content(&file).finish_sync(point), 1);
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"1"[..]));
     }
@@ -248,15 +220,15 @@ mod tests {
     #[test]
     fn a_sync_after_a_failed_one_covers_only_what_came_after_it() {
         let (mut disk, file) = (Disk::new(), name("a"));
-        disk.append(&file, b"12");
-        let point = disk.begin_sync(&file);
-        disk.fail_sync(&file, point);
-        disk.append(&file, b"3");
+        disk.content(&file).append(b"12");
+        let point = disk.content(&file).begin_sync();
+        disk.content(&file).fail_sync(point);
+        disk.content(&file).append(b"3");
         sync(&mut disk, &file);
         assert_eq!(disk.read(&file), Some(&b"123"[..]));
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"\0\x003"[..]));
-        disk.replace(&file, b"again");
+        disk.content(&file).replace(b"again");
         sync(&mut disk, &file);
         disk.crash(None, SimulationModel::V2);
         assert_eq!(disk.read(&file), Some(&b"again"[..]));
@@ -267,11 +239,11 @@ mod tests {
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..400 {
             let (mut disk, file) = (Disk::new(), name("a"));
-            disk.replace(&file, b"old");
+            disk.content(&file).replace(b"old");
             sync(&mut disk, &file);
-            disk.append(&file, b"abc");
-            disk.replace(&file, b"new");
-            disk.append(&file, b"xyz");
+            disk.content(&file).append(b"abc");
+            disk.content(&file).replace(b"new");
+            disk.content(&file).append(b"xyz");
             disk.crash(Some(Key::new(seed, "crash")), SimulationModel::V2);
             let content = disk.read(&file).unwrap().to_vec();
             seen.insert(String::from_utf8(content).unwrap());
@@ -287,7 +259,7 @@ mod tests {
         let (mut disk, file) = (Disk::new(), name("a"));
         assert!(!disk.wipe());
         assert_eq!(disk.next_operation(&file), 1);
-        disk.append(&file, b"1");
+        disk.content(&file).append(b"1");
         sync(&mut disk, &file);
         assert!(disk.wipe());
         disk.crash(None, SimulationModel::V2);

@@ -10,12 +10,12 @@ use steadfast::Label;
 use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
 use xxhash_rust::xxh3::xxh3_64;
 
+use super::Disk;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use crate::plan::Key;
 use crate::run::runtime::faults::is_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
-use crate::run::runtime::real_node::tell;
 use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
 use crate::trace::{DiskEvent, TraceEvent};
 
@@ -34,22 +34,17 @@ impl Storage for SimRuntime {
         if let Some(real) = self.0.shared.real() {
             let work = real.runtime.read(file);
             let len = |content: &Vec<u8>| content.len() as u64;
-            return tell(
-                self,
-                real,
-                (operation, file.as_str(), Some(file)),
-                work,
-                len,
-            )
-            .await;
+            return real.perform(self, operation, file, work, len).await;
         }
-        let answer = self.on_disk(operation, file, |disk| match disk.sabotage() {
-            Some(error) => Err(error),
-            None => {
-                let content = disk.state.node(disk.runtime.0.node).disk.read(file);
-                let missing = || StorageError::NotFound { file: file.clone() };
-                let content = content.map(<[u8]>::to_vec).ok_or_else(missing);
-                content.map(|content| (content.len() as u64, content))
+        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            match disk.sabotage() {
+                Some(error) => Err(error),
+                None => {
+                    let content = disk.disk().read(file);
+                    let missing = || StorageError::NotFound { file: file.clone() };
+                    let content = content.map(<[u8]>::to_vec).ok_or_else(missing);
+                    content.map(|content| (content.len() as u64, content))
+                }
             }
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
@@ -63,17 +58,10 @@ impl Storage for SimRuntime {
         let operation = StorageOperation::Append;
         if let Some(real) = self.0.shared.real() {
             let (work, len) = (real.runtime.append(file, data), data.len() as u64);
-            return tell(
-                self,
-                real,
-                (operation, file.as_str(), Some(file)),
-                work,
-                |()| len,
-            )
-            .await;
+            return real.perform(self, operation, file, work, |()| len).await;
         }
         self.note_write(file.as_str(), data);
-        let answer = self.on_disk(operation, file, |disk| {
+        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
             let error = disk.sabotage().or_else(|| disk.full());
             let taken = match error {
                 // A prefix may have been written.
@@ -81,10 +69,7 @@ impl Storage for SimRuntime {
                 None => data.len(),
             };
             if taken > 0 || error.is_none() {
-                disk.state
-                    .node_mut(disk.runtime.0.node)
-                    .disk
-                    .append(file, &data[..taken]);
+                disk.disk().content(file).append(&data[..taken]);
             }
             error.map_or(Ok((data.len() as u64, ())), Err)
         });
@@ -98,24 +83,14 @@ impl Storage for SimRuntime {
         let operation = StorageOperation::Replace;
         if let Some(real) = self.0.shared.real() {
             let (work, len) = (real.runtime.replace(file, data), data.len() as u64);
-            return tell(
-                self,
-                real,
-                (operation, file.as_str(), Some(file)),
-                work,
-                |()| len,
-            )
-            .await;
+            return real.perform(self, operation, file, work, |()| len).await;
         }
         self.note_write(file.as_str(), data);
-        let answer = self.on_disk(operation, file, |disk| {
+        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
             if let Some(error) = disk.sabotage().or_else(|| disk.full()) {
                 return Err(error);
             }
-            disk.state
-                .node_mut(disk.runtime.0.node)
-                .disk
-                .replace(file, data);
+            disk.disk().content(file).replace(data);
             Ok((data.len() as u64, ()))
         });
         self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
@@ -128,14 +103,7 @@ impl Storage for SimRuntime {
         if let Some(real) = self.0.shared.real() {
             let operation = StorageOperation::Append;
             let (work, len) = (real.runtime.append_synced(file, data), data.len() as u64);
-            return tell(
-                self,
-                real,
-                (operation, file.as_str(), Some(file)),
-                work,
-                |()| len,
-            )
-            .await;
+            return real.perform(self, operation, file, work, |()| len).await;
         }
         self.append(file, data).await?;
         self.sync(file).await
@@ -144,14 +112,7 @@ impl Storage for SimRuntime {
     async fn sync(&self, file: &FileName) -> Result<(), StorageError> {
         if let Some(real) = self.0.shared.real() {
             let (operation, work) = (StorageOperation::Sync, real.runtime.sync(file));
-            return tell(
-                self,
-                real,
-                (operation, file.as_str(), Some(file)),
-                work,
-                |()| 0,
-            )
-            .await;
+            return real.perform(self, operation, file, work, |()| 0).await;
         }
         let (point, len) = self.begin_sync(file)?;
         // The sync takes effect when it completes, so a crash in the meantime may lose all
@@ -159,15 +120,15 @@ impl Storage for SimRuntime {
         self.disk_transfers(len).await;
         self.disk_takes(SYNC_TIME, file.as_str(), Some(file)).await;
         let operation = StorageOperation::Sync;
-        self.on_disk(operation, file, |disk| {
+        self.with_disk(operation, file.as_str(), Some(file), |disk| {
             let error = disk.sabotage();
-            let files = &mut disk.state.node_mut(disk.runtime.0.node).disk;
+            let files = disk.disk();
             match error {
                 Some(error) => {
-                    files.fail_sync(file, point);
+                    files.content(file).fail_sync(point);
                     Err(error)
                 }
-                None => Ok((files.finish_sync(file, point), ())),
+                None => Ok((files.content(file).finish_sync(point), ())),
             }
         })
     }
@@ -176,7 +137,9 @@ impl Storage for SimRuntime {
         if let Some(real) = self.0.shared.real() {
             let (operation, work) = (StorageOperation::List, real.runtime.list(prefix));
             let len = |files: &Vec<FileName>| files.len() as u64;
-            return tell(self, real, (operation, prefix, None), work, len).await;
+            return real
+                .perform_at(self, operation, prefix, None, work, len)
+                .await;
         }
         let answer = self.list_now(prefix);
         self.disk_takes(OPERATION_TIME, prefix, None).await;
@@ -187,20 +150,13 @@ impl Storage for SimRuntime {
         let operation = StorageOperation::Remove;
         if let Some(real) = self.0.shared.real() {
             let work = real.runtime.remove(file);
-            return tell(
-                self,
-                real,
-                (operation, file.as_str(), Some(file)),
-                work,
-                |()| 0,
-            )
-            .await;
+            return real.perform(self, operation, file, work, |()| 0).await;
         }
-        let answer = self.on_disk(operation, file, |disk| {
+        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
             let error = disk.sabotage();
             // After an error, the file may or may not have been removed.
             if error.is_none() || disk.key.with(1).chance(0.5) {
-                disk.state.node_mut(disk.runtime.0.node).disk.remove(file);
+                disk.disk().content(file).remove();
             }
             error.map_or(Ok((0, ())), Err)
         });
@@ -218,7 +174,7 @@ fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
 
 /// A disk operation in progress.
 struct Operation<'a> {
-    runtime: &'a SimRuntime,
+    node: NodeId,
     state: &'a mut State,
     now: u64,
     /// The key for fault decisions about this operation.
@@ -229,14 +185,13 @@ struct Operation<'a> {
 }
 
 impl Operation<'_> {
+    fn disk(&mut self) -> &mut Disk {
+        &mut self.state.node_mut(self.node).disk
+    }
+
     /// Returns an I/O error if a disk fault fails this operation.
     fn sabotage(&mut self) -> Option<StorageError> {
-        let errors = self
-            .state
-            .node(self.runtime.0.node)
-            .condition
-            .disk_error
-            .clone();
+        let errors = self.state.node(self.node).condition.disk_error.clone();
         let mut failed = false;
         for fault in errors {
             if self.key.with(fault.key).chance(fault.probability) {
@@ -249,16 +204,8 @@ impl Operation<'_> {
 
     /// Returns whether the disk is full.
     fn is_full(&mut self) -> bool {
-        let full = self
-            .state
-            .node(self.runtime.0.node)
-            .condition
-            .disk_full
-            .clone();
-        for episode in &full {
-            self.state.mark_effective(self.now, *episode);
-        }
-        !full.is_empty()
+        self.state
+            .mark_effective_on(self.now, self.node, |faults| &faults.disk_full)
     }
 
     /// Returns an error if the disk is full.
@@ -299,8 +246,8 @@ impl Operation<'_> {
                 (event, Err(error))
             }
         };
-        let node = Some(self.runtime.0.node);
-        self.state.record(self.now, node, TraceEvent::Disk(event));
+        self.state
+            .record(self.now, Some(self.node), TraceEvent::Disk(event));
         answer
     }
 }
@@ -357,22 +304,12 @@ impl SimRuntime {
         Duration::from_nanos(extra)
     }
 
-    /// Performs and records an operation on a file.
-    fn on_disk<T>(
-        &self,
-        what: StorageOperation,
-        file: &FileName,
-        work: impl FnOnce(&mut Operation<'_>) -> Result<(u64, T), StorageError>,
-    ) -> Result<T, StorageError> {
-        self.with_disk(what, file.as_str(), Some(file), work)
-    }
-
     fn list_now(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
         self.with_disk(StorageOperation::List, prefix, None, |disk| {
             if let Some(error) = disk.sabotage() {
                 return Err(error);
             }
-            let files = disk.state.node(disk.runtime.0.node).disk.list(prefix);
+            let files = disk.disk().list(prefix);
             Ok((files.len() as u64, files))
         })
     }
@@ -385,7 +322,8 @@ impl SimRuntime {
             return Err(self.dead(StorageOperation::Sync, file.as_str()));
         }
         let disk = &mut state.node_mut(instance.node).disk;
-        Ok((disk.begin_sync(file), disk.content(file).unsynced_len()))
+        let content = disk.content(file);
+        Ok((content.begin_sync(), content.unsynced_len()))
     }
 
     /// Performs and records an operation on the path-based file system.
@@ -455,7 +393,7 @@ impl SimRuntime {
             .with_text(file)
             .with(ordinal);
         let mut operation = Operation {
-            runtime: self,
+            node: instance.node,
             state: &mut state,
             now,
             key,

@@ -126,9 +126,7 @@ pub(crate) fn crash(state: &mut State, now: u64, node: NodeId, wiped: bool) -> O
         state.record(now, Some(node), event);
     }
     if tails {
-        for episode in state.node(node).condition.torn_tail.clone() {
-            state.mark_effective(now, episode);
-        }
+        state.mark_effective_on(now, node, |faults| &faults.torn_tail);
     }
     let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
     state.record(now, Some(node), event);
@@ -259,11 +257,9 @@ pub(crate) fn apply_clock_condition(state: &mut State, now: u64, node: NodeId) {
 /// Returns whether the node's disk is stalled. If so, `waker` is woken when the stall
 /// may have ended.
 pub(crate) fn is_stalled(state: &mut State, now: u64, node: NodeId, waker: &Waker) -> bool {
-    let stalls = state.node(node).condition.disk_stall.clone();
-    if stalls.is_empty() {
+    if !state.mark_effective_on(now, node, |faults| &faults.disk_stall) {
         return false;
     }
-    state.mark_all(now, &stalls);
     state.node_mut(node).program.was_blocked = true;
     let waiting = &mut state.node_mut(node).disk_waiting;
     if !waiting.iter().any(|known| known.will_wake(waker)) {

@@ -203,9 +203,7 @@ impl State {
         if slow <= 1_000 {
             return delay;
         }
-        for episode in self.node(from).condition.slow.clone() {
-            self.mark_effective(now, episode);
-        }
+        self.mark_effective_on(now, from, |faults| &faults.slow);
         (u128::from(delay) * u128::from(slow) / 1_000) as u64
     }
 

@@ -16,7 +16,7 @@ use crate::plan::Key;
 use crate::run::panic::unseen_panic;
 use crate::run::runtime::task::{TokioRuntime, current, start_tokio};
 use crate::run::runtime::{Shared, SimFiles};
-use crate::trace::{RunEvent, TraceEvent};
+use crate::trace::{RunEvent, TaskId, TraceEvent};
 
 /// One incarnation of a node. Its operations have no effect once it is dead.
 pub(crate) struct NodeInstance {
@@ -69,6 +69,14 @@ impl NodeInstance {
     pub(crate) fn set_plain(&self, ahead: Option<u64>) {
         self.ahead.store(ahead.unwrap_or(0), Ordering::Relaxed);
         self.plain.store(ahead.is_some(), Ordering::Relaxed);
+    }
+
+    pub(crate) const fn task_id(&self, ordinal: u64) -> TaskId {
+        TaskId {
+            node: self.node,
+            incarnation: self.incarnation,
+            ordinal,
+        }
     }
 
     pub(crate) fn is_alive(&self) -> bool {

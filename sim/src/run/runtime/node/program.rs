@@ -16,7 +16,7 @@ use crate::run::runtime::state::Remains;
 use crate::run::runtime::task::{Interest, spawn};
 use crate::run::runtime::{Due, State, WorldSleep, nanoseconds};
 use crate::sockets::Kernel;
-use crate::trace::{NodeEvent, RunEvent, TaskEvent, TaskId, TraceEvent};
+use crate::trace::{NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
 /// The interval for polling whether a signaled program has exited, in nanoseconds.
 const POLL_INTERVAL: u64 = 1_000_000;
@@ -238,8 +238,7 @@ pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Optio
 
 /// Records the end of a node's detached tasks. Returns whether there were any.
 pub(crate) fn end_detached(state: &mut State, now: u64, node: NodeId) -> bool {
-    let incarnation = state.node(node).instance.as_ref().map(|it| it.incarnation);
-    let Some(incarnation) = incarnation else {
+    let Some(instance) = state.node(node).instance.clone() else {
         return false;
     };
     let tasks = &mut state.node_mut(node).tasks;
@@ -248,11 +247,7 @@ pub(crate) fn end_detached(state: &mut State, now: u64, node: NodeId) -> bool {
         .map(|(ordinal, _)| ordinal)
         .collect();
     for ordinal in &detached {
-        let task = TaskId {
-            node,
-            incarnation,
-            ordinal: *ordinal,
-        };
+        let task = instance.task_id(*ordinal);
         let end = "ended with its node".into();
         state.record_task(now, node, TaskEvent::Ended { task, end });
     }

@@ -17,42 +17,58 @@ const LOOK: Duration = Duration::from_millis(10);
 /// disk.
 const TOO_LARGE: &str = "File too large";
 
-/// Performs an operation under the active disk faults and records its result. `len` returns
-/// the number of bytes read or written.
-pub(crate) async fn tell<T>(
-    runtime: &SimRuntime,
-    real: &RealNode,
-    (operation, file, name): (StorageOperation, &str, Option<&FileName>),
-    work: impl Future<Output = Result<T, StorageError>> + Send,
-    len: impl FnOnce(&T) -> u64 + Send,
-) -> Result<T, StorageError> {
-    let fails = fails(real);
-    let answer = if fails {
-        real.announcer.tell(&Report::DiskStruck(DiskFault::Error));
-        Err(StorageError::Io {
-            operation,
-            file: file.to_owned(),
-            reason: "the disk failed".to_owned(),
-        })
-    } else {
-        work.await.map_err(|error| full(real, error, name))
-    };
-    wait(real).await;
-    let file = file.into();
-    let event = match &answer {
-        Ok(answer) => DiskEvent::Done {
-            operation,
-            file,
-            len: len(answer),
-        },
-        Err(error) => DiskEvent::Failed {
-            operation,
-            file,
-            reason: error.to_string().into(),
-        },
-    };
-    runtime.record(TraceEvent::Disk(event));
-    answer
+impl RealNode {
+    /// Performs an operation on a file under the active disk faults and records its result.
+    /// `len` returns the number of bytes read or written.
+    pub(crate) async fn perform<T>(
+        &self,
+        runtime: &SimRuntime,
+        operation: StorageOperation,
+        file: &FileName,
+        work: impl Future<Output = Result<T, StorageError>> + Send,
+        len: impl FnOnce(&T) -> u64 + Send,
+    ) -> Result<T, StorageError> {
+        self.perform_at(runtime, operation, file.as_str(), Some(file), work, len)
+            .await
+    }
+
+    /// Like [`perform`](Self::perform), for a `file` that may be a prefix instead of a `name`.
+    pub(crate) async fn perform_at<T>(
+        &self,
+        runtime: &SimRuntime,
+        operation: StorageOperation,
+        file: &str,
+        name: Option<&FileName>,
+        work: impl Future<Output = Result<T, StorageError>> + Send,
+        len: impl FnOnce(&T) -> u64 + Send,
+    ) -> Result<T, StorageError> {
+        let answer = if fails(self) {
+            self.announcer.tell(&Report::DiskStruck(DiskFault::Error));
+            Err(StorageError::Io {
+                operation,
+                file: file.to_owned(),
+                reason: "the disk failed".to_owned(),
+            })
+        } else {
+            work.await.map_err(|error| full(self, error, name))
+        };
+        wait(self).await;
+        let file = file.into();
+        let event = match &answer {
+            Ok(answer) => DiskEvent::Done {
+                operation,
+                file,
+                len: len(answer),
+            },
+            Err(error) => DiskEvent::Failed {
+                operation,
+                file,
+                reason: error.to_string().into(),
+            },
+        };
+        runtime.record(TraceEvent::Disk(event));
+        answer
+    }
 }
 
 /// Returns whether the next operation fails.

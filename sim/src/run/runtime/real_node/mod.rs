@@ -17,7 +17,6 @@ use super::state::nanoseconds;
 use crate::fault::Delay;
 use crate::sync::Mutex;
 
-pub(crate) use disk::tell;
 pub(crate) use reporter::{Announcer, DiskFault, Forwarding, Report};
 pub(crate) use task::spawn;
 
@@ -66,9 +65,9 @@ impl RealNode {
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 pub(crate) struct DiskCondition {
     pub(crate) full: bool,
-    pub(super) stalled: bool,
+    pub(crate) stalled: bool,
     /// The probability that an operation fails, from 0 to 1.
-    pub(super) errors: f64,
+    pub(crate) errors: f64,
     pub(crate) delays: Vec<Delay>,
 }
 

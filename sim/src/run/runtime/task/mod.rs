@@ -158,11 +158,7 @@ pub(crate) fn announce(
     };
     node.tasks.insert(ordinal, live);
     state.note_wanted(now, instance.node);
-    let task = |ordinal| TaskId {
-        node: instance.node,
-        incarnation: instance.incarnation,
-        ordinal,
-    };
+    let task = |ordinal| instance.task_id(ordinal);
     let event = TaskEvent::Spawned {
         task: task(ordinal),
         owner: owner.map(task),
@@ -179,11 +175,7 @@ pub(crate) fn announce_end(instance: &NodeInstance, ordinal: u64, end: Label) {
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
     state.node_mut(instance.node).tasks.remove(&ordinal);
-    let task = TaskId {
-        node: instance.node,
-        incarnation: instance.incarnation,
-        ordinal,
-    };
+    let task = instance.task_id(ordinal);
     state.record_task(now, instance.node, TaskEvent::Ended { task, end });
 }
 
@@ -211,11 +203,7 @@ impl<F, S: Fn() -> bool + Send + 'static> SimTask<F, S> {
         let now = instance.shared.now();
         let mut state = instance.shared.lock();
         let ended = state.node_mut(instance.node).tasks.remove(&self.ordinal);
-        let task = TaskId {
-            node: instance.node,
-            incarnation: instance.incarnation,
-            ordinal: self.ordinal,
-        };
+        let task = instance.task_id(self.ordinal);
         if let (TaskEnd::Panicked(text), Some(live), Some(is_seen)) =
             (end, ended, self.is_seen.take())
         {

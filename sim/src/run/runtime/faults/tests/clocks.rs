@@ -8,9 +8,9 @@ use steadfast::runtime::{Clock, Identity, NodeId, Timestamp};
 use super::{episode, ms, node, plan};
 use crate::fault::{Episode, Fault};
 use crate::record::Run;
-use crate::run::script::script;
+use crate::run::script::{events, script};
 use crate::run::world::World;
-use crate::trace::{RunEvent, TraceEvent};
+use crate::trace::RunEvent;
 
 /// A node's clock readings, every 100 milliseconds of simulated time.
 type Readings = Vec<(NodeId, u64, Timestamp, Duration)>;
@@ -116,16 +116,9 @@ fn a_timer_of_a_fast_clock_fires_early_in_simulated_time_and_never_early_on_its_
         });
     let drift = Fault::ClockDrift { rate_ppm: 500_000 };
     let run = script.run(&plan([episode(drift, node(1), 300, 1_000)]));
-    let fired = run.trace.iter().find_map(|record| match &record.event {
-        TraceEvent::Run(RunEvent::Note { .. }) => Some(record.time),
-        TraceEvent::Run(_)
-        | TraceEvent::Core(_)
-        | TraceEvent::Node(_)
-        | TraceEvent::Task(_)
-        | TraceEvent::Net(_)
-        | TraceEvent::Disk(_)
-        | TraceEvent::Fault(_) => None,
-    });
+    let mut notes = events!(run.trace.iter(), Run);
+    let fired =
+        notes.find_map(|(time, event)| matches!(event, RunEvent::Note { .. }).then_some(time));
     // 300 at the healthy rate, the other 600 in two thirds of the time.
     assert_eq!(fired.expect("it fired") / 1_000_000, 700);
     assert_eq!(run.report.outcome, crate::outcome::Outcome::Passed);

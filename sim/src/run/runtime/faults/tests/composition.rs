@@ -9,6 +9,7 @@ use super::{episode, ms, node, plan};
 use crate::check::standard;
 use crate::fault::{Episode, Fault, FaultKind, Swarm, Target, Trigger};
 use crate::record::{Outcome, Run};
+use crate::run::script::events;
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 fn forever(fault: Fault, target: Target) -> Episode {
@@ -103,18 +104,8 @@ fn an_episode_on_the_core_alone_is_over_when_the_core_is_healed() {
 fn an_episode_reports_its_course_in_order() {
     let crash = Fault::Crash { wipe_disk: false };
     let run = chatter().run(&plan([episode(crash, node(1), 100, 350)]));
-    let course: Vec<_> = run
-        .trace
-        .iter()
-        .filter_map(|record| match &record.event {
-            TraceEvent::Fault(event) => Some(event.clone()),
-            TraceEvent::Run(_)
-            | TraceEvent::Core(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Task(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_) => None,
-        })
+    let course: Vec<_> = events!(run.trace.iter(), Fault)
+        .map(|(_, event)| event)
         .collect();
     let [
         FaultEvent::Armed { episode: 0 },

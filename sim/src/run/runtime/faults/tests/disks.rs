@@ -79,15 +79,11 @@ fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
 }
 
 fn losses(run: &Run) -> Vec<(u64, bool)> {
-    let losses = run.trace.iter().filter_map(|record| match &record.event {
-        TraceEvent::Disk(DiskEvent::Lost { len, torn, .. }) => Some((*len, *torn)),
-        TraceEvent::Disk(_)
-        | TraceEvent::Run(_)
-        | TraceEvent::Core(_)
-        | TraceEvent::Node(_)
-        | TraceEvent::Task(_)
-        | TraceEvent::Net(_)
-        | TraceEvent::Fault(_) => None,
+    let losses = run.trace.iter().filter_map(|record| {
+        let TraceEvent::Disk(DiskEvent::Lost { len, torn, .. }) = record.event else {
+            return None;
+        };
+        Some((len, torn))
     });
     losses.collect()
 }

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use crate::fault::{Episode, Fault, Start, Target};
+use crate::fault::{Episode, Fault, Target};
 use crate::plan::Plan;
 
 const MILLISECOND: u64 = 1_000_000;
@@ -34,12 +34,7 @@ fn plan(episodes: impl IntoIterator<Item = Episode>) -> Plan {
 
 /// A fault from one time to another, in milliseconds.
 fn episode(fault: Fault, target: Target, from: u64, to: u64) -> Episode {
-    Episode {
-        fault,
-        target,
-        start: Start::At(ms(from)),
-        duration: Some(ms(to - from)),
-    }
+    Episode::during(fault, target, ms(from)..ms(to))
 }
 
 const fn link(from: u32, to: u32) -> Target {

@@ -10,7 +10,7 @@ use super::{MILLISECOND, episode, link, ms, node, plan};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
 use crate::record::{Outcome, Run};
 use crate::run::runtime::SimRuntime;
-use crate::run::script::script;
+use crate::run::script::{events, of_node, script};
 use crate::trace::{DropCause, NodeEvent, TaskEvent, TraceEvent};
 
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
@@ -23,27 +23,16 @@ fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
 
 /// Returns a node's events with their times in milliseconds.
 fn life_of(run: &Run, id: u32) -> Vec<(u64, NodeEvent)> {
-    let of_node = run
-        .trace
-        .iter()
-        .filter(|record| record.node == Some(NodeId(id)));
-    let events = of_node.filter_map(|record| match &record.event {
-        TraceEvent::Node(event) => Some((record.time / MILLISECOND, event.clone())),
-        TraceEvent::Core(_)
-        | TraceEvent::Run(_)
-        | TraceEvent::Task(_)
-        | TraceEvent::Net(_)
-        | TraceEvent::Disk(_)
-        | TraceEvent::Fault(_) => None,
-    });
-    let before_stop = |event: &NodeEvent| match event {
-        NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => false,
-        NodeEvent::Started { .. }
-        | NodeEvent::Crashed { .. }
-        | NodeEvent::Paused
-        | NodeEvent::Resumed => true,
+    let is_stop = |event: &NodeEvent| {
+        matches!(
+            event,
+            NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. }
+        )
     };
-    events.filter(|(_, event)| before_stop(event)).collect()
+    events!(of_node(&run.trace, id), Node)
+        .filter(|(_, event)| !is_stop(event))
+        .map(|(time, event)| (time / MILLISECOND, event))
+        .collect()
 }
 
 const fn started(incarnation: u32) -> NodeEvent {
@@ -355,18 +344,8 @@ fn tasks_have_an_owner_and_a_place_and_strangers_are_found() {
     let mut plan = plan([]);
     plan.topology.nodes = 1;
     let run = script.run(&plan);
-    let tasks: Vec<_> = run
-        .trace
-        .iter()
-        .filter_map(|record| match &record.event {
-            TraceEvent::Task(event) => Some(event.clone()),
-            TraceEvent::Core(_)
-            | TraceEvent::Run(_)
-            | TraceEvent::Node(_)
-            | TraceEvent::Net(_)
-            | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => None,
-        })
+    let tasks: Vec<_> = events!(run.trace.iter(), Task)
+        .map(|(_, event)| event)
         .collect();
     let [
         TaskEvent::Spawned {

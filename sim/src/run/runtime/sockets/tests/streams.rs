@@ -9,14 +9,13 @@ use std::time::Duration;
 use steadfast::process::Context;
 use steadfast::runtime::{Clock, Identity, NodeId};
 
-use crate::fault::{Delay, Episode, Fault, Start, Target};
+use crate::fault::{Delay, Episode, Fault, Target};
 use crate::plan::{Plan, SimulationModel};
 use crate::record::{Outcome, Run};
-use crate::run::driver::run_plan_reseeded;
 use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
 use crate::sockets::{TcpListener, TcpStream, address, lookup};
-use crate::trace::{Capture, RunEvent, TraceEvent};
+use crate::trace::{RunEvent, TraceEvent};
 
 const SECOND: Duration = Duration::from_secs(1);
 const PORT: u16 = 80;
@@ -84,12 +83,7 @@ fn plan(nodes: u32) -> Plan {
 }
 
 fn episode(fault: Fault, target: Target, at: Duration, duration: Duration) -> Episode {
-    Episode {
-        fault,
-        target,
-        start: Start::At(at),
-        duration: Some(duration),
-    }
+    Episode::during(fault, target, at..at + duration)
 }
 
 /// Sends a request to node 1 every 100 ms; returns the response times and the final error.
@@ -100,34 +94,30 @@ fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
 fn answers_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
     let seen: Arc<Mutex<(Vec<Duration>, Option<ErrorKind>)>> = Arc::default();
     let answers = seen.clone();
-    let scenario = script()
-        .process(echo)
-        .drive(move |world| {
-            let answers = answers.clone();
-            async move {
-                world.sleep(SECOND / 10).await;
-                let stream = connect(at(1)).await?;
-                for _ in 0..50 {
-                    let asked = async {
-                        write(&stream, b"hello").await?;
-                        read_exact(&stream, 5).await
-                    };
-                    match asked.await {
-                        Ok(bytes) => assert_eq!(bytes, b"hello"),
-                        Err(error) => {
-                            answers.lock().unwrap().1 = Some(error.kind());
-                            break;
-                        }
+    let scenario = script().process(echo).drive(move |world| {
+        let answers = answers.clone();
+        async move {
+            world.sleep(SECOND / 10).await;
+            let stream = connect(at(1)).await?;
+            for _ in 0..50 {
+                let asked = async {
+                    write(&stream, b"hello").await?;
+                    read_exact(&stream, 5).await
+                };
+                match asked.await {
+                    Ok(bytes) => assert_eq!(bytes, b"hello"),
+                    Err(error) => {
+                        answers.lock().unwrap().1 = Some(error.kind());
+                        break;
                     }
-                    answers.lock().unwrap().0.push(world.time());
-                    world.sleep(SECOND / 10).await;
                 }
-                Ok(())
+                answers.lock().unwrap().0.push(world.time());
+                world.sleep(SECOND / 10).await;
             }
-        })
-        .build();
-    let run = move || run_plan_reseeded(&*scenario, plan, Capture::All, model, None);
-    let run = std::thread::scope(|scope| scope.spawn(run).join().unwrap());
+            Ok(())
+        }
+    });
+    let run = scenario.run_with(plan, model, None);
     let (times, error) = std::mem::take(&mut *seen.lock().unwrap());
     (times, error, run)
 }
