@@ -110,7 +110,7 @@ pub enum PlanError {
     /// An episode is started or ended by an unknown event.
     #[error(
         "episode {episode} waits for the event {name:?}, which does not exist{}",
-        alike(name)
+        similar_events_hint(name)
     )]
     UnknownEvent {
         /// The index of the episode.
@@ -227,7 +227,7 @@ fn unknown_event(start: &Start) -> Option<&str> {
 
 /// Returns a hint that lists the events in the domain of `name`, or all domains if that
 /// domain is unknown.
-fn alike(name: &str) -> String {
+fn similar_events_hint(name: &str) -> String {
     let domain = |name: &'static str| name.split('.').next().unwrap_or(name);
     let wanted = name.split('.').next().unwrap_or(name);
     let names = EventKind::all().map(EventKind::name);

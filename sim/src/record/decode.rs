@@ -9,10 +9,10 @@ const CHUNK_BYTES: usize = 1 << 16;
 
 /// The replacement for undecodable input. It is invalid in UTF-8, so that parsers reject
 /// the line.
-const NO_TEXT: u8 = 0xff;
+const INVALID_BYTE: u8 = 0xff;
 
 /// Magic numbers of unsupported compression formats.
-const PACKED: [(&[u8], &str); 5] = [
+const UNSUPPORTED_FORMATS: [(&[u8], &str); 5] = [
     (b"PK\x03\x04", "zip"),
     (b"BZh", "bzip2"),
     (b"\xfd7zX", "xz"),
@@ -29,13 +29,13 @@ pub struct DecodedText<'a> {
     source: Box<dyn Read + 'a>,
     encoding: Encoding,
     /// Maximum decompressed size in bytes, or `None` if the file is not compressed.
-    unpacked_max: Option<u64>,
-    unpacked: u64,
+    decompressed_max: Option<u64>,
+    decompressed: u64,
     /// Bytes that are not decoded yet.
     raw: Vec<u8>,
     /// Decoded text, and the number of bytes of it that were consumed.
     text: Vec<u8>,
-    taken: usize,
+    consumed: usize,
     /// Whether the last character was a carriage return, which a line feed may follow.
     after_return: bool,
     ended: bool,
@@ -77,31 +77,35 @@ impl<'a> DecodedText<'a> {
         Self::with_limit(input, Self::UNPACKED_BYTES_MAX)
     }
 
-    fn with_limit(mut input: impl Read + 'a, unpacked_max: u64) -> io::Result<Self> {
+    fn with_limit(mut input: impl Read + 'a, decompressed_max: u64) -> io::Result<Self> {
         let start = first_bytes(&mut input)?;
-        if let Some((_, name)) = PACKED.iter().find(|(magic, _)| start.starts_with(magic)) {
+        if let Some((_, name)) = UNSUPPORTED_FORMATS
+            .iter()
+            .find(|(magic, _)| start.starts_with(magic))
+        {
             let text =
                 format!("{name} compression is not supported: decompress the file, or use gzip");
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
-        let packed = start.starts_with(b"\x1f\x8b");
+        let compressed = start.starts_with(b"\x1f\x8b");
         let input = Cursor::new(start).chain(input);
-        let mut source: Box<dyn Read + 'a> = if packed {
+        let mut source: Box<dyn Read + 'a> = if compressed {
             Box::new(MultiGzDecoder::new(input))
         } else {
             Box::new(input)
         };
-        let mut raw = first_bytes(&mut source).map_err(|error| told(error, packed))?;
+        let mut raw =
+            first_bytes(&mut source).map_err(|error| with_gzip_context(error, compressed))?;
         let (encoding, mark) = Encoding::of(&raw);
         raw.drain(..mark);
         Ok(Self {
             source,
             encoding,
-            unpacked_max: packed.then_some(unpacked_max),
-            unpacked: 0,
+            decompressed_max: compressed.then_some(decompressed_max),
+            decompressed: 0,
             raw,
             text: Vec::new(),
-            taken: 0,
+            consumed: 0,
             after_return: false,
             ended: false,
         })
@@ -114,16 +118,16 @@ impl<'a> DecodedText<'a> {
     ///
     /// Returns an error if reading or decompression fails.
     pub fn peek(&mut self, bytes: usize) -> io::Result<&[u8]> {
-        while self.text.len() - self.taken < bytes && !self.ended {
+        while self.text.len() - self.consumed < bytes && !self.ended {
             self.decode_more()?;
         }
-        let rest = &self.text[self.taken..];
+        let rest = &self.text[self.consumed..];
         Ok(&rest[..bytes.min(rest.len())])
     }
 
     fn decode_more(&mut self) -> io::Result<()> {
-        self.text.drain(..self.taken);
-        self.taken = 0;
+        self.text.drain(..self.consumed);
+        self.consumed = 0;
         let before = self.raw.len();
         self.raw.resize(before + CHUNK_BYTES, 0);
         let read = loop {
@@ -134,10 +138,11 @@ impl<'a> DecodedText<'a> {
         };
         self.raw
             .truncate(before + read.as_ref().copied().unwrap_or(0));
-        let read = read.map_err(|error| told(error, self.unpacked_max.is_some()))?;
+        let read =
+            read.map_err(|error| with_gzip_context(error, self.decompressed_max.is_some()))?;
         self.ended = read == 0;
-        self.unpacked += read as u64;
-        if let Some(max) = self.unpacked_max.filter(|max| self.unpacked > *max) {
+        self.decompressed += read as u64;
+        if let Some(max) = self.decompressed_max.filter(|max| self.decompressed > *max) {
             let text = format!("the decompressed file exceeds {max} bytes");
             return Err(io::Error::new(io::ErrorKind::InvalidData, text));
         }
@@ -181,11 +186,11 @@ impl<'a> DecodedText<'a> {
         for char in char::decode_utf16(pairs.iter().map(unit)) {
             match char {
                 Ok(char) => text.extend_from_slice(char.encode_utf8(&mut [0; 4]).as_bytes()),
-                Err(_) => text.push(NO_TEXT),
+                Err(_) => text.push(INVALID_BYTE),
             }
         }
         if self.ended && !odd.is_empty() {
-            text.push(NO_TEXT);
+            text.push(INVALID_BYTE);
         } else {
             self.raw.extend(rest.as_flattened());
             self.raw.extend(odd);
@@ -195,8 +200,8 @@ impl<'a> DecodedText<'a> {
 }
 
 /// Adds context to a read error if the input is compressed.
-fn told(error: io::Error, packed: bool) -> io::Error {
-    if packed {
+fn with_gzip_context(error: io::Error, compressed: bool) -> io::Error {
+    if compressed {
         let text = format!("the gzip file is corrupt or truncated: {error}");
         io::Error::new(error.kind(), text)
     } else {
@@ -213,14 +218,14 @@ fn first_bytes(input: &mut impl Read) -> io::Result<Vec<u8>> {
 
 impl BufRead for DecodedText<'_> {
     fn fill_buf(&mut self) -> io::Result<&[u8]> {
-        while self.taken == self.text.len() && !self.ended {
+        while self.consumed == self.text.len() && !self.ended {
             self.decode_more()?;
         }
-        Ok(&self.text[self.taken..])
+        Ok(&self.text[self.consumed..])
     }
 
     fn consume(&mut self, amount: usize) {
-        self.taken = (self.taken + amount).min(self.text.len());
+        self.consumed = (self.consumed + amount).min(self.text.len());
     }
 }
 
@@ -242,9 +247,9 @@ mod tests {
     use super::*;
 
     /// A reader that returns one byte at a time, like a slow pipe.
-    struct Slowly<'a>(&'a [u8]);
+    struct OneByteReader<'a>(&'a [u8]);
 
-    impl Read for Slowly<'_> {
+    impl Read for OneByteReader<'_> {
         fn read(&mut self, buffer: &mut [u8]) -> io::Result<usize> {
             let one = self.0.len().min(1).min(buffer.len());
             buffer[..one].copy_from_slice(&self.0[..one]);
@@ -259,7 +264,7 @@ mod tests {
             .unwrap()
             .read_to_end(&mut texts[0])
             .unwrap();
-        DecodedText::new(Slowly(bytes))
+        DecodedText::new(OneByteReader(bytes))
             .unwrap()
             .read_to_end(&mut texts[1])
             .unwrap();
@@ -271,7 +276,7 @@ mod tests {
         text.encode_utf16().flat_map(unit).collect()
     }
 
-    fn packed(bytes: &[u8]) -> Vec<u8> {
+    fn compressed(bytes: &[u8]) -> Vec<u8> {
         let mut encoder = GzEncoder::new(Vec::new(), Compression::fast());
         encoder.write_all(bytes).unwrap();
         encoder.finish().unwrap()
@@ -293,11 +298,11 @@ mod tests {
             utf16(TEXT, u16::to_le_bytes),
             utf16(TEXT, u16::to_be_bytes),
             utf16(&windows, u16::to_le_bytes),
-            packed(TEXT.as_bytes()),
-            packed(&utf16(&marked, u16::to_le_bytes)),
+            compressed(TEXT.as_bytes()),
+            compressed(&utf16(&marked, u16::to_le_bytes)),
             [
-                packed(&windows.as_bytes()[..9]),
-                packed(&windows.as_bytes()[9..]),
+                compressed(&windows.as_bytes()[..9]),
+                compressed(&windows.as_bytes()[9..]),
             ]
             .concat(),
         ];
@@ -323,9 +328,9 @@ mod tests {
 
     #[test]
     fn a_small_file_that_unpacks_to_very_much_is_refused() {
-        let packed = packed(&vec![b' '; 10 << 20]);
-        assert!(packed.len() < 100_000);
-        let mut text = DecodedText::with_limit(&packed[..], 1 << 20).unwrap();
+        let compressed = compressed(&vec![b' '; 10 << 20]);
+        assert!(compressed.len() < 100_000);
+        let mut text = DecodedText::with_limit(&compressed[..], 1 << 20).unwrap();
         let error = text.read_to_end(&mut Vec::new()).unwrap_err();
         assert_eq!(
             error.to_string(),
@@ -341,7 +346,7 @@ mod tests {
                 .to_string()
                 .contains("zip compression is not")
         );
-        let whole = packed(TEXT.as_bytes());
+        let whole = compressed(TEXT.as_bytes());
         let mut cut = DecodedText::new(&whole[..whole.len() - 9]).unwrap();
         let error = cut.read_to_end(&mut Vec::new()).unwrap_err();
         assert!(error.to_string().contains("truncated"), "{error}");

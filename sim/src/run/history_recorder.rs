@@ -21,7 +21,7 @@ use crate::trace::{RunEvent, TraceEvent};
 ///
 /// let recorder = HistoryRecorder::of_world(&world, "registers");
 /// let call = recorder.invoke("client-1", "write", Some("x"), 3_i64);
-/// // … ask the system under test …
+/// // … call the system under test …
 /// call.ok(());
 /// # }
 /// ```
@@ -102,8 +102,8 @@ pub struct RecordedCall {
 
 impl RecordedCall {
     /// Records that the operation succeeded with this result.
-    pub fn ok(self, answer: impl Into<Value>) {
-        self.end(Kind::Ok, answer.into(), None);
+    pub fn ok(self, result: impl Into<Value>) {
+        self.end(Kind::Ok, result.into(), None);
     }
 
     /// Records that the operation definitely did not and will not take effect. If that is

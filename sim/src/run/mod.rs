@@ -41,5 +41,5 @@ pub use scenario::{BoxFuture, Scenario, ScenarioBuilder, TestError};
 #[cfg(test)]
 pub(crate) use script::script;
 pub use watchdog::{Keep, Source, Watchdog, run_isolated};
-pub(crate) use watchdog::{run_reseeded, what_hangs};
+pub(crate) use watchdog::{diagnose_hang, run_reseeded};
 pub use world::World;

@@ -6,17 +6,17 @@ use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::Once;
 
-use super::os::keep_panic_message;
+use super::os::record_panic_message;
 use crate::record::Outcome;
 
 // The panic hook is process-wide and takes no context, so whether a thread is inside a run,
 // and its last panic, must be thread-local.
 thread_local! {
     static QUIET: Cell<bool> = const { Cell::new(false) };
-    static LAST: RefCell<Option<Caught>> = const { RefCell::new(None) };
+    static LAST_PANIC: RefCell<Option<Caught>> = const { RefCell::new(None) };
     // Code that catches a panic reports only its message, so the location is looked up
     // here.
-    static RECENT: RefCell<VecDeque<Caught>> = const { RefCell::new(VecDeque::new()) };
+    static RECENT_PANICS: RefCell<VecDeque<Caught>> = const { RefCell::new(VecDeque::new()) };
 }
 
 /// The number of recent panics kept for looking up their locations.
@@ -65,7 +65,7 @@ impl Quiet {
             let others = std::panic::take_hook();
             std::panic::set_hook(Box::new(move |info| {
                 if QUIET.get() {
-                    keep(info);
+                    record_panic(info);
                 } else {
                     others(info);
                 }
@@ -87,9 +87,9 @@ impl Drop for Quiet {
 /// guard is alive.
 pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
     catch_unwind(AssertUnwindSafe(work)).map_err(|payload| {
-        let last = LAST.take();
+        let last = LAST_PANIC.take();
         last.unwrap_or_else(|| Caught {
-            text: text_of(&*payload),
+            text: payload_text(&*payload),
             place: None,
         })
     })
@@ -97,48 +97,48 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
 
 /// Runs `work` and returns the last panic that was caught inside it, for example by a tokio
 /// runtime.
-pub(crate) fn contained(work: impl FnOnce()) -> Option<Caught> {
-    LAST.take();
+pub(crate) fn last_caught_panic(work: impl FnOnce()) -> Option<Caught> {
+    LAST_PANIC.take();
     work();
-    LAST.take()
+    LAST_PANIC.take()
 }
 
-fn keep(info: &PanicHookInfo<'_>) {
+fn record_panic(info: &PanicHookInfo<'_>) {
     let place = info.location().map(|place| {
         let file = portable_path(place.file());
         format!("{file}:{}:{}", place.line(), place.column())
     });
-    let text = text_of(info.payload());
-    keep_panic_message(&match &place {
+    let text = payload_text(info.payload());
+    record_panic_message(&match &place {
         Some(place) => format!("{text} at {place}"),
         None => text.clone(),
     });
     let caught = Caught { text, place };
-    RECENT.with_borrow_mut(|recent| {
+    RECENT_PANICS.with_borrow_mut(|recent| {
         if recent.len() == RECENT_MAX {
             recent.pop_front();
         }
         recent.push_back(caught.clone());
     });
-    LAST.set(Some(caught));
+    LAST_PANIC.set(Some(caught));
 }
 
 /// Returns the outcome for an unobserved panic with message `text` in the task described by
-/// `whose`.
-pub(crate) fn unseen_panic(text: &str, whose: &str) -> Outcome {
-    let place = RECENT.with_borrow(|recent| {
+/// `task`.
+pub(crate) fn unseen_panic(text: &str, task: &str) -> Outcome {
+    let place = RECENT_PANICS.with_borrow(|recent| {
         let panic = recent.iter().rev().find(|panic| panic.text == text)?;
         panic.place.clone()
     });
     let text = reason(text, place.as_deref());
     Outcome::Panicked {
-        text: format!("{text}\nin {whose}"),
+        text: format!("{text}\nin {task}"),
         place,
     }
 }
 
 /// Returns the message of a panic payload, or a placeholder if it is not a string.
-pub(crate) fn text_of(payload: &(dyn Any + Send)) -> String {
+pub(crate) fn payload_text(payload: &(dyn Any + Send)) -> String {
     if let Some(text) = payload.downcast_ref::<&str>() {
         (*text).to_owned()
     } else if let Some(text) = payload.downcast_ref::<String>() {

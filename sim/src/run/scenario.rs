@@ -110,9 +110,9 @@ pub trait Scenario: Send + Sync + 'static {
 /// The error type of scenario and test closures: any error or message.
 pub type TestError = Box<dyn Error + Send + Sync>;
 
-type Answer<E> = BoxFuture<'static, Result<(), E>>;
-type BootFn = Box<dyn Fn(Node<SimRuntime>, Arc<Plan>) -> Answer<TestError> + Send + Sync>;
-type WorldFn = Box<dyn Fn(World) -> Answer<TestError> + Send + Sync>;
+type ResultFuture<E> = BoxFuture<'static, Result<(), E>>;
+type BootFn = Box<dyn Fn(Node<SimRuntime>, Arc<Plan>) -> ResultFuture<TestError> + Send + Sync>;
+type WorldFn = Box<dyn Fn(World) -> ResultFuture<TestError> + Send + Sync>;
 type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 
 /// Builds a [`Scenario`] from closures.
@@ -136,10 +136,10 @@ type CheckersFn = Box<dyn Fn() -> Vec<Box<dyn Checker>> + Send + Sync>;
 /// println!("{:?}", run.report.outcome);
 /// ```
 #[must_use = "call `build` to create the scenario"]
-pub struct ScenarioBuilder(pub(crate) Functions);
+pub struct ScenarioBuilder(pub(crate) ClosureScenario);
 
 /// A scenario implemented by closures.
-pub(crate) struct Functions {
+pub(crate) struct ClosureScenario {
     name: &'static str,
     story: &'static str,
     plan: Box<dyn Fn(&mut Plan) + Send + Sync>,
@@ -161,7 +161,7 @@ impl ScenarioBuilder {
     /// Creates a scenario with 3 idle nodes, no faults and the standard checkers. `name` is
     /// used on the command line, and `story` is a one-line description.
     pub fn new(name: &'static str, story: &'static str) -> Self {
-        Self(Functions {
+        Self(ClosureScenario {
             name,
             story,
             plan: Box::new(|_| {}),
@@ -303,7 +303,7 @@ impl ScenarioBuilder {
     }
 }
 
-impl Scenario for Functions {
+impl Scenario for ClosureScenario {
     fn name(&self) -> &'static str {
         self.name
     }
@@ -318,12 +318,12 @@ impl Scenario for Functions {
         plan
     }
 
-    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> Answer<String> {
-        with_text((self.boot)(node, plan))
+    fn boot(&self, node: Node<SimRuntime>, plan: Arc<Plan>) -> ResultFuture<String> {
+        stringify_error((self.boot)(node, plan))
     }
 
-    fn drive(&self, world: World) -> Answer<String> {
-        with_text((self.drive)(world))
+    fn drive(&self, world: World) -> ResultFuture<String> {
+        stringify_error((self.drive)(world))
     }
 
     fn drive_must_end(&self) -> bool {
@@ -354,8 +354,8 @@ impl Scenario for Functions {
         self.takes_any_nodes
     }
 
-    fn settle(&self, world: World) -> Answer<String> {
-        with_text((self.settle)(world))
+    fn settle(&self, world: World) -> ResultFuture<String> {
+        stringify_error((self.settle)(world))
     }
 
     fn checkers(&self) -> Vec<Box<dyn Checker>> {
@@ -366,7 +366,7 @@ impl Scenario for Functions {
 }
 
 /// Maps the future's error to a string that includes its chain of causes.
-fn with_text(future: Answer<TestError>) -> Answer<String> {
+fn stringify_error(future: ResultFuture<TestError>) -> ResultFuture<String> {
     Box::pin(async move { future.await.map_err(|error| error_chain(&*error)) })
 }
 

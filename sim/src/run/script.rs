@@ -14,7 +14,7 @@ use crate::trace::{Capture, Record};
 
 /// Returns a scenario builder with no checkers.
 pub(crate) fn script() -> ScenarioBuilder {
-    ScenarioBuilder::new("script", "what a test wants").checkers(Vec::new)
+    ScenarioBuilder::new("script", "a scenario defined by a test").checkers(Vec::new)
 }
 
 impl ScenarioBuilder {

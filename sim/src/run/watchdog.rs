@@ -88,7 +88,7 @@ pub fn run_isolated(
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    run_apart(scenario, source, None, keep, watchdog)
+    run_in_isolation(scenario, source, None, keep, watchdog)
 }
 
 /// Runs a plan like [`run_isolated`], optionally switching to another seed partway through.
@@ -99,17 +99,17 @@ pub(crate) fn run_reseeded(
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    run_apart(scenario, Source::Plan(plan), reseed, keep, watchdog)
+    run_in_isolation(scenario, Source::Plan(plan), reseed, keep, watchdog)
 }
 
-fn run_apart(
+fn run_in_isolation(
     scenario: &dyn Scenario,
     source: Source<'_>,
     reseed: Option<Reseed>,
     keep: Keep,
     watchdog: Watchdog,
 ) -> Result<PlannedRun, IsolationError> {
-    let work = || run_here(scenario, source, watchdog.model, reseed, keep);
+    let work = || run_on_this_thread(scenario, source, watchdog.model, reseed, keep);
     let ending = match watchdog.separation {
         Separation::Process => isolate(watchdog.limit, work)?,
         Separation::Thread => on_fresh_thread(work)?,
@@ -122,7 +122,7 @@ fn run_apart(
             // Diagnosing the hang takes as long again.
             live: match keep {
                 Keep::Report => Vec::new(),
-                Keep::Tail(_) | Keep::Trace => what_hangs(scenario, source, watchdog)?,
+                Keep::Tail(_) | Keep::Trace => diagnose_hang(scenario, source, watchdog)?,
             },
         },
         Ending::Signalled {
@@ -141,7 +141,7 @@ fn run_apart(
         },
     };
     Ok(PlannedRun {
-        plan: plan_of(scenario, source, watchdog)?,
+        plan: recover_plan(scenario, source, watchdog)?,
         run: Run {
             report: RunReport::lost(outcome),
             trace: Vec::new(),
@@ -151,17 +151,17 @@ fn run_apart(
 }
 
 /// Reruns a hung run and returns the tasks that it is stuck in.
-pub(crate) fn what_hangs(
+pub(crate) fn diagnose_hang(
     scenario: &dyn Scenario,
     source: Source<'_>,
     watchdog: Watchdog,
 ) -> Result<Vec<String>, IsolationError> {
     busy_tasks(watchdog.limit, || {
-        run_here(scenario, source, watchdog.model, None, Keep::Report);
+        run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
     })
 }
 
-fn run_here(
+fn run_on_this_thread(
     scenario: &dyn Scenario,
     source: Source<'_>,
     model: SimulationModel,
@@ -177,7 +177,7 @@ fn run_here(
     let mut run = run_plan_reseeded(scenario, &plan, capture, model, reseed);
     if let Keep::Tail(lines) = keep {
         run.report.tail = if run.report.outcome == Outcome::Passed {
-            story_tail(&run, lines)
+            event_log_tail(&run, lines)
         } else {
             let lines = lines.min(story_lines_max(&plan, &run.report));
             explain(&run.trace, &run.report.outcome).lines(lines)
@@ -188,7 +188,7 @@ fn run_here(
 }
 
 /// Returns the last lines of the run's event log.
-fn story_tail(run: &Run, lines: usize) -> Vec<String> {
+fn event_log_tail(run: &Run, lines: usize) -> Vec<String> {
     let mut renderer = Renderer::new(Options::STORY);
     let mut all: Vec<_> = run
         .trace
@@ -200,7 +200,7 @@ fn story_tail(run: &Run, lines: usize) -> Vec<String> {
 
 /// Recovers the plan of a run whose process died. If generating the plan is what killed it,
 /// returns an empty plan with the seed.
-fn plan_of(
+fn recover_plan(
     scenario: &dyn Scenario,
     source: Source<'_>,
     watchdog: Watchdog,
@@ -209,11 +209,11 @@ fn plan_of(
         Source::Seed(seed) => seed,
         Source::Plan(plan) => return Ok(plan.clone()),
     };
-    let drawn = match watchdog.separation {
+    let generated = match watchdog.separation {
         Separation::Process => isolate(watchdog.limit, || scenario.plan(seed))?,
         Separation::Thread => on_fresh_thread(|| scenario.plan(seed))?,
     };
-    Ok(match drawn {
+    Ok(match generated {
         Ending::Returned(plan) => plan,
         Ending::Panicked(_) | Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
             Plan::new(scenario.name(), seed, 1)

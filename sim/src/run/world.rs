@@ -35,7 +35,7 @@ impl World {
     /// See [`SimRuntime::shared_state`].
     #[must_use]
     pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.0.board.get()
+        self.0.shared_state.get()
     }
 
     /// Renamed to [`shared_state`](Self::shared_state).
@@ -110,10 +110,10 @@ impl World {
     ///
     /// Dropping the future drops the call.
     pub async fn within<T>(&self, limit: Duration, call: impl Future<Output = T>) -> Option<T> {
-        let (mut call, mut late) = (pin!(call), pin!(self.sleep(limit)));
+        let (mut call, mut timeout) = (pin!(call), pin!(self.sleep(limit)));
         std::future::poll_fn(|context| match call.as_mut().poll(context) {
-            Poll::Ready(answer) => Poll::Ready(Some(answer)),
-            Poll::Pending => late.as_mut().poll(context).map(|()| None),
+            Poll::Ready(result) => Poll::Ready(Some(result)),
+            Poll::Pending => timeout.as_mut().poll(context).map(|()| None),
         })
         .await
     }

@@ -3,7 +3,7 @@
 use super::capsule::Capsule;
 use crate::isolation::{IsolationError, Separation};
 use crate::record::{Outcome, PlannedRun, RunReport, WALL_CLOCK};
-use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated, what_hangs};
+use crate::run::{Keep, Scenario, Source, Watchdog, diagnose_hang, run_isolated};
 use crate::trace::{Digest, Recorder, first_difference, first_differing_prefix};
 
 /// The number of explanation lines for a failed run.
@@ -35,7 +35,7 @@ pub(crate) fn run_source(
     if let Outcome::Stalled { bound, live } = &mut report.outcome
         && bound == WALL_CLOCK
     {
-        *live = what_hangs(scenario, source, watchdog)?;
+        *live = diagnose_hang(scenario, source, watchdog)?;
     }
     // A run that was killed or crashed would do the same again, and take as long.
     if report.outcome == Outcome::Passed || report.known_digest().is_none() {

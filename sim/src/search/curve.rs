@@ -6,7 +6,7 @@ use crate::isolation::{IsolationError, Stopwatch};
 use crate::record::PlannedRun;
 use crate::run::runtime::Reseed;
 use crate::run::{Keep, Scenario, Watchdog, run_reseeded};
-use crate::search::nearest::end;
+use crate::search::nearest::failure_time;
 
 /// Number of evenly spaced intervals to sample, and of extra samples where the curve is
 /// steepest.
@@ -90,10 +90,10 @@ pub fn curve(
     watchdog: Watchdog,
 ) -> Result<Vec<CurvePoint>, IsolationError> {
     let stopwatch = Stopwatch::start();
-    let end = end(failed);
+    let failure_time = failure_time(failed);
     let mut points = Vec::new();
     for step in 0..=EVEN {
-        let after = end * step / EVEN;
+        let after = failure_time * step / EVEN;
         points.push(chance(scenario, failed, after, runs, watchdog, &stopwatch)?);
     }
     for _ in 0..STEEP {

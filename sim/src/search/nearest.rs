@@ -16,7 +16,7 @@ use crate::trace::Record;
 const CHANGES_MAX: usize = 60;
 
 /// Number of reseeded runs per point in time.
-const WAYS: u32 = 4;
+const RESEEDS: u32 = 4;
 
 /// Number of points in time at which to reseed.
 const TIMES: u32 = 6;
@@ -93,9 +93,9 @@ pub fn nearest_passing(
 /// Returns the candidates, most informative first.
 fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
     let plan = &failed.plan;
-    let became = |index: usize| failed.run.report.episodes.get(index);
+    let status = |index: usize| failed.run.report.episodes.get(index);
     let effective = (0..plan.episodes.len())
-        .filter(|index| became(*index).is_none_or(|episode| episode.effective));
+        .filter(|index| status(*index).is_none_or(|episode| episode.effective));
     let faults = effective.map(|index| {
         let mut changed = plan.clone();
         // Disable the episode instead of removing it, so that the others keep their
@@ -123,28 +123,28 @@ fn candidates(failed: &PlannedRun) -> Vec<Candidate> {
         }
     });
     let changes = faults.chain(operations).take(CHANGES_MAX);
-    let end = end(failed);
+    let failure_time = failure_time(failed);
     let reseeds = (0..TIMES).flat_map(|step| {
         // The points in time are denser near the end of the run.
-        let after = end.saturating_sub(end / 3_u32.pow(TIMES - 1 - step));
-        (0..WAYS).map(move |way| (after, way))
+        let after = failure_time.saturating_sub(failure_time / 3_u32.pow(TIMES - 1 - step));
+        (0..RESEEDS).map(move |variant| (after, variant))
     });
-    let reseeds = reseeds.map(|(after, way)| Candidate {
+    let reseeds = reseeds.map(|(after, variant)| Candidate {
         change: format!("when reseeded after {after:?}"),
         plan: plan.clone(),
-        reseed: Some(Reseed::new(after, way)),
+        reseed: Some(Reseed::new(after, variant)),
     });
     changes.chain(reseeds).collect()
 }
 
 /// Returns the simulated time at which a run failed.
-pub(super) fn end(failed: &PlannedRun) -> Duration {
+pub(super) fn failure_time(failed: &PlannedRun) -> Duration {
     let trace = &failed.run.trace;
     let explained = explain(trace, &failed.run.report.outcome);
     let last = explained.records().last().copied();
     let record = last.and_then(|index| {
-        let place = trace.binary_search_by_key(&index, |record: &Record| record.index);
-        place.ok().map(|place| &trace[place])
+        let position = trace.binary_search_by_key(&index, |record: &Record| record.index);
+        position.ok().map(|position| &trace[position])
     });
     match (record, &failed.run.report.outcome) {
         (Some(record), _) => Duration::from_nanos(record.time),

@@ -179,7 +179,7 @@ async fn writer(
         let put = store.put(key.as_str(), number.to_string()).await;
         let counted = increment(&store).await;
         {
-            let mut observed = observed.lock().expect("no test panics here");
+            let mut observed = observed.lock().expect("the lock is not poisoned");
             match put {
                 Ok(revision) => drop(observed.put.insert(key, revision)),
                 Err(TransactError::Unknown(_)) => observed.unknown.push(key),
@@ -220,7 +220,7 @@ async fn watcher(world: &World, store: Store, observed: &Mutex<Observed>) -> Tes
     loop {
         match watch.next().await {
             Ok(changes) => {
-                let mut observed = observed.lock().expect("no test panics here");
+                let mut observed = observed.lock().expect("the lock is not poisoned");
                 for change in &changes.changes {
                     observed
                         .events
@@ -260,7 +260,7 @@ async fn run_workload(
         })
         .await?;
         if !writers.is_empty() {
-            return Err("a writer does not come to an end".into());
+            return Err("a writer did not finish".into());
         }
     }
     audit(&store, &observed).await?;
@@ -272,7 +272,7 @@ async fn run_workload(
 async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestError> {
     let reading = store.read(Read::new(KeyRange::prefix("w/"))).await?;
     let counter = store.get("counter").await?;
-    let observed = observed.lock().expect("no test panics here");
+    let observed = observed.lock().expect("the lock is not poisoned");
     let present: BTreeMap<_, _> = reading
         .entries
         .iter()
@@ -287,13 +287,13 @@ async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestErro
         .keys()
         .find(|key| !observed.put.contains_key(*key) && !observed.unknown.contains(key))
     {
-        return Err(format!("{key} is there, and nobody may have put it").into());
+        return Err(format!("{key} exists, but no write can have created it").into());
     }
     let mut expected: Vec<_> = present.into_iter().map(|(key, at)| (at, key)).collect();
     expected.sort_unstable();
     if observed.events != expected {
         return Err(format!(
-            "the watch told {} changes, and there were {}",
+            "the watch reported {} changes instead of {}",
             observed.events.len(),
             expected.len()
         )
@@ -400,12 +400,12 @@ fn client_fails_over_when_its_member_is_partitioned() {
             // A read fails over to the next member when the first does not respond.
             let found = store.get("a").await?;
             if found.map(|entry| entry.mod_revision) != Some(before) {
-                return Err("what was put is not there".into());
+                return Err("the acknowledged write is missing".into());
             }
             let after = store.put("a", "2").await?;
             let events = watch.next().await?;
             if events.revision != after || world.time() > Duration::from_secs(15) {
-                return Err(format!("told {events:?}, put at {after}").into());
+                return Err(format!("received {events:?}, but wrote at {after}").into());
             }
             Ok(())
         });
@@ -457,7 +457,7 @@ fn writes_rejected_by_a_full_cluster_are_absent() {
             let observed = run_workload_during(&world, change).await?;
             if observed.put.len() < 60 || observed.unknown.is_empty() {
                 let (put, unknown) = (observed.put.len(), observed.unknown.len());
-                return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
+                return Err(format!("{put} keys were put, and {unknown} writes are indeterminate").into());
             }
             Ok(())
         });
@@ -486,7 +486,7 @@ fn client_survives_auth_changes_and_demoted_members() {
             let observed = run_workload_during(&world, change).await?;
             if observed.put.len() < 60 || !observed.unknown.is_empty() {
                 let (put, unknown) = (observed.put.len(), observed.unknown.len());
-                return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
+                return Err(format!("{put} keys were put, and {unknown} writes are indeterminate").into());
             }
             Ok(())
         });
@@ -571,7 +571,7 @@ fn lock_rejected_by_a_full_store_is_free_afterwards() {
             for lock in ["held", "refused", "refused again"] {
                 drop(Lock::new(&two, lock).lock(limit).await?);
             }
-            assert!(one.is_alive(), "the session of the refused one ended");
+            assert!(one.is_alive(), "the rejected client lost its session");
             drop(member);
             Ok(())
         });

@@ -10,14 +10,14 @@ use crate::trace::{MessageId, NetEvent, Record, TraceEvent};
 /// at `end`, through a message or a chain of messages. This takes one backward pass. The
 /// [clocks](crate::trace::Clocks) give the same information for every record, but are
 /// slower.
-pub(super) fn heard(records: &[Record], end: usize) -> BTreeMap<NodeId, usize> {
+pub(super) fn causal_past(records: &[Record], end: usize) -> BTreeMap<NodeId, usize> {
     let mut last = BTreeMap::new();
     let Some(node) = records.get(end).and_then(|record| record.node) else {
         return last;
     };
     last.insert(node, end);
     let mut arrived: BTreeSet<MessageId> = BTreeSet::new();
-    for (place, record) in records[..=end].iter().enumerate().rev() {
+    for (position, record) in records[..=end].iter().enumerate().rev() {
         let (Some(node), TraceEvent::Net(event)) = (record.node, &record.event) else {
             continue;
         };
@@ -26,7 +26,7 @@ pub(super) fn heard(records: &[Record], end: usize) -> BTreeMap<NodeId, usize> {
                 arrived.insert(*message);
             }
             NetEvent::Sent { message, .. } if arrived.remove(message) => {
-                last.entry(node).or_insert(place);
+                last.entry(node).or_insert(position);
             }
             NetEvent::Sent { .. }
             | NetEvent::Delivered { .. }
@@ -84,16 +84,19 @@ mod tests {
             (4, 4, 3, true),
             (3, 0, 0, false),
         ]);
-        let heard = heard(&records, 8);
-        let places = |node| heard.get(&NodeId(node)).copied();
-        assert_eq!([1, 2, 3, 4].map(places), [Some(1), Some(4), Some(8), None]);
+        let causal_past = causal_past(&records, 8);
+        let positions = |node| causal_past.get(&NodeId(node)).copied();
+        assert_eq!(
+            [1, 2, 3, 4].map(positions),
+            [Some(1), Some(4), Some(8), None]
+        );
         // The vector clocks agree.
         let mut clocks = Clocks::new();
         let all: Vec<_> = records.iter().map(|record| clocks.next(record)).collect();
-        for (place, record) in records.iter().enumerate() {
+        for (position, record) in records.iter().enumerate() {
             let node = record.node.unwrap();
-            let known = heard.get(&node).is_some_and(|last| place <= *last);
-            assert_eq!(known, all[8].includes(&all[place]), "{place}");
+            let known = causal_past.get(&node).is_some_and(|last| position <= *last);
+            assert_eq!(known, all[8].includes(&all[position]), "{position}");
         }
     }
 }

@@ -28,7 +28,7 @@ pub fn parting(left: &[Record], right: &[Record]) -> Option<Divergence> {
     let pairs = left.iter().zip(right);
     let same = pairs.take_while(|(left, right)| left == right).count();
     let index = left.get(same).or(right.get(same))?.index;
-    let told = |record: &Record| {
+    let is_reported = |record: &Record| {
         let armed = matches!(record.event, TraceEvent::Fault(FaultEvent::Armed { .. }));
         !armed
             && !matches!(record.event, TraceEvent::Disk(DiskEvent::Done { .. }))
@@ -39,12 +39,12 @@ pub fn parting(left: &[Record], right: &[Record]) -> Option<Divergence> {
     };
     let mut both: Vec<usize> = (0..same)
         .rev()
-        .filter(|place| told(&left[*place]))
+        .filter(|position| is_reported(&left[*position]))
         .take(BEFORE_MAX)
         .collect();
     both.reverse();
     let after = |records: &[Record]| -> Vec<usize> {
-        let rest = (same + 1..records.len()).filter(|place| told(&records[*place]));
+        let rest = (same + 1..records.len()).filter(|position| is_reported(&records[*position]));
         let first = (same < records.len()).then_some(same);
         first.into_iter().chain(rest).take(AFTER_MAX).collect()
     };
@@ -57,16 +57,16 @@ pub fn parting(left: &[Record], right: &[Record]) -> Option<Divergence> {
 }
 
 /// Renders the records at the given positions, each prefixed with its index.
-pub(super) fn lines(records: &[Record], places: &[usize]) -> Vec<String> {
+pub(super) fn lines(records: &[Record], positions: &[usize]) -> Vec<String> {
     let options = Options::STORY.only(Domains::ALL);
     let mut renderer = Renderer::new(options).quoted();
-    let mut wanted = places.iter().copied().peekable();
-    let mut lines = Vec::with_capacity(places.len());
-    for (place, record) in records.iter().enumerate() {
+    let mut wanted = positions.iter().copied().peekable();
+    let mut lines = Vec::with_capacity(positions.len());
+    for (position, record) in records.iter().enumerate() {
         if wanted.peek().is_none() {
             break;
         }
-        if wanted.next_if_eq(&place).is_none() {
+        if wanted.next_if_eq(&position).is_none() {
             renderer.learn(record);
         } else if let Some(line) = line(&mut renderer, record) {
             lines.push(format!("{:>6} {line}", record.index));
@@ -81,15 +81,15 @@ pub(super) fn lines(records: &[Record], places: &[usize]) -> Vec<String> {
 pub fn story_between(records: &[Record], from: u64, to: u64, max: usize) -> Vec<String> {
     let start = records.partition_point(|record| record.time < from);
     let end = records.partition_point(|record| record.time <= to);
-    let told = |place: &usize| {
-        let record = &records[*place];
+    let is_reported = |position: &usize| {
+        let record = &records[*position];
         !matches!(
             domain(&record.event),
             Domain::Task | Domain::Net | Domain::Store | Domain::Failure | Domain::Disk
         )
     };
-    let places: Vec<usize> = (start..end).filter(told).take(max).collect();
-    lines(records, &places)
+    let positions: Vec<usize> = (start..end).filter(is_reported).take(max).collect();
+    lines(records, &positions)
 }
 
 #[cfg(test)]

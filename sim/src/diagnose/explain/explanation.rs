@@ -28,7 +28,7 @@ pub struct Explanation {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 struct Shown {
-    worth: u32,
+    score: u32,
     domain: Domain,
     line: String,
 }
@@ -41,7 +41,7 @@ impl Explanation {
         ids: bool,
     ) -> Self {
         ranked.truncate(RECORDS_MAX);
-        ranked.sort_unstable_by_key(|ranked| ranked.place);
+        ranked.sort_unstable_by_key(|ranked| ranked.position);
         let mut ranked = ranked.into_iter().peekable();
         let options = Options {
             ids,
@@ -49,23 +49,23 @@ impl Explanation {
         };
         let mut renderer = Renderer::new(options).quoted();
         let (mut shown, mut indices, mut counts) = (Vec::new(), Vec::new(), BTreeMap::new());
-        for (place, record) in records.iter().enumerate() {
+        for (position, record) in records.iter().enumerate() {
             let domain = domain(&record.event);
             *counts.entry(domain).or_default() += 1;
-            let Some(chosen) = ranked.next_if(|ranked| ranked.place == place) else {
+            let Some(chosen) = ranked.next_if(|ranked| ranked.position == position) else {
                 renderer.learn(record);
                 continue;
             };
             let Some(mut line) = line(&mut renderer, record) else {
                 continue;
             };
-            if let Some(remark) = remarks.get(&place) {
+            if let Some(remark) = remarks.get(&position) {
                 line.push_str(", ");
                 line.push_str(remark);
             }
             indices.push(record.index);
             shown.push(Shown {
-                worth: chosen.worth,
+                score: chosen.score,
                 domain,
                 line: format!("{:>6} {line}", record.index),
             });
@@ -88,20 +88,20 @@ impl Explanation {
     #[must_use]
     pub fn lines(&self, max: usize) -> Vec<String> {
         let room = max.saturating_sub(1);
-        let mut by_worth: Vec<usize> = (0..self.shown.len()).collect();
-        by_worth.sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].worth));
-        by_worth.truncate(room);
-        by_worth.sort_unstable();
+        let mut by_score: Vec<usize> = (0..self.shown.len()).collect();
+        by_score.sort_by_key(|shown| std::cmp::Reverse(self.shown[*shown].score));
+        by_score.truncate(room);
+        by_score.sort_unstable();
         let mut left = self.counts.clone();
-        let mut lines = Vec::with_capacity(by_worth.len() + 1);
-        for shown in by_worth.into_iter().map(|shown| &self.shown[shown]) {
+        let mut lines = Vec::with_capacity(by_score.len() + 1);
+        for shown in by_score.into_iter().map(|shown| &self.shown[shown]) {
             if let Some(count) = left.get_mut(&shown.domain) {
                 *count -= 1;
             }
             lines.push(shown.line.clone());
         }
         if max > 0 {
-            lines.extend(folded(&left));
+            lines.extend(omitted_summary(&left));
         }
         lines
     }
@@ -117,7 +117,7 @@ pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
         return (!is_data).then(|| renderer.line(record))?;
     };
     let entry = event_of_note(text, history)?.ok()?;
-    let said = match entry.kind {
+    let description = match entry.kind {
         Kind::Invoke => {
             let words = [entry.op, entry.key].into_iter().flatten();
             let value = (!entry.value.is_null()).then(|| entry.value.to_string().into());
@@ -131,7 +131,7 @@ pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
     };
     let plain = Record {
         event: TraceEvent::Run(RunEvent::Note {
-            text: format!("{history}: {} {said}", entry.process).into(),
+            text: format!("{history}: {} {description}", entry.process).into(),
         }),
         ..record.clone()
     };
@@ -139,7 +139,7 @@ pub(super) fn line(renderer: &mut Renderer, record: &Record) -> Option<String> {
 }
 
 /// Summarizes the omitted records: their total and their most common domains.
-fn folded(left: &BTreeMap<Domain, u64>) -> Option<String> {
+fn omitted_summary(left: &BTreeMap<Domain, u64>) -> Option<String> {
     let all: u64 = left.values().sum();
     if all == 0 {
         return None;
@@ -153,13 +153,13 @@ fn folded(left: &BTreeMap<Domain, u64>) -> Option<String> {
         .iter()
         .filter(|(count, _)| *count > 0)
         .take(DOMAINS_MAX)
-        .map(|(count, domain)| format!("{count} {}", things(*domain)))
+        .map(|(count, domain)| format!("{count} {}", domain_label(*domain)))
         .collect();
     Some(format!("… {all} other records: {}", most.join(", ")))
 }
 
 /// Returns the label that follows a domain's record count.
-const fn things(domain: Domain) -> &'static str {
+const fn domain_label(domain: Domain) -> &'static str {
     match domain {
         Domain::Process => "process",
         Domain::Supervision => "supervision",

@@ -35,21 +35,21 @@ pub use step::objects;
 #[must_use]
 pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     let mut mentions = Mentions::of(outcome);
-    let place = |index: &u64| {
+    let position = |index: &u64| {
         records
             .binary_search_by_key(index, |record| record.index)
             .ok()
     };
     // A workload that checks its own history uses positions that are not trace indices.
     mentions.records.retain(|index| {
-        let text = place(index).and_then(|place| origins::note(&records[place]));
+        let text = position(index).and_then(|position| origins::note(&records[position]));
         text.and_then(history_of).is_some()
     });
-    let named: Vec<usize> = mentions.records.iter().filter_map(place).collect();
+    let named: Vec<usize> = mentions.records.iter().filter_map(position).collect();
     let last = records.len().saturating_sub(1);
     // Conflicting operations may have occurred long before the violation was detected.
     let end = match outcome {
-        Outcome::Violated(violation) => named.last().copied().or(place(&violation.index)),
+        Outcome::Violated(violation) => named.last().copied().or(position(&violation.index)),
         Outcome::Passed
         | Outcome::Stalled { .. }
         | Outcome::Diverged { .. }
@@ -58,36 +58,43 @@ pub fn explain(records: &[Record], outcome: &Outcome) -> Explanation {
     let end = end.unwrap_or(last);
     let mut remarks: BTreeMap<usize, String> = BTreeMap::new();
     let ranked = if matches!(outcome, Outcome::Stalled { .. }) {
-        let waiting = pending::waiting(records);
-        let ranked = relevance::rank(records, end, &mentions, waiting.keys().copied());
+        let unfinished = pending::pending_operations(records);
+        let ranked = relevance::rank(records, end, &mentions, unfinished.keys().copied());
         remarks.extend(
-            waiting
+            unfinished
                 .into_iter()
-                .map(|(place, remark)| (place, remark.to_owned())),
+                .map(|(position, remark)| (position, remark.to_owned())),
         );
         ranked
     } else {
         remarks.extend(origins::origins(records, end, &mentions));
         let named = named.into_iter().chain(remarks.keys().copied());
         let ranked = relevance::rank(records, end, &mentions, named);
-        match mentions.since.as_ref().and_then(place) {
+        match mentions.since.as_ref().and_then(position) {
             Some(start) if start <= end => step::rank(&records[..=end], start, &ranked),
             Some(_) | None => ranked,
         }
     };
     if let Some(node) = records.get(end).and_then(|record| record.node) {
-        let heard = causal_past::heard(records, end);
-        for fact in ranked.iter().filter(|ranked| ranked.is_fact) {
-            let known = |on| heard.get(&on).is_some_and(|last| fact.place <= *last);
+        let past = causal_past::causal_past(records, end);
+        for candidate in ranked.iter().filter(|ranked| ranked.is_direct) {
+            let known = |on| {
+                past.get(&on)
+                    .is_some_and(|last| candidate.position <= *last)
+            };
             // Only library and workload events can propagate to other nodes through
             // messages.
-            let told = matches!(
-                records[fact.place].event,
+            let is_reported = matches!(
+                records[candidate.position].event,
                 TraceEvent::Core(_) | TraceEvent::Run(_)
             );
-            if told && records[fact.place].node.is_some_and(|on| !known(on)) {
+            if is_reported
+                && records[candidate.position]
+                    .node
+                    .is_some_and(|on| !known(on))
+            {
                 remarks
-                    .entry(fact.place)
+                    .entry(candidate.position)
                     .or_insert_with(|| format!("not yet visible to {node}"));
             }
         }

@@ -10,7 +10,7 @@ pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Ve
     let records = &records[..records.len().min(end + 1)];
     let mut found = ends_of_owners(records, mentions);
     if !mentions.records.is_empty() {
-        found.extend(write_of_answer(records).into_iter().flatten());
+        found.extend(write_of_result(records).into_iter().flatten());
     }
     found
 }
@@ -18,7 +18,7 @@ pub(super) fn origins(records: &[Record], end: usize, mentions: &Mentions) -> Ve
 /// Finds the exit records of the owners of the tasks that the failure mentions.
 fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String)> {
     let (mut owned, mut ends) = (Vec::new(), Vec::new());
-    for (place, record) in records.iter().enumerate() {
+    for (position, record) in records.iter().enumerate() {
         let TraceEvent::Task(event) = &record.event else {
             continue;
         };
@@ -30,7 +30,7 @@ fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String
             } if mentions.share(&Subject::Task(*task)) > 0 => owned.push((task, owner)),
             TaskEvent::Ended { task, .. } => {
                 let owned = owned.iter().find(|(_, owner)| *owner == task);
-                ends.extend(owned.map(|(task, _)| (place, format!("the owner of {task}"))));
+                ends.extend(owned.map(|(task, _)| (position, format!("the owner of {task}"))));
             }
             TaskEvent::Spawned { .. } | TaskEvent::Foreign { .. } => {}
         }
@@ -40,21 +40,27 @@ fn ends_of_owners(records: &[Record], mentions: &Mentions) -> Vec<(usize, String
 
 /// If the last record completes an operation with a value, finds the latest operation on
 /// the same key that has this value as its last argument, and that operation's completion.
-fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
+fn write_of_result(records: &[Record]) -> Option<Vec<(usize, String)>> {
     let history = history_of(note(records.last()?)?)?;
-    let entry = |place: usize| Some((place, event_of_note(note(&records[place])?, history)?.ok()?));
+    let entry = |position: usize| {
+        Some((
+            position,
+            event_of_note(note(&records[position])?, history)?.ok()?,
+        ))
+    };
     let earlier = || (0..records.len()).rev().filter_map(entry);
-    let (_, answer) = earlier()
+    let (_, completion) = earlier()
         .next()
         .filter(|(_, it)| it.kind == Kind::Ok && !it.value.is_null())?;
     let invocations = || earlier().filter(|(_, it)| it.is_invocation());
-    let (asked, read) = invocations().find(|(_, it)| it.process == answer.process)?;
+    let (read_position, read) = invocations().find(|(_, it)| it.process == completion.process)?;
     let writes_it = |it: &Entry| {
         it.key == read.key
-            && (it.value == answer.value
-                || matches!(&it.value, Value::List(all) if all.last() == Some(&answer.value)))
+            && (it.value == completion.value
+                || matches!(&it.value, Value::List(all) if all.last() == Some(&completion.value)))
     };
-    let (invoked, write) = invocations().find(|(place, it)| *place != asked && writes_it(it))?;
+    let (invoked, write) =
+        invocations().find(|(position, it)| *position != read_position && writes_it(it))?;
     let completed = (invoked + 1..records.len())
         .filter_map(entry)
         .find(|(_, it)| it.process == write.process);
@@ -62,9 +68,9 @@ fn write_of_answer(records: &[Record]) -> Option<Vec<(usize, String)>> {
         invoked,
         "the last call with the incorrectly returned value".to_owned(),
     )];
-    found.extend(completed.map(|(place, _)| {
+    found.extend(completed.map(|(position, _)| {
         (
-            place,
+            position,
             format!("the response to record {}", records[invoked].index),
         )
     }));

@@ -19,10 +19,10 @@ const SILENCE: u64 = 1_000_000_000;
 
 /// An operation or state that has a start and an end.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-enum Open<'a> {
+enum Unfinished<'a> {
     Lock(&'a str, u64),
     /// An entry in a lock's queue.
-    Place(&'a str, u64),
+    QueueEntry(&'a str, u64),
     /// A lock that a session holds.
     Held(&'a str, u64),
     Election(&'a str, u64),
@@ -39,13 +39,13 @@ enum Open<'a> {
 }
 
 /// The unfinished operations and states, each with its node and the position of its record.
-type Pending<'a> = BTreeMap<(Option<NodeId>, Open<'a>), usize>;
+type Pending<'a> = BTreeMap<(Option<NodeId>, Unfinished<'a>), usize>;
 
-impl<'a> Open<'a> {
+impl<'a> Unfinished<'a> {
     /// Returns whether this operation is waiting for the state `other` to end.
     fn waits_for(&self, other: &Self) -> bool {
         match (self, other) {
-            (Self::Lock(name, session), Self::Held(held, by) | Self::Place(held, by))
+            (Self::Lock(name, session), Self::Held(held, by) | Self::QueueEntry(held, by))
             | (Self::Election(name, session), Self::Leading(held, by)) => {
                 name == held && session != by
             }
@@ -55,7 +55,7 @@ impl<'a> Open<'a> {
 
     /// Returns whether this state ends with the given session.
     const fn ends_with(&self, session: u64) -> bool {
-        matches!(self, Self::Place(_, of) | Self::Held(_, of) | Self::Leading(_, of) if *of == session)
+        matches!(self, Self::QueueEntry(_, of) | Self::Held(_, of) | Self::Leading(_, of) if *of == session)
     }
 
     /// Returns the remark for the record that started it, or `None` if it is irrelevant.
@@ -76,7 +76,7 @@ impl<'a> Open<'a> {
             Self::Leading(..) => is_awaited().then_some("and never resigned")?,
             Self::Down => "and never restarted",
             Self::Pause => "and never resumed",
-            Self::Place(..) => "and its queue entry was never removed",
+            Self::QueueEntry(..) => "and its queue entry was never removed",
             Self::Consensus(..) => "still waiting for a decision",
             Self::Restart(..) => "and the restart never happened",
             Self::ChildStop(..) => "still waiting for the child to exit",
@@ -89,11 +89,11 @@ impl<'a> Open<'a> {
     /// Describes the session that a request for a lock or a leadership is waiting for.
     fn obstacle(&self, pending: &Pending<'a>) -> String {
         let obstacles = pending.keys().filter(|(_, other)| self.waits_for(other));
-        let obstacle = obstacles.min_by_key(|(_, other)| matches!(other, Self::Place(..)));
+        let obstacle = obstacles.min_by_key(|(_, other)| matches!(other, Self::QueueEntry(..)));
         let (node, role, session) = match obstacle {
             Some((node, Self::Held(_, session))) => (node, "the holder", session),
             Some((node, Self::Leading(_, session))) => (node, "the leader", session),
-            Some((node, Self::Place(_, session))) => (node, "a stale queue entry", session),
+            Some((node, Self::QueueEntry(_, session))) => (node, "a stale queue entry", session),
             _ => return "still waiting, with no holder on a running node".to_owned(),
         };
         let node = node.map(|node| format!(" on {node}")).unwrap_or_default();
@@ -103,19 +103,19 @@ impl<'a> Open<'a> {
 
 /// Returns the positions of the records that started something unfinished, each with a
 /// remark.
-pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, String> {
+pub(super) fn pending_operations(records: &[Record]) -> BTreeMap<usize, String> {
     let mut open = Pending::new();
     let mut received: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut lost: BTreeMap<NodeId, usize> = BTreeMap::new();
     let mut last_events: BTreeMap<&str, usize> = BTreeMap::new();
-    for (place, record) in records.iter().enumerate() {
+    for (position, record) in records.iter().enumerate() {
         let node = record.node;
         match &record.event {
             TraceEvent::Net(NetEvent::Delivered { message, .. }) => {
-                received.insert(message.to, place);
+                received.insert(message.to, position);
             }
             TraceEvent::Net(NetEvent::Dropped { message, .. } | NetEvent::Refused { message }) => {
-                lost.insert(message.from, place);
+                lost.insert(message.from, position);
             }
             TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }) => {
                 open.retain(|(at, _), _| *at != node);
@@ -123,7 +123,7 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, String> {
                     received.remove(&node);
                     lost.remove(&node);
                 }
-                open.insert((node, Open::Down), place);
+                open.insert((node, Unfinished::Down), position);
             }
             TraceEvent::Core(Event::Coordination(CoordinationEvent::Session(
                 SessionEvent::Ended { session, .. },
@@ -138,12 +138,12 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, String> {
             | TraceEvent::Disk(_)
             | TraceEvent::Fault(_)) => {
                 if let Some(name) = shared(event) {
-                    last_events.insert(name, place);
+                    last_events.insert(name, position);
                 }
-                let steps = [place_in_line(event), holding(event), step(event)];
+                let steps = [queue_entry(event), holding(event), step(event)];
                 for (what, begins) in steps.into_iter().flatten() {
                     if begins {
-                        open.entry((node, what)).or_insert(place);
+                        open.entry((node, what)).or_insert(position);
                     } else {
                         open.remove(&(node, what));
                     }
@@ -151,35 +151,37 @@ pub(super) fn waiting(records: &[Record]) -> BTreeMap<usize, String> {
             }
         }
     }
-    let mut waiting = BTreeMap::new();
+    let mut remarks = BTreeMap::new();
     let end = records.last().map_or(0, |record| record.time);
-    let silent = |place: &usize| end.saturating_sub(records[*place].time) > SILENCE;
-    for place in received.into_values().filter(silent) {
-        waiting.insert(place, "the last message to that node".to_owned());
+    let silent = |position: &usize| end.saturating_sub(records[*position].time) > SILENCE;
+    for position in received.into_values().filter(silent) {
+        remarks.insert(position, "the last message to that node".to_owned());
     }
-    for place in lost.into_values().filter(silent) {
-        waiting.insert(place, "the last message lost from that node".to_owned());
+    for position in lost.into_values().filter(silent) {
+        remarks.insert(position, "the last message lost from that node".to_owned());
     }
-    for place in last_events.into_values().filter(silent) {
-        waiting.insert(place, "the last event for that object".to_owned());
+    for position in last_events.into_values().filter(silent) {
+        remarks.insert(position, "the last event for that object".to_owned());
     }
-    for ((_, what), place) in &open {
-        waiting.extend(what.remark(&open).map(|remark| (*place, remark)));
+    for ((_, what), position) in &open {
+        remarks.extend(what.remark(&open).map(|remark| (*position, remark)));
     }
-    waiting
+    remarks
 }
 
 /// Returns the lock queue entry that an event affects, and whether its removal is pending
 /// (`true`) or done (`false`). A client that releases a lock removes its entry.
-fn place_in_line(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+fn queue_entry(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
     let TraceEvent::Core(Event::Coordination(CoordinationEvent::Lock(event))) = event else {
         return None;
     };
     match event {
         LockEvent::Released { lock, session, .. } | LockEvent::Withdrawn { lock, session, .. } => {
-            Some((Open::Place(lock, session.0), true))
+            Some((Unfinished::QueueEntry(lock, session.0), true))
         }
-        LockEvent::Removed { lock, session, .. } => Some((Open::Place(lock, session.0), false)),
+        LockEvent::Removed { lock, session, .. } => {
+            Some((Unfinished::QueueEntry(lock, session.0), false))
+        }
         LockEvent::Requested { .. }
         | LockEvent::Queued { .. }
         | LockEvent::Granted { .. }
@@ -191,7 +193,7 @@ fn place_in_line(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
 }
 
 /// Returns the lock or leadership that an event grants (`true`) or takes away (`false`).
-fn holding(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+fn holding(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
     use CoordinationEvent::{Election, Lock};
     use ElectionEvent as E;
     use LockEvent as L;
@@ -205,7 +207,7 @@ fn holding(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
     ) = event
     {
         return Some((
-            Open::Held(lock, session.0),
+            Unfinished::Held(lock, session.0),
             matches!(change, L::Granted { .. }),
         ));
     }
@@ -227,7 +229,7 @@ fn holding(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
         return None;
     };
     let leads = matches!(change, E::Elected { .. } | E::Resumed { .. });
-    Some((Open::Leading(election, session.0), leads))
+    Some((Unfinished::Leading(election, session.0), leads))
 }
 
 /// Returns the name of the lock, election, barrier or consensus instance that an event
@@ -249,12 +251,12 @@ fn shared(event: &TraceEvent) -> Option<&str> {
 }
 
 /// Returns the operation or state that an event starts (`true`) or ends (`false`).
-fn step(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
+fn step(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
     match event {
         TraceEvent::Node(event) => match event {
-            NodeEvent::Started { .. } => Some((Open::Down, false)),
-            NodeEvent::Paused => Some((Open::Pause, true)),
-            NodeEvent::Resumed => Some((Open::Pause, false)),
+            NodeEvent::Started { .. } => Some((Unfinished::Down, false)),
+            NodeEvent::Paused => Some((Unfinished::Pause, true)),
+            NodeEvent::Resumed => Some((Unfinished::Pause, false)),
             NodeEvent::Crashed { .. } | NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => {
                 None
             }
@@ -262,7 +264,7 @@ fn step(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
         TraceEvent::Run(RunEvent::Note { text }) => {
             let entry = event_of_note(text, history_of(text)?)?.ok()?;
             let begins = entry.is_invocation();
-            Some((Open::Operation(entry.process.to_string()), begins))
+            Some((Unfinished::Operation(entry.process.to_string()), begins))
         }
         TraceEvent::Core(Event::Supervision(event)) => supervision(event),
         TraceEvent::Core(Event::Coordination(event)) => coordination(event),
@@ -275,12 +277,12 @@ fn step(event: &TraceEvent) -> Option<(Open<'_>, bool)> {
     }
 }
 
-fn supervision(event: &SupervisionEvent) -> Option<(Open<'_>, bool)> {
+fn supervision(event: &SupervisionEvent) -> Option<(Unfinished<'_>, bool)> {
     use SupervisionEvent as E;
     match event {
         E::RestartScheduled {
             supervisor, child, ..
-        } => Some((Open::Restart(*supervisor, child), true)),
+        } => Some((Unfinished::Restart(*supervisor, child), true)),
         E::ChildStarted {
             supervisor, child, ..
         }
@@ -288,15 +290,19 @@ fn supervision(event: &SupervisionEvent) -> Option<(Open<'_>, bool)> {
         | E::ChildRemoved { supervisor, child }
         | E::ChildStartFailed {
             supervisor, child, ..
-        } => Some((Open::Restart(*supervisor, child), false)),
+        } => Some((Unfinished::Restart(*supervisor, child), false)),
         E::ChildStopping {
             supervisor, child, ..
-        } => Some((Open::ChildStop(*supervisor, child), true)),
+        } => Some((Unfinished::ChildStop(*supervisor, child), true)),
         E::ChildExited {
             supervisor, child, ..
-        } => Some((Open::ChildStop(*supervisor, child), false)),
-        E::SupervisorStopping { supervisor, .. } => Some((Open::SupervisorStop(*supervisor), true)),
-        E::SupervisorStopped { supervisor } => Some((Open::SupervisorStop(*supervisor), false)),
+        } => Some((Unfinished::ChildStop(*supervisor, child), false)),
+        E::SupervisorStopping { supervisor, .. } => {
+            Some((Unfinished::SupervisorStop(*supervisor), true))
+        }
+        E::SupervisorStopped { supervisor } => {
+            Some((Unfinished::SupervisorStop(*supervisor), false))
+        }
         E::SupervisorStarted { .. }
         | E::SupervisorReconfigured { .. }
         | E::ChildAdded { .. }
@@ -308,7 +314,7 @@ fn supervision(event: &SupervisionEvent) -> Option<(Open<'_>, bool)> {
     }
 }
 
-fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
+fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
     use BarrierEvent as B;
     use ConsensusEvent as C;
     use ElectionEvent as E;
@@ -316,12 +322,12 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
     match event {
         CoordinationEvent::Lock(event) => match event {
             L::Requested { lock, session, .. } | L::Queued { lock, session, .. } => {
-                Some((Open::Lock(lock, session.0), true))
+                Some((Unfinished::Lock(lock, session.0), true))
             }
             L::Granted { lock, session, .. }
             | L::Refused { lock, session, .. }
             | L::Withdrawn { lock, session, .. }
-            | L::Removed { lock, session, .. } => Some((Open::Lock(lock, session.0), false)),
+            | L::Removed { lock, session, .. } => Some((Unfinished::Lock(lock, session.0), false)),
             L::Downgraded { .. }
             | L::RevocationRequested { .. }
             | L::Released { .. }
@@ -330,7 +336,7 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
         CoordinationEvent::Election(event) => match event {
             E::Campaigned {
                 election, session, ..
-            } => Some((Open::Election(election, session.0), true)),
+            } => Some((Unfinished::Election(election, session.0), true)),
             E::Elected {
                 election, session, ..
             }
@@ -342,7 +348,7 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
             }
             | E::Removed {
                 election, session, ..
-            } => Some((Open::Election(election, session.0), false)),
+            } => Some((Unfinished::Election(election, session.0), false)),
             E::Resumed { .. }
             | E::Proclaimed { .. }
             | E::Resigned { .. }
@@ -352,7 +358,7 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
         CoordinationEvent::Barrier(event) => match event {
             B::Arrived {
                 barrier, session, ..
-            } => Some((Open::Barrier(barrier, session.0), true)),
+            } => Some((Unfinished::Barrier(barrier, session.0), true)),
             B::Passed {
                 barrier, session, ..
             }
@@ -361,11 +367,11 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
             }
             | B::Refused {
                 barrier, session, ..
-            } => Some((Open::Barrier(barrier, session.0), false)),
+            } => Some((Unfinished::Barrier(barrier, session.0), false)),
             B::Held { .. } | B::Lifted { .. } | B::Left { .. } | B::Reset { .. } => None,
         },
         CoordinationEvent::Consensus(event) => match event {
-            C::Proposed { instance, value } => Some((Open::Consensus(instance, value), true)),
+            C::Proposed { instance, value } => Some((Unfinished::Consensus(instance, value), true)),
             C::Committed {
                 instance, value, ..
             }
@@ -374,7 +380,7 @@ fn coordination(event: &CoordinationEvent) -> Option<(Open<'_>, bool)> {
             }
             | C::TimedOut {
                 instance, value, ..
-            } => Some((Open::Consensus(instance, value), false)),
+            } => Some((Unfinished::Consensus(instance, value), false)),
         },
         CoordinationEvent::Session(_) | CoordinationEvent::Counter(_) => None,
     }
@@ -419,6 +425,9 @@ mod tests {
                 "still waiting for the holder: session 2 on n2".to_owned(),
             ),
         ];
-        assert_eq!(waiting(&records.collect::<Vec<_>>()), expected.into());
+        assert_eq!(
+            pending_operations(&records.collect::<Vec<_>>()),
+            expected.into()
+        );
     }
 }

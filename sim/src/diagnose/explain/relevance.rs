@@ -31,7 +31,7 @@ const NAMED: u32 = 10_000;
 const NOISE: u32 = 5;
 
 /// Minimum score of a record, if the trace has strong matches for the failure's subjects.
-const WORTH_MIN: u32 = 80;
+const SCORE_MIN: u32 = 80;
 
 /// Number of final events that get a recency bonus.
 const RECENT_MAX: u32 = 16;
@@ -40,11 +40,11 @@ const RECENT_MAX: u32 = 16;
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Ranked {
     /// The position of the record in the slice.
-    pub(super) place: usize,
-    pub(super) worth: u32,
+    pub(super) position: usize,
+    pub(super) score: u32,
     /// Whether the record concerns a subject that the failure mentions, rather than just
     /// being nearby.
-    pub(super) is_fact: bool,
+    pub(super) is_direct: bool,
 }
 
 /// The numbered subjects of all records.
@@ -65,7 +65,7 @@ impl Subjects {
             shares: Vec::new(),
             links: Vec::new(),
         };
-        for (place, record) in records.iter().enumerate() {
+        for (position, record) in records.iter().enumerate() {
             subjects(record, |subject| {
                 let number = *numbers.entry(subject).or_insert_with(|| {
                     found.counts.push(0);
@@ -73,7 +73,7 @@ impl Subjects {
                     found.counts.len() - 1
                 });
                 found.counts[number] += 1;
-                found.links.push((place, number));
+                found.links.push((position, number));
             });
         }
         found
@@ -103,49 +103,51 @@ pub(super) fn rank(
         .collect();
     let stop = stop_phase(records, end);
     let mut direct = weigh(records, &subjects, &weights, stop);
-    for (order, place) in named.into_iter().enumerate() {
+    for (order, position) in named.into_iter().enumerate() {
         // Rank earlier entries higher, in case there are too many to show.
         let order = u32::try_from(order).unwrap_or(u32::MAX);
-        direct[place] += NAMED - order.min(NAMED / 2);
+        direct[position] += NAMED - order.min(NAMED / 2);
     }
     // The record at which a failure is detected may be unrelated to it.
-    if direct.get(end).is_some_and(|worth| *worth > 0) {
+    if direct.get(end).is_some_and(|score| *score > 0) {
         direct[end] += NAMED;
     }
-    let facts: BTreeSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
+    let direct_matches: BTreeSet<usize> = best(&direct, SEEDS_MAX).into_iter().collect();
     // If the failure identifies its records, there is no need to infer related subjects.
     if mentions.records.is_empty() {
-        for (place, subject) in &subjects.links {
-            if facts.contains(place) && weights[*subject] == 0 {
+        for (position, subject) in &subjects.links {
+            if direct_matches.contains(position) && weights[*subject] == 0 {
                 weights[*subject] = RELATED * subjects.rarity(*subject);
             }
         }
     }
-    let mut worth = weigh(records, &subjects, &weights, stop);
-    for (all, direct) in worth.iter_mut().zip(&direct) {
+    let mut score = weigh(records, &subjects, &weights, stop);
+    for (all, direct) in score.iter_mut().zip(&direct) {
         *all = (*all).max(*direct);
     }
-    add_recent(records, stop, &mut worth);
-    let nodes = facts.iter().filter_map(|place| records[*place].node);
-    let since = facts.iter().copied().min().unwrap_or(0);
-    let has_operations = !mentions.records.is_empty();
-    add_world(records, since, &nodes.collect(), has_operations, &mut worth);
-    let best = best(&worth, usize::MAX);
-    let most = best.iter().map(|place| worth[*place]);
-    let most = most.clone().find(|worth| *worth < NAMED / 2).unwrap_or(0);
-    let enough = match facts
+    add_recent(records, stop, &mut score);
+    let nodes = direct_matches
         .iter()
-        .any(|place| direct[*place] >= WORTH_MIN * NOISE)
+        .filter_map(|position| records[*position].node);
+    let since = direct_matches.iter().copied().min().unwrap_or(0);
+    let has_operations = !mentions.records.is_empty();
+    add_disruptions(records, since, &nodes.collect(), has_operations, &mut score);
+    let best = best(&score, usize::MAX);
+    let most = best.iter().map(|position| score[*position]);
+    let most = most.clone().find(|score| *score < NAMED / 2).unwrap_or(0);
+    let enough = match direct_matches
+        .iter()
+        .any(|position| direct[*position] >= SCORE_MIN * NOISE)
     {
-        true => WORTH_MIN.max(most / NOISE),
+        true => SCORE_MIN.max(most / NOISE),
         false => most / NOISE,
     };
     best.into_iter()
-        .filter(|place| worth[*place] >= enough)
-        .map(|place| Ranked {
-            place,
-            worth: worth[place],
-            is_fact: facts.contains(&place),
+        .filter(|position| score[*position] >= enough)
+        .map(|position| Ranked {
+            position,
+            score: score[position],
+            is_direct: direct_matches.contains(&position),
         })
         .collect()
 }
@@ -171,21 +173,21 @@ fn stop_phase(records: &[Record], end: usize) -> usize {
 /// earlier ones.
 fn weigh(records: &[Record], subjects: &Subjects, weights: &[u32], stop: usize) -> Vec<u32> {
     let mut later = vec![0_u32; weights.len()];
-    let mut worth = vec![0_u32; records.len()];
-    for (place, subject) in subjects.links.iter().rev() {
-        if *place >= stop || weights[*subject] == 0 {
+    let mut score = vec![0_u32; records.len()];
+    for (position, subject) in subjects.links.iter().rev() {
+        if *position >= stop || weights[*subject] == 0 {
             continue;
         }
-        let percent = substance(&records[*place].event);
-        worth[*place] += weights[*subject] * percent / 100 * 4 / (4 + later[*subject]);
+        let percent = informativeness(&records[*position].event);
+        score[*position] += weights[*subject] * percent / 100 * 4 / (4 + later[*subject]);
         later[*subject] += 1;
     }
-    worth
+    score
 }
 
 /// Returns how informative an event is, in percent. Many events only precede or repeat a
 /// more informative one.
-const fn substance(event: &TraceEvent) -> u32 {
+const fn informativeness(event: &TraceEvent) -> u32 {
     match event {
         TraceEvent::Core(event) => match event {
             Event::Process(ProcessEvent::Spawned { .. }) => 20,
@@ -238,8 +240,8 @@ const fn supervision(event: &SupervisionEvent) -> u32 {
 
 /// Adds a small bonus to the last events before the failure, as a fallback for failures
 /// that mention no subject.
-fn add_recent(records: &[Record], stop: usize, worth: &mut [u32]) {
-    let tells = |record: &Record| match &record.event {
+fn add_recent(records: &[Record], stop: usize, score: &mut [u32]) {
+    let is_informative = |record: &Record| match &record.event {
         TraceEvent::Core(Event::Store(_) | Event::Failure(FailureEvent::Settled { .. })) => false,
         TraceEvent::Core(_) => true,
         TraceEvent::Run(RunEvent::Note { text }) => !text.contains('{'),
@@ -251,21 +253,21 @@ fn add_recent(records: &[Record], stop: usize, worth: &mut [u32]) {
         | TraceEvent::Fault(_) => false,
     };
     let last = records[..stop].iter().enumerate().rev();
-    let last = last.filter(|(_, record)| tells(record));
-    for ((place, record), left) in last.zip((1..=RECENT_MAX).rev()) {
+    let last = last.filter(|(_, record)| is_informative(record));
+    for ((position, record), left) in last.zip((1..=RECENT_MAX).rev()) {
         let note = matches!(record.event, TraceEvent::Run(_));
-        worth[place] += left * if note { 16 } else { 4 } * substance(&record.event) / 100;
+        score[position] += left * if note { 16 } else { 4 } * informativeness(&record.event) / 100;
     }
 }
 
 /// Adds scores for crashes, restarts, faults and data loss. They are highest on the nodes
 /// and during the period that the failure concerns.
-fn add_world(
+fn add_disruptions(
     records: &[Record],
     since: usize,
     concerned: &BTreeSet<NodeId>,
     has_operations: bool,
-    worth: &mut [u32],
+    score: &mut [u32],
 ) {
     let effective: BTreeSet<u32> = records
         .iter()
@@ -276,35 +278,35 @@ fn add_world(
             Some(episode)
         })
         .collect();
-    let mut later: BTreeMap<(Option<NodeId>, World), u32> = BTreeMap::new();
+    let mut later: BTreeMap<(Option<NodeId>, Disruption), u32> = BTreeMap::new();
     let mut healed: BTreeMap<u32, usize> = BTreeMap::new();
-    for (place, record) in records.iter().enumerate().rev() {
-        let Some(what) = world(&record.event, &effective) else {
+    for (position, record) in records.iter().enumerate().rev() {
+        let Some(category) = disruption(&record.event, &effective) else {
             continue;
         };
         // Errors matter for a history violation, because the operation may have been
         // retried.
-        if what == World::Trouble && !has_operations {
+        if category == Disruption::Error && !has_operations {
             continue;
         }
         // A fault stays active until it is healed.
-        let mut until = place;
+        let mut until = position;
         if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = record.event {
-            healed.insert(episode, place);
+            healed.insert(episode, position);
         } else if let TraceEvent::Fault(FaultEvent::Fired { episode, .. }) = record.event {
             until = healed.get(&episode).copied().unwrap_or(records.len());
         }
-        let later = later.entry((record.node, what)).or_default();
+        let later = later.entry((record.node, category)).or_default();
         let near = concerned.is_empty() || record.node.is_none_or(|node| concerned.contains(&node));
         let far = if near { 1 } else { 3 } * if until >= since { 1 } else { 3 };
-        worth[place] += what.worth() * 3 / (3 + *later) / far;
+        score[position] += category.score() * 3 / (3 + *later) / far;
         *later += 1;
     }
 }
 
 /// A category of disruption that affects nodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum World {
+enum Disruption {
     Crash,
     Restart,
     Pause,
@@ -313,59 +315,59 @@ enum World {
     DiskError,
     Fault,
     Healing,
-    Lead,
+    LeaderChange,
     /// An error that was delivered to a caller.
-    Trouble,
+    Error,
     /// An event that a component emits only when something is wrong.
     Alarm,
 }
 
-impl World {
-    const fn worth(self) -> u32 {
+impl Disruption {
+    const fn score(self) -> u32 {
         match self {
             Self::Loss => 700,
             Self::Crash => 500,
             Self::Pause | Self::Fault => 400,
             Self::Restart | Self::Resumption | Self::DiskError | Self::Alarm => 300,
-            Self::Trouble => 120,
-            Self::Healing | Self::Lead => 100,
+            Self::Error => 120,
+            Self::Healing | Self::LeaderChange => 100,
         }
     }
 }
 
-fn world(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<World> {
+fn disruption(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<Disruption> {
     match event {
         TraceEvent::Node(event) => match event {
-            NodeEvent::Crashed { .. } => Some(World::Crash),
-            NodeEvent::Started { incarnation } if incarnation.0 > 1 => Some(World::Restart),
-            NodeEvent::Paused => Some(World::Pause),
-            NodeEvent::Resumed => Some(World::Resumption),
+            NodeEvent::Crashed { .. } => Some(Disruption::Crash),
+            NodeEvent::Started { incarnation } if incarnation.0 > 1 => Some(Disruption::Restart),
+            NodeEvent::Paused => Some(Disruption::Pause),
+            NodeEvent::Resumed => Some(Disruption::Resumption),
             NodeEvent::Started { .. } | NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => {
                 None
             }
         },
         TraceEvent::Disk(event) => match event {
-            DiskEvent::Lost { len, .. } if *len > 0 => Some(World::Loss),
+            DiskEvent::Lost { len, .. } if *len > 0 => Some(Disruption::Loss),
             DiskEvent::Failed { reason, .. } if !reason.ends_with("does not exist") => {
-                Some(World::DiskError)
+                Some(Disruption::DiskError)
             }
             DiskEvent::Lost { .. } | DiskEvent::Failed { .. } | DiskEvent::Done { .. } => None,
         },
         TraceEvent::Fault(event) => match event {
             FaultEvent::Fired { episode, fault, .. } if effective.contains(episode) => {
                 // The node's own record already reports these faults.
-                let told = matches!(fault, Fault::Crash { .. } | Fault::Pause);
-                (!told).then_some(World::Fault)
+                let is_reported = matches!(fault, Fault::Crash { .. } | Fault::Pause);
+                (!is_reported).then_some(Disruption::Fault)
             }
             FaultEvent::Healed { episode, .. } if effective.contains(episode) => {
-                Some(World::Healing)
+                Some(Disruption::Healing)
             }
             FaultEvent::Armed { .. }
             | FaultEvent::Fired { .. }
             | FaultEvent::Effective { .. }
             | FaultEvent::Healed { .. } => None,
         },
-        TraceEvent::Core(Event::Store(StoreEvent::Led { .. })) => Some(World::Lead),
+        TraceEvent::Core(Event::Store(StoreEvent::Led { .. })) => Some(Disruption::LeaderChange),
         TraceEvent::Core(
             Event::Registry(
                 RegistryEvent::BackendSwitched { .. }
@@ -385,17 +387,19 @@ fn world(event: &TraceEvent, effective: &BTreeSet<u32>) -> Option<World> {
                     ..
                 },
             ),
-        ) => Some(World::Alarm),
-        TraceEvent::Core(Event::Failure(FailureEvent::Delivered { .. })) => Some(World::Trouble),
+        ) => Some(Disruption::Alarm),
+        TraceEvent::Core(Event::Failure(FailureEvent::Delivered { .. })) => Some(Disruption::Error),
         TraceEvent::Core(_) | TraceEvent::Run(_) | TraceEvent::Task(_) | TraceEvent::Net(_) => None,
     }
 }
 
 /// Returns the positions of records with a positive score, highest first. Ties go to the
 /// later record.
-fn best(worth: &[u32], max: usize) -> Vec<usize> {
-    let mut places: Vec<usize> = (0..worth.len()).filter(|place| worth[*place] > 0).collect();
-    places.sort_unstable_by_key(|place| std::cmp::Reverse((worth[*place], *place)));
-    places.truncate(max);
-    places
+fn best(score: &[u32], max: usize) -> Vec<usize> {
+    let mut positions: Vec<usize> = (0..score.len())
+        .filter(|position| score[*position] > 0)
+        .collect();
+    positions.sort_unstable_by_key(|position| std::cmp::Reverse((score[*position], *position)));
+    positions.truncate(max);
+    positions
 }

@@ -26,34 +26,34 @@ const OBJECTS_MAX: usize = 3;
 /// then the best earlier events in `ranked`.
 pub(super) fn rank(records: &[Record], start: usize, ranked: &[Ranked]) -> Vec<Ranked> {
     let latest = |role: Role, max: usize| {
-        let places = (start + 1..records.len()).rev();
-        places
-            .filter(move |place| Role::of(&records[*place].event) == Some(role))
+        let positions = (start + 1..records.len()).rev();
+        positions
+            .filter(move |position| Role::of(&records[*position].event) == Some(role))
             .take(max)
     };
-    let is_note = |place: &usize| {
+    let is_note = |position: &usize| {
         matches!(
-            records[*place].event,
+            records[*position].event,
             TraceEvent::Run(RunEvent::Note { .. })
         )
     };
-    let earlier = ranked.iter().map(|ranked| ranked.place);
+    let earlier = ranked.iter().map(|ranked| ranked.position);
     let mut earlier: Vec<_> = earlier
-        .filter(|place| *place < start && !is_note(place))
+        .filter(|position| *position < start && !is_note(position))
         .collect();
     // Faults, crashes and data loss come before library events.
-    earlier.sort_by_key(|place| matches!(records[*place].event, TraceEvent::Core(_)));
-    let places = (Some(start).into_iter().filter(is_note))
+    earlier.sort_by_key(|position| matches!(records[*position].event, TraceEvent::Core(_)));
+    let positions = (Some(start).into_iter().filter(is_note))
         .chain(latest(Role::Significant, SIGNIFICANT_MAX))
         .chain(latest(Role::Error, CONTEXT_MAX))
         .chain(earlier.into_iter().take(CONTEXT_MAX))
         .chain(latest(Role::Routine, CONTEXT_MAX));
-    let ranked = |(place, worth)| Ranked {
-        place,
-        worth,
-        is_fact: false,
+    let ranked = |(position, score)| Ranked {
+        position,
+        score,
+        is_direct: false,
     };
-    places.zip((0..u32::MAX).rev()).map(ranked).collect()
+    positions.zip((0..u32::MAX).rev()).map(ranked).collect()
 }
 
 /// How much an event reveals about a step.

@@ -119,8 +119,8 @@ fn value_of<'a>(line: &'a str, field: &str) -> Option<&'a str> {
 
 /// Returns the words of a note, up to the start of any structured data.
 fn words(text: &str) -> impl Iterator<Item = Subject<'_>> {
-    let said = text.split(['{', '[']).next().unwrap_or(text);
-    let words = super::mentions::words(said).take(WORDS_MAX);
+    let description = text.split(['{', '[']).next().unwrap_or(text);
+    let words = super::mentions::words(description).take(WORDS_MAX);
     words.map(|word| Subject::Named(Kind::Text, word))
 }
 

@@ -55,7 +55,7 @@ impl FailureReport<'_> {
     pub fn text_with(&self, more: &[String]) -> String {
         let (plan, report) = (&self.planned.plan, &self.planned.run.report);
         let mut lines = failure(plan, report);
-        let circumstances = circumstances(plan, report);
+        let plan_lines = plan_lines(plan, report);
         let mut commands = Vec::new();
         if let Some(capsule) = self.capsule {
             commands.push(format!("  capsule: {}", capsule.display()));
@@ -67,14 +67,14 @@ impl FailureReport<'_> {
         commands.push("reproduce with:".to_owned());
         commands.push(self.command.to_owned());
         // Add one line for the heading.
-        let taken = lines.len() + circumstances.len() + commands.len() + 1;
-        let room = LINES_MAX.saturating_sub(taken);
-        let story = &report.tail[report.tail.len().saturating_sub(room)..];
-        if !story.is_empty() {
+        let taken = lines.len() + plan_lines.len() + commands.len() + 1;
+        let available = LINES_MAX.saturating_sub(taken);
+        let events = &report.tail[report.tail.len().saturating_sub(available)..];
+        if !events.is_empty() {
             lines.push("  relevant events, by record number:".to_owned());
-            lines.extend(story.iter().map(|line| format!("  {line}")));
+            lines.extend(events.iter().map(|line| format!("  {line}")));
         }
-        lines.extend(circumstances);
+        lines.extend(plan_lines);
         let mut lines: Vec<_> = lines.iter().map(|line| clipped(line)).collect();
         lines.extend(commands.iter().map(|line| without_control(line)));
         lines.join("\n")
@@ -83,7 +83,7 @@ impl FailureReport<'_> {
 
 /// Returns the number of lines that the rest of the report leaves for the relevant events.
 pub(crate) fn story_lines_max(plan: &Plan, report: &RunReport) -> usize {
-    let rest = failure(plan, report).len() + circumstances(plan, report).len();
+    let rest = failure(plan, report).len() + plan_lines(plan, report).len();
     LINES_MAX.saturating_sub(rest + COMMANDS_LINES + 1)
 }
 
@@ -99,40 +99,40 @@ fn failure(plan: &Plan, report: &RunReport) -> Vec<String> {
     let detail: Vec<_> = detail.iter().flat_map(|line| wrapped(line)).collect();
     let mut lines = vec![heading];
     lines.extend(capped(&detail, DETAIL_LINES_MAX, "  "));
-    lines.push(format!("  {}", place(report)));
+    lines.push(format!("  {}", failure_time(report)));
     lines
 }
 
 /// Describes the plan and its fault episodes.
-fn circumstances(plan: &Plan, report: &RunReport) -> Vec<String> {
+fn plan_lines(plan: &Plan, report: &RunReport) -> Vec<String> {
     let mut lines = vec![format!("  plan: {}", describe_plan(plan))];
     if plan.episodes.is_empty() {
         return lines;
     }
-    let became = |index: usize| report.episodes.get(index);
-    let is_effective = |index: &usize| became(*index).is_some_and(|episode| episode.effective);
+    let status = |index: usize| report.episodes.get(index);
+    let is_effective = |index: &usize| status(*index).is_some_and(|episode| episode.effective);
     let (effective, others): (Vec<_>, Vec<_>) = (0..plan.episodes.len()).partition(is_effective);
     lines.push(format!(
         "  faults: {} planned, {} effective",
         plan.episodes.len(),
         effective.len()
     ));
-    let told = |index: usize| {
-        let became = became(index).map_or("unknown", fate);
+    let describe = |index: usize| {
+        let status = status(index).map_or("unknown", status_text);
         format!(
-            "{index} {} ({became})",
+            "{index} {} ({status})",
             describe_episode(&plan.episodes[index])
         )
     };
     // List effective episodes first: the others cannot have caused the failure.
     let ordered = effective.into_iter().chain(others);
-    let episodes: Vec<_> = ordered.map(told).collect();
+    let episodes: Vec<_> = ordered.map(describe).collect();
     lines.extend(capped_end(&episodes, EPISODE_LINES_MAX, "    "));
     lines
 }
 
 /// Returns the most informative status of an episode.
-const fn fate(episode: &EpisodeReport) -> &'static str {
+const fn status_text(episode: &EpisodeReport) -> &'static str {
     match episode {
         EpisodeReport {
             effective: true,
@@ -260,7 +260,7 @@ fn obstacle(plan: &Plan, report: &RunReport) -> Option<String> {
 }
 
 /// Describes when the failure occurred, if known.
-fn place(report: &RunReport) -> String {
+fn failure_time(report: &RunReport) -> String {
     let Some(digest) = report.known_digest() else {
         return "no trace is available: the run's process terminated".to_owned();
     };

@@ -83,24 +83,24 @@ impl KindSet {
     /// Returns the kind with the given name or, if `name` ends with a dot, all kinds with
     /// that prefix.
     pub(crate) fn named(name: &str) -> Self {
-        let is_meant = |kind: &EventKind| match name.ends_with('.') {
+        let is_match = |kind: &EventKind| match name.ends_with('.') {
             true => kind.name().starts_with(name),
             false => kind.name() == name,
         };
-        let kinds = EventKind::all().filter(is_meant);
-        kinds.fold(Self::default(), |set, kind| set.and(Self::of(&[kind.0])))
+        let kinds = EventKind::all().filter(is_match);
+        kinds.fold(Self::default(), |set, kind| set.union(Self::of(&[kind.0])))
     }
 
     #[must_use]
-    pub(crate) fn and(self, other: Self) -> Self {
+    pub(crate) fn union(self, other: Self) -> Self {
         Self(std::array::from_fn(|index| self.0[index] | other.0[index]))
     }
 
-    pub(crate) const fn has(&self, kind: EventKind) -> bool {
+    pub(crate) const fn contains(&self, kind: EventKind) -> bool {
         self.0[kind.index() / 64] >> (kind.index() % 64) & 1 == 1
     }
 
-    pub(crate) fn meets(&self, other: Self) -> bool {
+    pub(crate) fn intersects(&self, other: Self) -> bool {
         self.0
             .iter()
             .zip(other.0)
@@ -337,7 +337,9 @@ mod tests {
             let set = KindSet::named(prefix);
             let expected = EventKind::all().filter(|kind| kind.name().starts_with(prefix));
             let expected: Vec<_> = expected.collect();
-            let found: Vec<_> = EventKind::all().filter(|kind| set.has(*kind)).collect();
+            let found: Vec<_> = EventKind::all()
+                .filter(|kind| set.contains(*kind))
+                .collect();
             assert_eq!(found, expected, "{prefix}");
             assert_eq!(set.is_empty(), expected.is_empty());
         }

@@ -118,15 +118,15 @@ impl Target {
 
     /// Replaces placeholders such as [`LEADER`](Self::LEADER) with real nodes. Returns
     /// `None` if one of them cannot be resolved.
-    pub(crate) fn resolve(&self, places: Places) -> Option<Self> {
+    pub(crate) fn resolve(&self, placeholders: Placeholders) -> Option<Self> {
         let node = |node: NodeId| match node {
-            Self::LEADER => places.leader,
-            Self::EVENT_NODE => places.event_node,
-            Self::EVENT_PEER => places.event_peer,
+            Self::LEADER => placeholders.leader,
+            Self::EVENT_NODE => placeholders.event_node,
+            Self::EVENT_PEER => placeholders.event_peer,
             named => Some(named),
         };
         if *self == Self::Leader {
-            return places.leader.map(Self::Node);
+            return placeholders.leader.map(Self::Node);
         }
         self.try_map(node)
     }
@@ -216,7 +216,7 @@ impl Target {
 
 /// The nodes that the placeholders of a target resolve to.
 #[derive(Debug, Clone, Copy, Default)]
-pub(crate) struct Places {
+pub(crate) struct Placeholders {
     pub(crate) leader: Option<NodeId>,
     pub(crate) event_node: Option<NodeId>,
     pub(crate) event_peer: Option<NodeId>,

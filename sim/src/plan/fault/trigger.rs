@@ -78,9 +78,9 @@ impl Trigger {
     /// use steadfast_sim::fault::Trigger;
     ///
     /// // With `Fault::Hold`, the request arrives after it has been withdrawn.
-    /// let asked = "coordination.lock.request";
-    /// let asking = Trigger::between(asked, "coordination.lock.withdrawn");
-    /// # assert_ne!(asking, Trigger::event(asked));
+    /// let request = "coordination.lock.request";
+    /// let while_pending = Trigger::between(request, "coordination.lock.withdrawn");
+    /// # assert_ne!(while_pending, Trigger::event(request));
     /// ```
     #[must_use]
     pub fn between(first: &str, last: &str) -> Self {

@@ -33,15 +33,15 @@ impl FromStr for Digest {
     type Err = DigestError;
 
     fn from_str(text: &str) -> Result<Self, DigestError> {
-        let refused = || DigestError {
+        let invalid = || DigestError {
             text: text.chars().take(DigestError::TEXT_MAX).collect(),
         };
         if text.len() != 32 || !text.bytes().all(|byte| byte.is_ascii_hexdigit()) {
-            return Err(refused());
+            return Err(invalid());
         }
         u128::from_str_radix(text, 16)
             .map(Self)
-            .map_err(|_| refused())
+            .map_err(|_| invalid())
     }
 }
 

@@ -23,8 +23,8 @@ const NAMES_MAX: usize = 12;
 /// use steadfast_sim::trace::Filter;
 ///
 /// let filter = Filter::new().subject("archive").around(1_223, 20);
-/// for place in filter.select(records)? {
-///     let record = &records[place];
+/// for position in filter.select(records)? {
+///     let record = &records[position];
 ///     // …
 /// #   let _ = record;
 /// }
@@ -33,7 +33,7 @@ const NAMES_MAX: usize = 12;
 /// ```
 #[derive(Debug, Clone, Default)]
 pub struct Filter {
-    nodes: Option<BTreeSet<Place>>,
+    nodes: Option<BTreeSet<Origin>>,
     time: Option<(u64, u64)>,
     domains: Option<Domains>,
     subjects: Vec<String>,
@@ -41,7 +41,7 @@ pub struct Filter {
 }
 
 /// A node, or `None` for events outside any node.
-type Place = Option<NodeId>;
+type Origin = Option<NodeId>;
 
 /// The error returned when a filter refers to something that is not in the trace.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -150,8 +150,8 @@ impl Filter {
     pub fn select(&self, records: &[Record]) -> Result<Vec<usize>, FilterError> {
         self.check(records)?;
         let about = self.about(records)?;
-        let is_chosen = |place: &usize| {
-            let record = &records[*place];
+        let is_chosen = |position: &usize| {
+            let record = &records[*position];
             self.nodes
                 .as_ref()
                 .is_none_or(|nodes| nodes.contains(&record.node))
@@ -161,13 +161,13 @@ impl Filter {
                 && self
                     .domains
                     .is_none_or(|domains| domains.contains(domain(&record.event)))
-                && about.as_ref().is_none_or(|about| about[*place])
+                && about.as_ref().is_none_or(|about| about[*position])
         };
         let chosen = 0..records.len();
         let Some((number, context)) = self.around else {
             return Ok(chosen.filter(is_chosen).collect());
         };
-        let middle = self.place_of(records, number)?;
+        let middle = self.position_of(records, number)?;
         let mut before: Vec<usize> = (0..middle).rev().filter(is_chosen).take(context).collect();
         before.reverse();
         let after = (middle + 1..records.len()).filter(is_chosen).take(context);
@@ -176,10 +176,10 @@ impl Filter {
 
     fn check(&self, records: &[Record]) -> Result<(), FilterError> {
         if let Some(nodes) = &self.nodes {
-            let known: BTreeSet<Place> = records.iter().map(|record| record.node).collect();
+            let known: BTreeSet<Origin> = records.iter().map(|record| record.node).collect();
             if let Some(node) = nodes.difference(&known).next() {
-                let node = word(*node);
-                let known = known.into_iter().map(word).collect();
+                let node = origin_name(*node);
+                let known = known.into_iter().map(origin_name).collect();
                 return Err(FilterError::Node { node, known });
             }
         }
@@ -195,9 +195,9 @@ impl Filter {
         Ok(())
     }
 
-    fn place_of(&self, records: &[Record], number: u64) -> Result<usize, FilterError> {
-        let place = records.binary_search_by_key(&number, |record| record.index);
-        place.map_err(|_| FilterError::Record {
+    fn position_of(&self, records: &[Record], number: u64) -> Result<usize, FilterError> {
+        let position = records.binary_search_by_key(&number, |record| record.index);
+        position.map_err(|_| FilterError::Record {
             record: number,
             first: records.first().map_or(0, |record| record.index),
             last: records.last().map_or(0, |record| record.index),
@@ -237,14 +237,14 @@ impl Filter {
 struct Names {
     renderer: Renderer,
     /// The key of each client's latest invocation, by history and client.
-    asked: BTreeMap<(Label, Label), Label>,
+    invoked_keys: BTreeMap<(Label, Label), Label>,
 }
 
 impl Default for Names {
     fn default() -> Self {
         Self {
             renderer: Renderer::new(Options::FULL),
-            asked: BTreeMap::new(),
+            invoked_keys: BTreeMap::new(),
         }
     }
 }
@@ -262,9 +262,12 @@ impl Names {
             with(&entry.process);
             let client = (Label::from(history), entry.process);
             if let Some(key) = entry.key {
-                self.asked.insert(client.clone(), key);
+                self.invoked_keys.insert(client.clone(), key);
             }
-            self.asked.get(&client).iter().for_each(|key| with(key));
+            self.invoked_keys
+                .get(&client)
+                .iter()
+                .for_each(|key| with(key));
             return;
         }
         let words = self.renderer.marked_words(record);
@@ -283,7 +286,7 @@ impl Names {
             });
         }
         let mut known: Vec<String> = names.into_iter().collect();
-        known.sort_by_key(|name| Reverse(likeness(subject, name)));
+        known.sort_by_key(|name| Reverse(similarity(subject, name)));
         let more = known.len().saturating_sub(NAMES_MAX);
         known.truncate(NAMES_MAX);
         FilterError::Subject {
@@ -295,11 +298,11 @@ impl Names {
 }
 
 /// Returns the length of the longest common prefix of `subject` and any segment of `name`.
-fn likeness(subject: &str, name: &str) -> usize {
+fn similarity(subject: &str, name: &str) -> usize {
     let common = |part: &str| {
         let pairs = subject.chars().zip(part.chars());
-        let alike = pairs.take_while(|(left, right)| left.eq_ignore_ascii_case(right));
-        alike.count()
+        let matching = pairs.take_while(|(left, right)| left.eq_ignore_ascii_case(right));
+        matching.count()
     };
     name.split(['/', ':']).map(common).max().unwrap_or(0)
 }
@@ -315,8 +318,8 @@ fn is_part(part: &str, name: &str) -> bool {
         })
 }
 
-fn word(place: Place) -> String {
-    place.map_or_else(|| "world".to_owned(), |node| node.to_string())
+fn origin_name(position: Origin) -> String {
+    position.map_or_else(|| "world".to_owned(), |node| node.to_string())
 }
 
 #[cfg(test)]

@@ -170,8 +170,8 @@ impl Recorder {
 /// earlier records are identical. Returns `None` if one list is a prefix of the other.
 #[must_use]
 pub fn first_differing_prefix(left: &[Digest], right: &[Digest]) -> Option<u64> {
-    let portion = left.iter().zip(right).position(|(l, r)| l != r)?;
-    Some(portion as u64 * Recorder::PREFIX_RECORDS)
+    let chunk = left.iter().zip(right).position(|(l, r)| l != r)?;
+    Some(chunk as u64 * Recorder::PREFIX_RECORDS)
 }
 
 /// Computes the digest of `records`. It equals the run's digest if they are the whole

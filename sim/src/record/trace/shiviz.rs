@@ -25,10 +25,10 @@ pub fn shiviz(records: &[Record], options: Options) -> String {
 #[must_use]
 pub fn shiviz_of(
     records: &[Record],
-    places: impl IntoIterator<Item = usize>,
+    positions: impl IntoIterator<Item = usize>,
     options: Options,
 ) -> String {
-    let mut places = places.into_iter().peekable();
+    let mut positions = positions.into_iter().peekable();
     let mut renderer = Renderer::new(options);
     let mut clocks = Clocks::new();
     // ShiViz requires each host's clock to count its shown events without gaps. These are the
@@ -36,9 +36,9 @@ pub fn shiviz_of(
     let mut shown = BTreeMap::<NodeId, Vec<u64>>::new();
     let mut world = 0_u64;
     let mut text = String::new();
-    for (place, record) in records.iter().enumerate() {
+    for (position, record) in records.iter().enumerate() {
         let clock = clocks.next(record);
-        if places.next_if_eq(&place).is_none() {
+        if positions.next_if_eq(&position).is_none() {
             renderer.learn(record);
             continue;
         }
@@ -104,8 +104,8 @@ mod tests {
         // A second send, and only that and what follows it shown: no gaps, no hidden hosts.
         let mut records = records;
         records.insert(0, records[0].clone());
-        let clocks = |places: &[usize]| {
-            let text = shiviz_of(&records, places.iter().copied(), Options::FULL);
+        let clocks = |positions: &[usize]| {
+            let text = shiviz_of(&records, positions.iter().copied(), Options::FULL);
             text.lines().step_by(2).collect::<Vec<_>>().join(" ")
         };
         assert_eq!(clocks(&[1, 2]), r#"n1 {"n1":1} n2 {"n1":1,"n2":1}"#);

@@ -15,9 +15,9 @@ use super::hosted::{Boot, Workload};
 use crate::plan::{Key, SimulationModel};
 use crate::run::panic::catch;
 use crate::run::runtime::{
-    Act, Due, NodeInstance, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes, crash,
-    describe_outage, end_detached, end_program, failed, heal_all, heal_core, heal_rest,
-    nanoseconds, pauses_at_start, program_failed, recovering, run_due, run_on,
+    NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
+    crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core, heal_rest,
+    nanoseconds, pauses_at_start, program_failed, recovering, request_exit, run_on,
 };
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -28,10 +28,10 @@ const BOOT_MAX: Duration = Duration::from_secs(1);
 
 /// The grace period after the safety phase for a workload that must complete, in simulated
 /// time. The workload started later than the run and may have a request in flight.
-const LAST_STEPS_MAX: Duration = Duration::from_secs(5);
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
 
 /// The run ended early. The journal holds the outcome.
-pub(super) struct Over;
+pub(super) struct Aborted;
 
 /// The driver of one run. Lives on madsim's node 0, inside the future that madsim blocks
 /// on.
@@ -68,23 +68,23 @@ impl<'a> Director<'a> {
     }
 
     /// Runs to completion. Mostly this pumps the event queue; the phases are polled only
-    /// when the `attention` flag is set.
+    /// when the `must_poll_phases` flag is set.
     pub(super) async fn run(&self) {
         let mut phases = pin!(self.phases());
-        let (mut wakers, mut acts) = (Vec::new(), Vec::new());
+        let (mut wakers, mut commands) = (Vec::new(), Vec::new());
         std::future::poll_fn(|context| {
             loop {
                 let now = self.shared.now();
-                let attention = {
+                let must_poll_phases = {
                     let mut state = self.shared.lock();
                     state.event_queue.set_pump(context.waker());
-                    run_due(&mut state, now, &mut wakers, &mut acts);
-                    std::mem::take(&mut state.attention)
+                    dispatch_due(&mut state, now, &mut wakers, &mut commands);
+                    std::mem::take(&mut state.must_poll_phases)
                 };
                 wakers.drain(..).for_each(Waker::wake);
                 self.shared.tokio.wakers_ran();
-                acts.drain(..).for_each(|act| self.act(act));
-                if !attention {
+                commands.drain(..).for_each(|command| self.execute(command));
+                if !must_poll_phases {
                     return Poll::Pending;
                 }
                 if phases.as_mut().poll(context).is_ready() {
@@ -100,13 +100,13 @@ impl<'a> Director<'a> {
         let now = self.shared.now();
         let hosts = self.shared.lock().hosts();
         for node in hosts {
-            let remains = crash(&mut self.shared.lock(), now, node, false);
+            let dead = crash(&mut self.shared.lock(), now, node, false);
             self.kill(node);
-            drop(remains);
+            drop(dead);
         }
     }
 
-    async fn phases(&self) -> Result<(), Over> {
+    async fn phases(&self) -> Result<(), Aborted> {
         self.boot().await?;
         self.safety().await?;
         self.liveness().await?;
@@ -114,7 +114,7 @@ impl<'a> Director<'a> {
         self.stop().await
     }
 
-    async fn boot(&self) -> Result<(), Over> {
+    async fn boot(&self) -> Result<(), Aborted> {
         self.begin(Phase::Boot);
         let now = self.shared.now();
         let ids = {
@@ -128,38 +128,38 @@ impl<'a> Director<'a> {
         self.wait(limit, booted).await.map(drop)
     }
 
-    async fn safety(&self) -> Result<(), Over> {
+    async fn safety(&self) -> Result<(), Aborted> {
         self.begin(Phase::Safety);
-        let workload = self.host(|world| self.scenario.drive(world))?;
+        let workload = self.start_workload(|world| self.scenario.drive(world))?;
         let limit = self.shared.plan.limits.safety;
         let ends_with_drive = self.scenario.ends_with_drive();
-        let over = |state: &mut State| match &state.workload {
-            Some(answer) => answer.is_err() || ends_with_drive,
+        let is_done = |state: &mut State| match &state.workload {
+            Some(result) => result.is_err() || ends_with_drive,
             None => false,
         };
-        self.wait(limit, over).await?;
+        self.wait(limit, is_done).await?;
         let must_end = self.scenario.drive_must_end();
         if must_end && self.shared.lock().workload.is_none() {
-            let limit = limit.saturating_add(LAST_STEPS_MAX);
+            let limit = limit.saturating_add(GRACE_PERIOD);
             self.wait(limit, |state| state.workload.is_some()).await?;
         }
         workload.abort();
-        let ended = self.answer("workload", "the workload sees what it must")?;
+        let ended = self.take_workload_result("workload", "the workload sees what it must")?;
         if ended || !must_end {
             return Ok(());
         }
         self.stall("safety")
     }
 
-    async fn liveness(&self) -> Result<(), Over> {
+    async fn liveness(&self) -> Result<(), Aborted> {
         self.begin(Phase::Liveness);
         let core = self.choose_core();
-        self.change(|state, now, acts| heal_core(state, now, core, acts));
-        let workload = self.host(|world| self.scenario.settle(world))?;
+        self.apply(|state, now, commands| heal_core(state, now, core, commands));
+        let workload = self.start_workload(|world| self.scenario.settle(world))?;
         let limit = self.after(self.shared.plan.limits.liveness);
         self.wait(limit, |state| state.workload.is_some()).await?;
         workload.abort();
-        if self.answer("liveness", "the healed core converges")? {
+        if self.take_workload_result("liveness", "the healed core converges")? {
             return Ok(());
         }
         self.stall("liveness")
@@ -167,7 +167,7 @@ impl<'a> Director<'a> {
 
     /// Checks that no program of a test is down with an error. If a program has yet to
     /// recover, first heals all faults and waits for it. Otherwise leaves the trace as it is.
-    async fn recovery(&self) -> Result<(), Over> {
+    async fn recovery(&self) -> Result<(), Aborted> {
         if self.shared.lock().model < SimulationModel::V2 {
             return Ok(());
         }
@@ -180,14 +180,14 @@ impl<'a> Director<'a> {
                 return Ok(());
             };
             let deadline = *deadline.get_or_insert_with(|| {
-                self.change(heal_all);
+                self.apply(heal_all);
                 nanoseconds(self.after(RECOVERY_MAX))
             });
             if now >= deadline {
                 let mut state = self.shared.lock();
                 let outage = describe_outage(&state, node);
                 fail_recovery(&mut state, now, &outage);
-                return Err(Over);
+                return Err(Aborted);
             }
             let next = self.after(RECOVERY_POLL_INTERVAL);
             self.wait(next, |_| false).await?;
@@ -195,26 +195,26 @@ impl<'a> Director<'a> {
     }
 
     /// Ends the run if a program is down with an error and will not start again.
-    fn check_programs(&self) -> Result<(), Over> {
+    fn check_programs(&self) -> Result<(), Aborted> {
         let now = self.shared.now();
         let mut state = self.shared.lock();
         let Some(outage) = outage(&state) else {
             return Ok(());
         };
         fail_recovery(&mut state, now, &outage);
-        Err(Over)
+        Err(Aborted)
     }
 
     /// Ends the run as stalled, unless the error of a program explains the stall.
-    fn stall(&self, bound: &str) -> Result<(), Over> {
+    fn stall(&self, bound: &str) -> Result<(), Aborted> {
         self.check_programs()?;
         self.shared.lock().stall(bound);
-        Err(Over)
+        Err(Aborted)
     }
 
-    async fn stop(&self) -> Result<(), Over> {
+    async fn stop(&self) -> Result<(), Aborted> {
         self.begin(Phase::Stop);
-        self.change(heal_rest);
+        self.apply(heal_rest);
         let now = self.shared.now();
         let limit = self.shared.plan.limits.stop;
         let mut stopping = 0;
@@ -243,7 +243,7 @@ impl<'a> Director<'a> {
             return Ok(());
         }
         self.shared.lock().stall("stop");
-        Err(Over)
+        Err(Aborted)
     }
 
     /// Waits until `holds` is true or the run's time reaches `until`, and returns whether
@@ -252,18 +252,18 @@ impl<'a> Director<'a> {
         &self,
         until: Duration,
         mut holds: impl FnMut(&mut State) -> bool,
-    ) -> Result<bool, Over> {
+    ) -> Result<bool, Aborted> {
         let deadline = nanoseconds(until);
         let now = self.shared.now();
         self.shared
             .lock()
             .event_queue
-            .push(now, deadline, Due::Attention);
+            .push(now, deadline, QueuedEvent::PollPhases);
         std::future::poll_fn(|_| {
             let now = self.shared.now();
             let mut state = self.shared.lock();
             if state.journal.is_closed() {
-                Poll::Ready(Err(Over))
+                Poll::Ready(Err(Aborted))
             } else if holds(&mut state) {
                 Poll::Ready(Ok(true))
             } else if now >= deadline {
@@ -277,7 +277,7 @@ impl<'a> Director<'a> {
 
     /// Returns whether the workload has completed. If it failed, ends the run with a
     /// violation.
-    fn answer(&self, checker: &str, invariant: &str) -> Result<bool, Over> {
+    fn take_workload_result(&self, checker: &str, invariant: &str) -> Result<bool, Aborted> {
         let now = self.shared.now();
         let mut state = self.shared.lock();
         match state.workload.take() {
@@ -288,7 +288,7 @@ impl<'a> Director<'a> {
                     text = format!("{text}\n{outage}");
                 }
                 state.journal.violate(now, checker, invariant, text);
-                Err(Over)
+                Err(Aborted)
             }
         }
     }
@@ -316,18 +316,20 @@ impl<'a> Director<'a> {
         Duration::from_nanos(self.shared.now()).saturating_add(duration)
     }
 
-    fn change(&self, change: impl FnOnce(&mut State, u64, &mut Vec<Act>)) {
+    fn apply(&self, change: impl FnOnce(&mut State, u64, &mut Vec<NodeCommand>)) {
         let now = self.shared.now();
-        let mut acts = Vec::new();
-        change(&mut self.shared.lock(), now, &mut acts);
-        acts.into_iter().for_each(|act| self.act(act));
+        let mut commands = Vec::new();
+        change(&mut self.shared.lock(), now, &mut commands);
+        commands
+            .into_iter()
+            .for_each(|command| self.execute(command));
     }
 
     /// Starts the workload of a phase.
-    fn host(
+    fn start_workload(
         &self,
         make: impl FnOnce(World) -> BoxFuture<'static, Result<(), String>>,
-    ) -> Result<AbortHandle, Over> {
+    ) -> Result<AbortHandle, Aborted> {
         let world = World::new(self.shared.clone());
         self.shared.lock().workload = None;
         match run_on(&self.host, || catch(|| make(world))) {
@@ -337,7 +339,7 @@ impl<'a> Director<'a> {
             })),
             Err(caught) => {
                 self.shared.lock().end(caught.into());
-                Err(Over)
+                Err(Aborted)
             }
         }
     }
@@ -354,15 +356,15 @@ impl<'a> Director<'a> {
         madsim::task::spawn(task).abort_handle()
     }
 
-    fn act(&self, act: Act) {
-        match act {
-            Act::Kill { node, remains } => {
+    fn execute(&self, command: NodeCommand) {
+        match command {
+            NodeCommand::Kill { node, dead } => {
                 self.kill(node);
-                drop(remains);
+                drop(dead);
             }
-            Act::Start(node) => self.start(node),
-            Act::Pause(node) => self.madsim.pause(self.madsim_id(node)),
-            Act::Resume(node) => self.madsim.resume(self.madsim_id(node)),
+            NodeCommand::Start(node) => self.start(node),
+            NodeCommand::Pause(node) => self.madsim.pause(self.madsim_id(node)),
+            NodeCommand::Resume(node) => self.madsim.resume(self.madsim_id(node)),
         }
     }
 
@@ -429,14 +431,14 @@ async fn stop_node(
     limit: Duration,
 ) {
     let shared = &instance.shared;
-    let is_obedient = end_program(&instance, limit).await;
+    let has_exited = request_exit(&instance, limit).await;
     if !instance.is_alive() {
         let mut state = shared.lock();
         state.stopped += 1;
-        state.call_attention();
+        state.wake_director();
         return;
     }
-    let orderly = processes.stop(limit).await && is_obedient;
+    let orderly = processes.stop(limit).await && has_exited;
     let now = shared.now();
     let present = madsim.metrics().num_tasks_by_node();
     let present = present
@@ -447,7 +449,7 @@ async fn stop_node(
     let known = state.node(instance.node).tasks.len()
         + usize::from(state.node(instance.node).booting)
         + usize::from(instance.tokio.get().is_some());
-    state.note_foreign(now, instance.node, present.saturating_sub(known) as u64);
+    state.record_foreign_tasks(now, instance.node, present.saturating_sub(known) as u64);
     let had_detached = end_detached(&mut state, now, instance.node);
     let event = TraceEvent::Node(NodeEvent::Stopped {
         incarnation: instance.incarnation,
@@ -459,7 +461,7 @@ async fn stop_node(
         instance.die();
     }
     state.stopped += 1;
-    state.call_attention();
+    state.wake_director();
 }
 
 /// The interval at which the director checks the recovering programs, in simulated time.

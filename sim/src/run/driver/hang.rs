@@ -15,7 +15,7 @@ use crate::run::runtime::{Shared, polled_tasks};
 use crate::sync::Mutex;
 
 /// The wall-clock time without simulated progress after which a run counts as stuck.
-const STANDSTILL: Duration = Duration::from_secs(2);
+const STUCK_AFTER: Duration = Duration::from_secs(2);
 
 /// Extra time beyond the run's limit for producing the diagnosis on a loaded machine.
 const DIAGNOSIS_MAX: Duration = Duration::from_secs(30);
@@ -31,7 +31,7 @@ const SAMPLING_INTERVAL: Duration = Duration::from_millis(20);
 static WATCHED: OnceLock<Mutex<Weak<Shared>>> = OnceLock::new();
 
 /// Publishes the world to this process's observer, if there is one.
-pub(super) fn show(shared: &Arc<Shared>) {
+pub(super) fn publish(shared: &Arc<Shared>) {
     if let Some(watched) = WATCHED.get() {
         *watched.lock() = Arc::downgrade(shared);
     }
@@ -51,7 +51,7 @@ pub(crate) fn busy_tasks(
     let busy = isolate_watched(limit.saturating_add(DIAGNOSIS_MAX), run, |has_ended| {
         let watched = WATCHED.get_or_init(Mutex::default);
         let since = Stopwatch::start();
-        let (mut last, mut stands, mut cpu) = (0, Stopwatch::start(), cpu_time());
+        let (mut last, mut stuck_since, mut cpu) = (0, Stopwatch::start(), cpu_time());
         while !has_ended() {
             // With no file descriptors, this only sleeps.
             drop(wait_readable(&[], Some(SAMPLING_INTERVAL)));
@@ -60,15 +60,15 @@ pub(crate) fn busy_tasks(
             };
             let now = world.now();
             if now != last {
-                (last, stands, cpu) = (now, Stopwatch::start(), cpu_time());
+                (last, stuck_since, cpu) = (now, Stopwatch::start(), cpu_time());
             }
-            if stands.elapsed() > STANDSTILL {
+            if stuck_since.elapsed() > STUCK_AFTER {
                 let used = cpu_time().zip(cpu).map(|(now, before)| now - before);
                 let is_blocked = used.is_some_and(|used| used < BLOCKED_CPU_MAX);
                 return describe(&world, now, Some(if is_blocked { BLOCKED } else { BUSY }));
             }
             // Do not cut short the observation of a standstill.
-            if since.elapsed() > limit && stands.elapsed() < SAMPLING_INTERVAL {
+            if since.elapsed() > limit && stuck_since.elapsed() < SAMPLING_INTERVAL {
                 return describe(&world, now, None);
             }
         }

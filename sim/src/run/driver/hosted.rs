@@ -10,12 +10,12 @@ use crate::run::panic::catch;
 use crate::run::runtime::{NodeInstance, WakerId, boot_failed, run_on};
 use crate::run::scenario::BoxFuture;
 
-type Answer = Result<(), String>;
+type HostedResult = Result<(), String>;
 
 /// The boot task of one incarnation, which runs on its node.
 pub(super) struct Boot {
     pub(super) instance: Arc<NodeInstance>,
-    pub(super) future: BoxFuture<'static, Answer>,
+    pub(super) future: BoxFuture<'static, HostedResult>,
 }
 
 impl Future for Boot {
@@ -30,7 +30,7 @@ impl Future for Boot {
             let mut state = instance.shared.lock();
             if state.is_stopping && instance.is_alive() {
                 state.node_mut(instance.node).booting = false;
-                state.call_attention();
+                state.wake_director();
                 return Poll::Ready(());
             }
         }
@@ -48,7 +48,7 @@ impl Future for Boot {
             Err(caught) => state.journal.end(caught.into()),
         }
         state.node_mut(instance.node).booting = false;
-        state.call_attention();
+        state.wake_director();
         Poll::Ready(())
     }
 }
@@ -56,7 +56,7 @@ impl Future for Boot {
 /// The workload of a phase, which runs on its own host.
 pub(super) struct Workload {
     pub(super) host: Arc<NodeInstance>,
-    pub(super) future: BoxFuture<'static, Answer>,
+    pub(super) future: BoxFuture<'static, HostedResult>,
 }
 
 impl Future for Workload {
@@ -71,10 +71,10 @@ impl Future for Workload {
                 state.workload_waker = WakerId::of(context.waker());
                 return Poll::Pending;
             }
-            Ok(Poll::Ready(answer)) => state.workload = Some(answer),
+            Ok(Poll::Ready(result)) => state.workload = Some(result),
             Err(caught) => state.journal.end(caught.into()),
         }
-        state.call_attention();
+        state.wake_director();
         Poll::Ready(())
     }
 }

@@ -33,7 +33,7 @@ const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
 
 /// A simulated duration after which all alarms have fired. Time is counted in 64-bit
 /// nanoseconds, which covers 584 years.
-const AGES: Duration = Duration::from_secs(500 * 365 * 24 * 60 * 60);
+const FAR_FUTURE: Duration = Duration::from_secs(500 * 365 * 24 * 60 * 60);
 
 /// Holds the world so that it is available after madsim has finished or panicked.
 type Slot = RefCell<Option<Arc<Shared>>>;
@@ -58,7 +58,7 @@ pub(crate) fn run_plan_reseeded(
     reseed: Option<Reseed>,
 ) -> Run {
     if let Err(error) = plan.validate() {
-        return refused(&error);
+        return invalid_plan(&error);
     }
     let _quiet = Quiet::new();
     let slot = Slot::default();
@@ -66,14 +66,14 @@ pub(crate) fn run_plan_reseeded(
     let shared = slot.take();
     let cleared = catch(|| {
         if let Some(shared) = &shared {
-            shared.board.clear();
+            shared.shared_state.clear();
         }
     });
-    let broken = simulated
+    let failure = simulated
         .and(cleared)
         .err()
-        .map(|caught| explain(caught, shared.as_deref()));
-    report(shared.as_deref(), broken)
+        .map(|caught| panic_outcome(caught, shared.as_deref()));
+    report(shared.as_deref(), failure)
 }
 
 /// Builds the world and runs it inside madsim.
@@ -89,7 +89,7 @@ fn simulate(
     let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
     // Dropped before the runtime, so that the destructors of remaining tasks have no
     // effect.
-    let _end = EndOfWorld(slot);
+    let _end = TeardownGuard(slot);
     runtime.add_simulator::<WorldSimulator>();
     let nodes = plan.topology.ids();
     let nodes = nodes.map(|node| runtime.create_node().name(node.to_string()).build().id());
@@ -105,7 +105,7 @@ fn simulate(
         shared.lock().event_queue.set_alarm(Alarm::waker(&shared));
         madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
         slot.replace(Some(shared.clone()));
-        hang::show(&shared);
+        hang::publish(&shared);
         let director = Director::new(scenario, shared.clone(), Handle::current());
         let director = director.expect("the workload's host was created in madsim");
         director.run().await;
@@ -116,16 +116,16 @@ fn simulate(
         // all alarms, to no effect, to break the reference cycle.
         let wakers = shared.lock().event_queue.end();
         drop(wakers);
-        TimeHandle::current().advance(AGES);
+        TimeHandle::current().advance(FAR_FUTURE);
         // madsim drops killed tasks when it runs next; without this they would leak.
         madsim::time::sleep(Duration::from_millis(1)).await;
     });
 }
 
 /// A guard that kills every incarnation, however the simulation exits.
-struct EndOfWorld<'a>(&'a Slot);
+struct TeardownGuard<'a>(&'a Slot);
 
-impl Drop for EndOfWorld<'_> {
+impl Drop for TeardownGuard<'_> {
     fn drop(&mut self) {
         let Some(shared) = self.0.borrow().clone() else {
             return;
@@ -139,14 +139,14 @@ impl Drop for EndOfWorld<'_> {
         shared.lock().event_queue.set_alarm(Waker::noop().clone());
         let hosts = shared.lock().hosts();
         for node in hosts {
-            let remains = crash(&mut shared.lock(), now, node, false);
-            drop(remains);
+            let dead = crash(&mut shared.lock(), now, node, false);
+            drop(dead);
         }
     }
 }
 
 /// Converts a panic of the simulation into an outcome.
-fn explain(caught: Caught, shared: Option<&Shared>) -> Outcome {
+fn panic_outcome(caught: Caught, shared: Option<&Shared>) -> Outcome {
     if caught.text != NOTHING_CAN_RUN {
         return caught.into();
     }
@@ -156,7 +156,7 @@ fn explain(caught: Caught, shared: Option<&Shared>) -> Outcome {
     }
 }
 
-fn refused(error: &PlanError) -> Run {
+fn invalid_plan(error: &PlanError) -> Run {
     let violation = Violation {
         checker: "plan".to_owned(),
         invariant: "the plan can be run".to_owned(),

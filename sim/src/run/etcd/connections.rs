@@ -25,7 +25,7 @@ pub(super) enum Arrival {
     /// A new request, which must be executed.
     New,
     /// A duplicate.
-    Again,
+    Duplicate,
     /// The connection does not exist.
     NotConnected,
 }
@@ -96,7 +96,7 @@ impl<W> Connections<W> {
         let gone = |slot: &Slot<W>| slot.watch.is_some() && now.since(slot.used) > WATCH_IDLE;
         connection.watches.retain(|_, slot| !gone(slot));
         if serial <= connection.floor || !connection.serials.insert(serial) {
-            return Arrival::Again;
+            return Arrival::Duplicate;
         }
         if connection.serials.len() > SERIALS_MAX
             && let Some(oldest) = connection.serials.pop_first()
@@ -155,14 +155,14 @@ mod tests {
         let mut connections = Connections::<()>::new(1);
         let (one, two) = (connections.connect(0, at(0)), connections.connect(0, at(0)));
         assert_eq!(connections.arrive(one, 1, at(0)), Arrival::New);
-        assert_eq!(connections.arrive(one, 1, at(0)), Arrival::Again);
+        assert_eq!(connections.arrive(one, 1, at(0)), Arrival::Duplicate);
         assert_eq!(connections.arrive(two, 1, at(0)), Arrival::New);
         // A request older than the window cannot be distinguished from a duplicate.
         for serial in 2..=SERIALS_MAX as u64 + 2 {
             assert_eq!(connections.arrive(one, serial, at(0)), Arrival::New);
         }
-        assert_eq!(connections.arrive(one, 1, at(0)), Arrival::Again);
-        assert_eq!(connections.arrive(one, 2, at(0)), Arrival::Again);
+        assert_eq!(connections.arrive(one, 1, at(0)), Arrival::Duplicate);
+        assert_eq!(connections.arrive(one, 2, at(0)), Arrival::Duplicate);
     }
 
     #[test]

@@ -118,9 +118,9 @@ async fn run<R: Runtime>(
         };
         let node = context.node().clone();
         if work.len() < WORK_MAX {
-            work.push(Box::pin(answer(node, service.clone(), request)));
+            work.push(Box::pin(handle_request(node, service.clone(), request)));
         } else {
-            settle(&node, request.decline());
+            warn_if_unsent(&node, request.decline());
         }
     }
 }
@@ -130,18 +130,18 @@ fn advance(work: &mut Vec<Work>, task: &mut TaskContext<'_>) {
     work.retain_mut(|work| work.as_mut().poll(task) == Poll::Pending);
 }
 
-async fn answer<R: Runtime>(node: Node<R>, service: Arc<Service<R>>, request: Request<R>) {
+async fn handle_request<R: Runtime>(node: Node<R>, service: Arc<Service<R>>, request: Request<R>) {
     let Some(message) = decode::<Message>(&request.payload) else {
-        return settle(&node, request.decline());
+        return warn_if_unsent(&node, request.decline());
     };
     // Duplicates get no response.
     if let Some(reply) = service.serve(message).await {
-        settle(&node, request.answer(&encode(&reply)));
+        warn_if_unsent(&node, request.answer(&encode(&reply)));
     }
 }
 
 /// Reports a failed send as a warning. To the client, the response is lost.
-fn settle<R: Runtime>(node: &Node<R>, sent: Result<(), SendError>) {
+fn warn_if_unsent<R: Runtime>(node: &Node<R>, sent: Result<(), SendError>) {
     if let Err(error) = sent {
         node.failure(error).report(Severity::Warning);
     }

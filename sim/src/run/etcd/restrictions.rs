@@ -7,23 +7,23 @@ use steadfast::runtime::NodeId;
 use steadfast::store::etcd::{WireError, WireRefusal};
 use steadfast::store::{KeyRange, Operation, Transaction};
 
-use super::rpc::Ask;
+use super::rpc::Rpc;
 use crate::sync::Mutex;
 
 /// The state of the store's space quota.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) enum Room {
+pub(super) enum Quota {
     #[default]
-    Enough,
+    Available,
     /// The quota is exceeded, but no member has detected it yet.
-    RunsOut,
+    Exceeded,
     /// The alarm is raised.
-    Nothing,
+    Alarm,
 }
 
 #[derive(Debug, Default)]
 struct State {
-    room: Room,
+    quota: Quota,
     permitted: Option<KeyRange>,
     users: u64,
     learners: BTreeSet<NodeId>,
@@ -39,12 +39,12 @@ impl Restrictions {
     /// and still returns an error for it. From then on, all requests that need space are
     /// rejected.
     pub fn run_out_of_room(&self) {
-        self.0.lock().room = Room::RunsOut;
+        self.0.lock().quota = Quota::Exceeded;
     }
 
     /// Frees space and disarms the alarm, as an operator would.
     pub fn make_room(&self) {
-        self.0.lock().room = Room::Enough;
+        self.0.lock().quota = Quota::Available;
     }
 
     /// Restricts all reads, writes and watches to this key range.
@@ -74,7 +74,7 @@ impl Restrictions {
     }
 
     /// Checks whether a member may serve a request.
-    pub(super) fn check(&self, member: NodeId, ask: &Ask) -> Result<(), WireError> {
+    pub(super) fn check(&self, member: NodeId, rpc: &Rpc) -> Result<(), WireError> {
         let state = self.0.lock();
         if state.learners.contains(&member) {
             let reason = "etcdserver: rpc not supported for learner".to_owned();
@@ -83,7 +83,10 @@ impl Restrictions {
         let Some(permitted) = &state.permitted else {
             return Ok(());
         };
-        if ranges(ask).iter().all(|range| holds(permitted, range)) {
+        if ranges(rpc)
+            .iter()
+            .all(|range| contains_range(permitted, range))
+        {
             return Ok(());
         }
         let reason = "etcdserver: permission denied".to_owned();
@@ -91,26 +94,26 @@ impl Restrictions {
     }
 
     /// Returns the quota state that applies to a request.
-    pub(super) fn room(&self, ask: &Ask) -> Room {
-        let takes = match ask {
-            Ask::Transact(transaction) => {
+    pub(super) fn quota(&self, rpc: &Rpc) -> Quota {
+        let needs_space = match rpc {
+            Rpc::Transact(transaction) => {
                 let put = |step: &Operation| matches!(step, Operation::Put { .. });
                 steps(transaction).any(put)
             }
-            Ask::Grant(..) => true,
-            Ask::Range(_)
-            | Ask::KeepAlive(_)
-            | Ask::Revoke(_)
-            | Ask::TimeToLive(_)
-            | Ask::Leases
-            | Ask::Watch(..)
-            | Ask::Next(_)
-            | Ask::Compact(_) => false,
+            Rpc::Grant(..) => true,
+            Rpc::Range(_)
+            | Rpc::KeepAlive(_)
+            | Rpc::Revoke(_)
+            | Rpc::TimeToLive(_)
+            | Rpc::Leases
+            | Rpc::Watch(..)
+            | Rpc::Next(_)
+            | Rpc::Compact(_) => false,
         };
-        if takes {
-            self.0.lock().room
+        if needs_space {
+            self.0.lock().quota
         } else {
-            Room::Enough
+            Quota::Available
         }
     }
 
@@ -118,8 +121,8 @@ impl Restrictions {
     pub(super) fn raise_alarm(&self) {
         let mut state = self.0.lock();
         // Space may have been freed in the meantime.
-        if state.room == Room::RunsOut {
-            state.room = Room::Nothing;
+        if state.quota == Quota::Exceeded {
+            state.quota = Quota::Alarm;
         }
     }
 }
@@ -129,11 +132,11 @@ fn steps(transaction: &Transaction) -> impl Iterator<Item = &Operation> {
 }
 
 /// Returns the key ranges that a request accesses.
-fn ranges(ask: &Ask) -> Vec<KeyRange> {
-    match ask {
-        Ask::Range(read) => vec![read.range().clone()],
-        Ask::Watch(range, _) => vec![range.clone()],
-        Ask::Transact(transaction) => {
+fn ranges(rpc: &Rpc) -> Vec<KeyRange> {
+    match rpc {
+        Rpc::Range(read) => vec![read.range().clone()],
+        Rpc::Watch(range, _) => vec![range.clone()],
+        Rpc::Transact(transaction) => {
             let compared = transaction.compares().iter();
             let compared = compared.map(|compare| compare.range().clone());
             let changed = steps(transaction).map(|step| match step {
@@ -143,18 +146,18 @@ fn ranges(ask: &Ask) -> Vec<KeyRange> {
             });
             compared.chain(changed).collect()
         }
-        Ask::Grant(..)
-        | Ask::KeepAlive(_)
-        | Ask::Revoke(_)
-        | Ask::TimeToLive(_)
-        | Ask::Leases
-        | Ask::Next(_)
-        | Ask::Compact(_) => Vec::new(),
+        Rpc::Grant(..)
+        | Rpc::KeepAlive(_)
+        | Rpc::Revoke(_)
+        | Rpc::TimeToLive(_)
+        | Rpc::Leases
+        | Rpc::Next(_)
+        | Rpc::Compact(_) => Vec::new(),
     }
 }
 
 /// Returns whether `outer` contains every key of `inner`.
-fn holds(outer: &KeyRange, inner: &KeyRange) -> bool {
+fn contains_range(outer: &KeyRange, inner: &KeyRange) -> bool {
     if let Some(single) = inner.single() {
         return outer.contains(single);
     }
@@ -179,7 +182,7 @@ mod tests {
             KeyRange::key("mine/a"),
             KeyRange::between("mine/a", "mine/b"),
         ] {
-            assert!(holds(&mine, &inner), "{inner}");
+            assert!(contains_range(&mine, &inner), "{inner}");
         }
         for outer in [
             KeyRange::all(),
@@ -188,9 +191,9 @@ mod tests {
             KeyRange::between("min", "mine/b"),
             KeyRange::between("mine/a", "mine1"),
         ] {
-            assert!(!holds(&mine, &outer), "{outer}");
+            assert!(!contains_range(&mine, &outer), "{outer}");
         }
-        assert!(holds(&KeyRange::all(), &mine));
-        assert!(!holds(&KeyRange::key("mine/a"), &mine));
+        assert!(contains_range(&KeyRange::all(), &mine));
+        assert!(!contains_range(&KeyRange::key("mine/a"), &mine));
     }
 }

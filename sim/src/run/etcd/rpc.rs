@@ -23,7 +23,7 @@ pub(super) enum Message {
         connection: ConnectionId,
         /// Ensures at-most-once execution.
         serial: u64,
-        ask: Ask,
+        rpc: Rpc,
     },
 }
 
@@ -33,12 +33,12 @@ pub(super) enum Reply {
     Connected(ConnectionId),
     /// The connection does not exist; the request was not executed.
     NotConnected,
-    Done(Result<Told, WireError>),
+    Done(Result<RpcResult, WireError>),
 }
 
 /// A request.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Ask {
+pub(super) enum Rpc {
     Range(Read),
     Transact(Transaction),
     Grant(Option<LeaseId>, Duration),
@@ -59,7 +59,7 @@ pub(super) struct WatchId(pub(super) u64);
 
 /// The result of a request.
 #[derive(Debug, Serialize, Deserialize)]
-pub(super) enum Told {
+pub(super) enum RpcResult {
     Range(Reading),
     Transacted(Transacted),
     Granted(Granted),

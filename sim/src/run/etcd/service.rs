@@ -12,8 +12,8 @@ use steadfast::store::{
 };
 
 use super::connections::{Arrival, Connections};
-use super::restrictions::{Restrictions, Room};
-use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId};
+use super::restrictions::{Quota, Restrictions};
+use super::rpc::{ConnectionId, Message, Reply, Rpc, RpcResult, WatchId};
 use crate::sync::Mutex;
 
 /// Long-poll timeout of a watch.
@@ -26,17 +26,17 @@ const REVISIONS_MAX: usize = 64;
 const BYTES_MAX: usize = 1 << 17;
 
 /// A watch of a connection.
-enum Watching {
-    Goes(Watch),
+enum WatchState {
+    Active(Watch),
     /// The watch has ended; the next poll returns the error.
-    Over(WatchError),
+    Ended(WatchError),
 }
 
 /// The state that a member serves requests from.
 pub(super) struct Service<R> {
     runtime: R,
     store: Store,
-    connections: Mutex<Connections<Watching>>,
+    connections: Mutex<Connections<WatchState>>,
     restrictions: Restrictions,
 }
 
@@ -58,7 +58,7 @@ impl<R: Runtime> Service<R> {
     /// Handles a message. Returns `None` for a duplicate.
     pub(super) async fn serve(&self, message: Message) -> Option<Reply> {
         let (now, users) = (self.runtime.now(), self.restrictions.users());
-        let (connection, serial, ask) = match message {
+        let (connection, serial, rpc) = match message {
             Message::Connect => {
                 return Some(Reply::Connected(
                     self.connections.lock().connect(users, now),
@@ -67,8 +67,8 @@ impl<R: Runtime> Service<R> {
             Message::Call {
                 connection,
                 serial,
-                ask,
-            } => (connection, serial, ask),
+                rpc,
+            } => (connection, serial, rpc),
         };
         let (arrival, known) = {
             let mut connections = self.connections.lock();
@@ -77,73 +77,83 @@ impl<R: Runtime> Service<R> {
         };
         match arrival {
             // Only an established watch is exempt from the auth token check.
-            Arrival::New if known != Some(users) && !matches!(ask, Ask::Next(_)) => {
+            Arrival::New if known != Some(users) && !matches!(rpc, Rpc::Next(_)) => {
                 Some(Reply::NotConnected)
             }
-            Arrival::New => Some(Reply::Done(self.answer(connection, ask).await)),
-            Arrival::Again => None,
+            Arrival::New => Some(Reply::Done(self.execute_restricted(connection, rpc).await)),
+            Arrival::Duplicate => None,
             Arrival::NotConnected => Some(Reply::NotConnected),
         }
     }
 
     /// Executes a request subject to the restrictions. A request that hits the quota is
     /// executed but still fails.
-    async fn answer(&self, connection: ConnectionId, ask: Ask) -> Result<Told, WireError> {
-        self.restrictions.check(self.runtime.node(), &ask)?;
-        match self.restrictions.room(&ask) {
-            Room::Enough => self.work(connection, ask).await,
-            Room::RunsOut => {
-                self.work(connection, ask).await?;
+    async fn execute_restricted(
+        &self,
+        connection: ConnectionId,
+        rpc: Rpc,
+    ) -> Result<RpcResult, WireError> {
+        self.restrictions.check(self.runtime.node(), &rpc)?;
+        match self.restrictions.quota(&rpc) {
+            Quota::Available => self.execute(connection, rpc).await,
+            Quota::Exceeded => {
+                self.execute(connection, rpc).await?;
                 self.restrictions.raise_alarm();
                 Err(WireRefusal::Full.into())
             }
-            Room::Nothing => Err(WireRefusal::Full.into()),
+            Quota::Alarm => Err(WireRefusal::Full.into()),
         }
     }
 
-    async fn work(&self, connection: ConnectionId, ask: Ask) -> Result<Told, WireError> {
+    async fn execute(&self, connection: ConnectionId, rpc: Rpc) -> Result<RpcResult, WireError> {
         let store = &self.store;
-        match ask {
-            Ask::Range(read) => store.read(read).await.map(Told::Range).map_err(of_read),
-            Ask::Transact(transaction) => {
+        match rpc {
+            Rpc::Range(read) => store
+                .read(read)
+                .await
+                .map(RpcResult::Range)
+                .map_err(of_read),
+            Rpc::Transact(transaction) => {
                 let done = store.transact(transaction).await;
-                done.map(Told::Transacted).map_err(of_transaction)
+                done.map(RpcResult::Transacted).map_err(of_transaction)
             }
-            Ask::Grant(lease, ttl) => {
+            Rpc::Grant(lease, ttl) => {
                 let ttl = Duration::from_secs(ttl.as_millis().div_ceil(1_000).max(1) as u64);
                 let granted = match lease {
                     Some(lease) => store.grant_as(lease, ttl).await,
                     None => store.grant(ttl).await,
                 };
-                granted.map(Told::Granted).map_err(of_lease)
+                granted.map(RpcResult::Granted).map_err(of_lease)
             }
-            Ask::KeepAlive(lease) => {
+            Rpc::KeepAlive(lease) => {
                 let kept = store.keep_alive(lease).await;
-                kept.map(Told::KeptAlive).map_err(of_lease)
+                kept.map(RpcResult::KeptAlive).map_err(of_lease)
             }
-            Ask::Revoke(lease) => {
+            Rpc::Revoke(lease) => {
                 let revoked = store.revoke(lease).await;
                 revoked
-                    .map(|revoked| Told::Revoked(revoked.revision))
+                    .map(|revoked| RpcResult::Revoked(revoked.revision))
                     .map_err(of_lease)
             }
-            Ask::TimeToLive(lease) => self.time_to_live(lease).await,
-            Ask::Leases => store.leases().await.map(Told::Leases).map_err(of_read),
-            Ask::Watch(range, from) => self.watch(connection, range, from).await,
-            Ask::Next(watch) => self.next(connection, watch).await.map(Told::Next),
-            Ask::Compact(revision) => {
+            Rpc::TimeToLive(lease) => self.time_to_live(lease).await,
+            Rpc::Leases => store.leases().await.map(RpcResult::Leases).map_err(of_read),
+            Rpc::Watch(range, from) => self.watch(connection, range, from).await,
+            Rpc::Next(watch) => self.next(connection, watch).await.map(RpcResult::Next),
+            Rpc::Compact(revision) => {
                 let compacted = store.compact(revision).await;
-                compacted.map(|()| Told::Compacted).map_err(of_compaction)
+                compacted
+                    .map(|()| RpcResult::Compacted)
+                    .map_err(of_compaction)
             }
         }
     }
 
-    async fn time_to_live(&self, lease: LeaseId) -> Result<Told, WireError> {
+    async fn time_to_live(&self, lease: LeaseId) -> Result<RpcResult, WireError> {
         let mut known = self.store.lease(lease).await.map_err(of_lease)?;
         // Like etcd, return whole seconds and unordered keys.
         known.remaining = Duration::from_secs(known.remaining.as_secs());
         known.keys.reverse();
-        Ok(Told::TimeToLive(known))
+        Ok(RpcResult::TimeToLive(known))
     }
 
     async fn watch(
@@ -151,16 +161,16 @@ impl<R: Runtime> Service<R> {
         connection: ConnectionId,
         range: KeyRange,
         from: Revision,
-    ) -> Result<Told, WireError> {
+    ) -> Result<RpcResult, WireError> {
         let watching = match self.store.watch_from(range, from).await {
-            Ok(watch) => Watching::Goes(watch),
-            Err(error @ WatchError::Compacted { .. }) => Watching::Over(error),
+            Ok(watch) => WatchState::Active(watch),
+            Err(error @ WatchError::Compacted { .. }) => WatchState::Ended(error),
             Err(error) => return Err(not_taken(&error)),
         };
         let now = self.runtime.now();
         let begun = self.connections.lock().begin(connection, watching, now);
         begun
-            .map(Told::Watching)
+            .map(RpcResult::Watching)
             .ok_or_else(|| WireError::NotTaken {
                 reason: "too many watches on the connection".to_owned(),
             })
@@ -173,27 +183,27 @@ impl<R: Runtime> Service<R> {
     ) -> Result<WireEvent, WireError> {
         let taken = self.connections.lock().take(connection, number);
         let mut watch = match taken {
-            Some(Watching::Goes(watch)) => watch,
-            Some(Watching::Over(error)) => return self.over(connection, number, &error),
+            Some(WatchState::Active(watch)) => watch,
+            Some(WatchState::Ended(error)) => return self.end_watch(connection, number, &error),
             None => return Err(lost("the watch does not exist or is already being polled")),
         };
-        let mut told = Vec::new();
-        let mut over = None;
+        let mut batch = Vec::new();
+        let mut error_at_end = None;
         match timeout(&self.runtime, NEXT_WAIT, watch.next()).await {
             Ok(Ok(changes)) => {
-                told.push(changes);
-                over = more(&mut watch, &mut told).await;
+                batch.push(changes);
+                error_at_end = collect_ready(&mut watch, &mut batch).await;
             }
-            Ok(Err(error)) => return self.over(connection, number, &error),
+            Ok(Err(error)) => return self.end_watch(connection, number, &error),
             Err(_) => {}
         }
-        let event = if told.is_empty() {
+        let event = if batch.is_empty() {
             let position = watch.position().0;
             WireEvent::Progress(Revision(position.saturating_sub(1)))
         } else {
-            WireEvent::Changes(told)
+            WireEvent::Changes(batch)
         };
-        let watching = over.map_or(Watching::Goes(watch), Watching::Over);
+        let watching = error_at_end.map_or(WatchState::Active(watch), WatchState::Ended);
         let now = self.runtime.now();
         self.connections
             .lock()
@@ -202,7 +212,7 @@ impl<R: Runtime> Service<R> {
     }
 
     /// Removes an ended watch and returns its final event or error.
-    fn over(
+    fn end_watch(
         &self,
         connection: ConnectionId,
         number: WatchId,
@@ -221,18 +231,18 @@ impl<R: Runtime> Service<R> {
 
 /// Collects the changes that are available without waiting. Returns the error if the watch
 /// has ended.
-async fn more(watch: &mut Watch, told: &mut Vec<Changes>) -> Option<WatchError> {
-    let mut bytes = told.iter().map(size).sum::<usize>();
-    while told.len() < REVISIONS_MAX && bytes < BYTES_MAX {
+async fn collect_ready(watch: &mut Watch, batch: &mut Vec<Changes>) -> Option<WatchError> {
+    let mut bytes = batch.iter().map(size).sum::<usize>();
+    while batch.len() < REVISIONS_MAX && bytes < BYTES_MAX {
         let mut next = pin!(watch.next());
-        let at_hand = std::future::poll_fn(|task| match next.as_mut().poll(task) {
+        let ready_changes = std::future::poll_fn(|task| match next.as_mut().poll(task) {
             Poll::Ready(next) => Poll::Ready(Some(next)),
             Poll::Pending => Poll::Ready(None),
         });
-        match at_hand.await? {
+        match ready_changes.await? {
             Ok(changes) => {
                 bytes += size(&changes);
-                told.push(changes);
+                batch.push(changes);
             }
             Err(error) => return Some(error),
         }

@@ -17,7 +17,7 @@ use steadfast::store::{
     Granted, KeyRange, LeaseId, LeaseInfo, Read, Reading, Revision, Transacted, Transaction,
 };
 
-use super::rpc::{Ask, ConnectionId, Message, Reply, Told, WatchId, decode, encode};
+use super::rpc::{ConnectionId, Message, Reply, Rpc, RpcResult, WatchId, decode, encode};
 use super::service::NEXT_WAIT;
 use crate::sync::Mutex;
 
@@ -34,9 +34,9 @@ const CALL_LIMIT: Duration = Duration::from_secs(60);
 const NEXT_LIMIT: Duration = NEXT_WAIT.saturating_mul(3);
 
 /// A transport to the members of a simulated etcd cluster. Cheap to clone.
-pub struct MemberWire<R: Runtime>(Arc<Asking<R>>);
+pub struct MemberWire<R: Runtime>(Arc<Transport<R>>);
 
-struct Asking<R: Runtime> {
+struct Transport<R: Runtime> {
     requester: Requester<R>,
     members: Vec<NodeId>,
     port: Port,
@@ -67,7 +67,7 @@ impl<R: Runtime> MemberWire<R> {
             !members.is_empty(),
             "a cluster must have at least one member"
         );
-        Ok(Self(Arc::new(Asking {
+        Ok(Self(Arc::new(Transport {
             requester: Requester::open(runtime, answers, limits)?,
             members,
             port,
@@ -79,17 +79,17 @@ impl<R: Runtime> MemberWire<R> {
     fn call<T: 'static>(
         &self,
         endpoint: usize,
-        ask: Ask,
-        told: fn(Told) -> Option<T>,
+        rpc: Rpc,
+        extract: fn(RpcResult) -> Option<T>,
     ) -> Call<'_, T> {
         Box::pin(async move {
-            let (_, answer) = self.0.call(endpoint, ask, CALL_LIMIT).await?;
-            told(answer).ok_or_else(stray)
+            let (_, response) = self.0.call(endpoint, rpc, CALL_LIMIT).await?;
+            extract(response).ok_or_else(unexpected_response)
         })
     }
 }
 
-impl<R: Runtime> Asking<R> {
+impl<R: Runtime> Transport<R> {
     /// Discards a connection, so that the next request opens a new one.
     fn forget(&self, endpoint: usize, connection: ConnectionId) {
         let mut connections = self.connections.lock();
@@ -100,8 +100,8 @@ impl<R: Runtime> Asking<R> {
 
     async fn connect(&self, endpoint: usize) -> Result<ConnectionId, WireError> {
         let message = encode(&Message::Connect);
-        let asked = self.request(endpoint, message, CONNECT_LIMIT);
-        let reason = match asked.await {
+        let pending = self.request(endpoint, message, CONNECT_LIMIT);
+        let reason = match pending.await {
             Ok(Reply::Connected(connection)) => {
                 self.connections.lock().insert(endpoint, connection);
                 return Ok(connection);
@@ -121,10 +121,10 @@ impl<R: Runtime> Asking<R> {
         limit: Duration,
     ) -> Result<Reply, RequestError> {
         let peer = self.members[endpoint % self.members.len()];
-        let asked = self.requester.request(peer, self.port, message, limit);
-        let answer = asked.await?;
+        let pending = self.requester.request(peer, self.port, message, limit);
+        let response = pending.await?;
         // Members send only valid replies.
-        decode(&answer).ok_or(RequestError::Declined { peer })
+        decode(&response).ok_or(RequestError::Declined { peer })
     }
 
     /// Sends a request to a member, connecting if necessary. Also returns the connection
@@ -132,34 +132,34 @@ impl<R: Runtime> Asking<R> {
     async fn call(
         &self,
         endpoint: usize,
-        ask: Ask,
+        rpc: Rpc,
         limit: Duration,
-    ) -> Result<(ConnectionId, Told), WireError> {
+    ) -> Result<(ConnectionId, RpcResult), WireError> {
         let known = self.connections.lock().get(&endpoint).copied();
         let connection = match known {
             Some(connection) => connection,
             None => self.connect(endpoint).await?,
         };
-        let told = self.call_on(endpoint, connection, ask, limit).await?;
-        Ok((connection, told))
+        let result = self.call_on(endpoint, connection, rpc, limit).await?;
+        Ok((connection, result))
     }
 
     async fn call_on(
         &self,
         endpoint: usize,
         connection: ConnectionId,
-        ask: Ask,
+        rpc: Rpc,
         limit: Duration,
-    ) -> Result<Told, WireError> {
+    ) -> Result<RpcResult, WireError> {
         let serial = self.serials.fetch_add(1, Ordering::Relaxed);
         let message = encode(&Message::Call {
             connection,
             serial,
-            ask,
+            rpc,
         });
         match self.request(endpoint, message, limit).await {
             Ok(Reply::Done(done)) => done,
-            Ok(Reply::Connected(_)) => Err(stray()),
+            Ok(Reply::Connected(_)) => Err(unexpected_response()),
             Ok(Reply::NotConnected) => {
                 self.forget(endpoint, connection);
                 let reason = "the member was restarted".to_owned();
@@ -167,20 +167,20 @@ impl<R: Runtime> Asking<R> {
             }
             Err(error) => {
                 self.forget(endpoint, connection);
-                Err(broken(&error))
+                Err(classify_error(&error))
             }
         }
     }
 }
 
 /// Returns the error for a response of the wrong type.
-fn stray() -> WireError {
+fn unexpected_response() -> WireError {
     let reason = "unexpected response type from the member".to_owned();
     WireError::Lost { reason }
 }
 
 /// Classifies a request without a response as not executed or indeterminate.
-fn broken(error: &RequestError) -> WireError {
+fn classify_error(error: &RequestError) -> WireError {
     let reason = error.to_string();
     match error {
         RequestError::TooManyInFlight { .. }
@@ -194,10 +194,10 @@ fn broken(error: &RequestError) -> WireError {
     }
 }
 
-macro_rules! told {
+macro_rules! extract {
     ($kind:ident) => {
-        |told| match told {
-            Told::$kind(answer) => Some(answer),
+        |result| match result {
+            RpcResult::$kind(response) => Some(response),
             _ => None,
         }
     };
@@ -209,11 +209,11 @@ impl<R: Runtime> Wire for MemberWire<R> {
     }
 
     fn range(&self, endpoint: usize, read: Read) -> Call<'_, Reading> {
-        self.call(endpoint, Ask::Range(read), told!(Range))
+        self.call(endpoint, Rpc::Range(read), extract!(Range))
     }
 
     fn txn(&self, endpoint: usize, transaction: Transaction) -> Call<'_, Transacted> {
-        self.call(endpoint, Ask::Transact(transaction), told!(Transacted))
+        self.call(endpoint, Rpc::Transact(transaction), extract!(Transacted))
     }
 
     fn lease_grant(
@@ -222,23 +222,23 @@ impl<R: Runtime> Wire for MemberWire<R> {
         lease: Option<LeaseId>,
         ttl: Duration,
     ) -> Call<'_, Granted> {
-        self.call(endpoint, Ask::Grant(lease, ttl), told!(Granted))
+        self.call(endpoint, Rpc::Grant(lease, ttl), extract!(Granted))
     }
 
     fn lease_keep_alive(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Duration> {
-        self.call(endpoint, Ask::KeepAlive(lease), told!(KeptAlive))
+        self.call(endpoint, Rpc::KeepAlive(lease), extract!(KeptAlive))
     }
 
     fn lease_revoke(&self, endpoint: usize, lease: LeaseId) -> Call<'_, Revision> {
-        self.call(endpoint, Ask::Revoke(lease), told!(Revoked))
+        self.call(endpoint, Rpc::Revoke(lease), extract!(Revoked))
     }
 
     fn lease_time_to_live(&self, endpoint: usize, lease: LeaseId) -> Call<'_, LeaseInfo> {
-        self.call(endpoint, Ask::TimeToLive(lease), told!(TimeToLive))
+        self.call(endpoint, Rpc::TimeToLive(lease), extract!(TimeToLive))
     }
 
     fn lease_leases(&self, endpoint: usize) -> Call<'_, Vec<LeaseId>> {
-        self.call(endpoint, Ask::Leases, told!(Leases))
+        self.call(endpoint, Rpc::Leases, extract!(Leases))
     }
 
     fn watch(
@@ -247,15 +247,15 @@ impl<R: Runtime> Wire for MemberWire<R> {
         range: KeyRange,
         from: Revision,
     ) -> Call<'_, Box<dyn WireWatch>> {
-        let asking = self.0.clone();
+        let transport = self.0.clone();
         Box::pin(async move {
-            let ask = Ask::Watch(range, from);
-            let (connection, told) = asking.call(endpoint, ask, CALL_LIMIT).await?;
-            let Told::Watching(watch) = told else {
-                return Err(stray());
+            let rpc = Rpc::Watch(range, from);
+            let (connection, result) = transport.call(endpoint, rpc, CALL_LIMIT).await?;
+            let RpcResult::Watching(watch) = result else {
+                return Err(unexpected_response());
             };
             let watch: Box<dyn WireWatch> = Box::new(MemberWatch {
-                asking,
+                transport,
                 endpoint,
                 connection,
                 watch,
@@ -266,8 +266,8 @@ impl<R: Runtime> Wire for MemberWire<R> {
     }
 
     fn compact(&self, endpoint: usize, revision: Revision) -> Call<'_, ()> {
-        let told = |told| matches!(told, Told::Compacted).then_some(());
-        self.call(endpoint, Ask::Compact(revision), told)
+        let extract = |result| matches!(result, RpcResult::Compacted).then_some(());
+        self.call(endpoint, Rpc::Compact(revision), extract)
     }
 }
 
@@ -279,11 +279,11 @@ impl<R: Runtime> fmt::Debug for MemberWire<R> {
     }
 }
 
-type Next = Pin<Box<dyn Future<Output = Result<Told, WireError>> + Send>>;
+type Next = Pin<Box<dyn Future<Output = Result<RpcResult, WireError>> + Send>>;
 
 /// A watch on one connection.
 struct MemberWatch<R: Runtime> {
-    asking: Arc<Asking<R>>,
+    transport: Arc<Transport<R>>,
     endpoint: usize,
     connection: ConnectionId,
     watch: WatchId,
@@ -293,18 +293,20 @@ struct MemberWatch<R: Runtime> {
 impl<R: Runtime> WireWatch for MemberWatch<R> {
     fn poll_next(&mut self, context: &mut Context<'_>) -> Poll<Result<WireEvent, WireError>> {
         let next = self.next.get_or_insert_with(|| {
-            let asking = self.asking.clone();
+            let transport = self.transport.clone();
             let (endpoint, connection, watch) = (self.endpoint, self.connection, self.watch);
             Box::pin(async move {
-                let ask = Ask::Next(watch);
-                asking.call_on(endpoint, connection, ask, NEXT_LIMIT).await
+                let rpc = Rpc::Next(watch);
+                transport
+                    .call_on(endpoint, connection, rpc, NEXT_LIMIT)
+                    .await
             })
         });
-        let told = ready!(next.as_mut().poll(context));
+        let result = ready!(next.as_mut().poll(context));
         self.next = None;
-        Poll::Ready(match told {
-            Ok(Told::Next(event)) => Ok(event),
-            Ok(_) => Err(stray()),
+        Poll::Ready(match result {
+            Ok(RpcResult::Next(event)) => Ok(event),
+            Ok(_) => Err(unexpected_response()),
             Err(error) => Err(error),
         })
     }

@@ -14,17 +14,17 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use self::event_subject::peer;
-use self::pattern::Awaited;
-use crate::fault::{Episode, ExtendedFault, Fault, Places, Start, Target};
+use self::pattern::EventPattern;
+use crate::fault::{Episode, ExtendedFault, Fault, Placeholders, Start, Target};
 use crate::plan::event::{Kind, KindSet};
 use crate::plan::{Key, Plan};
 use crate::record::EpisodeReport;
 use crate::trace::{EventKind, TraceEvent};
 
-pub(crate) use node_faults::Condition;
+pub(crate) use node_faults::NodeFaults;
 
 /// An episode and its state.
-struct Course {
+struct EpisodeState {
     episode: Episode,
     /// Identifies the episode in the keys of its decisions: a hash of the fault kind, the
     /// target, and the number of earlier episodes with the same kind and target. It is
@@ -32,14 +32,14 @@ struct Course {
     /// strength changes.
     key: u64,
     /// The event that starts the episode, if any.
-    first: Option<Awaited>,
+    start_event: Option<EventPattern>,
     /// The event that ends the episode, if any.
-    last: Option<Awaited>,
+    end_event: Option<EventPattern>,
     armed: bool,
     /// The number of times that its trigger has occurred.
-    seen: u32,
+    occurrences: u32,
     /// The nodes of the event that started it.
-    places: Places,
+    placeholders: Placeholders,
     fired: Option<u64>,
     active: bool,
     effective: bool,
@@ -58,14 +58,14 @@ pub(crate) struct LinkFault {
 
 /// The start or end of the episode with this index. Starts are ordered before ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum Change {
-    Begins(u32),
-    Ends(u32),
+pub(crate) enum Transition {
+    Start(u32),
+    End(u32),
 }
 
 /// The state of all episodes. It has no side effects; callers apply the faults.
 pub(crate) struct Injector {
-    courses: Vec<Course>,
+    episodes: Vec<EpisodeState>,
     /// The event kinds that any episode is waiting for.
     awaited: KindSet,
     /// The healed nodes. No faults apply to them or to the links between them.
@@ -81,23 +81,23 @@ pub(crate) struct Injector {
 
 impl Injector {
     pub(crate) fn new(plan: &Plan) -> Self {
-        let mut alike: BTreeMap<u64, u64> = BTreeMap::new();
-        let courses = plan.episodes.iter().map(|episode| {
+        let mut counts: BTreeMap<u64, u64> = BTreeMap::new();
+        let episodes = plan.episodes.iter().map(|episode| {
             // This makes the `Debug` output of `Target` a stored format.
-            let said = Key::new(plan.seed, episode.fault.word())
+            let identity = Key::new(plan.seed, episode.fault.word())
                 .with_text(&format!("{:?}", episode.target));
-            let before = alike.entry(said.bits()).or_default();
-            let key = said.with(*before).bits();
+            let before = counts.entry(identity.bits()).or_default();
+            let key = identity.with(*before).bits();
             *before += 1;
-            let (first, last) = Awaited::of(&episode.start);
-            Course {
-                first,
-                last,
-                places: Places::default(),
+            let (start_event, end_event) = EventPattern::of(&episode.start);
+            EpisodeState {
+                start_event,
+                end_event,
+                placeholders: Placeholders::default(),
                 episode: episode.clone(),
                 key,
                 armed: false,
-                seen: 0,
+                occurrences: 0,
                 fired: None,
                 active: false,
                 effective: false,
@@ -106,7 +106,7 @@ impl Injector {
             }
         });
         Self {
-            courses: courses.collect(),
+            episodes: episodes.collect(),
             awaited: KindSet::default(),
             healed: BTreeSet::new(),
             frozen: false,
@@ -119,89 +119,93 @@ impl Injector {
     /// Arms all episodes and returns each one with its start time, if it has one.
     pub(crate) fn arm(&mut self) -> Vec<(u32, Option<Duration>)> {
         let mut starts = Vec::new();
-        for (index, course) in (0..).zip(&mut self.courses) {
-            course.armed = true;
-            starts.push(match &course.episode.start {
+        for (index, state) in (0..).zip(&mut self.episodes) {
+            state.armed = true;
+            starts.push(match &state.episode.start {
                 Start::At(at) => (index, Some(*at)),
                 Start::On { .. } => (index, None),
             });
         }
-        self.await_events();
+        self.update_awaited_kinds();
         starts
     }
 
     /// Returns whether a network event could start or end an episode.
     pub(crate) fn awaits_messages(&self) -> bool {
-        self.awaited.meets(KindSet::MESSAGES)
+        self.awaited.intersects(KindSet::MESSAGES)
     }
 
     /// Recomputes the set of awaited event kinds, so that all other events are skipped
     /// cheaply.
-    fn await_events(&mut self) {
-        let awaited = self.courses.iter().filter_map(Course::awaited);
+    fn update_awaited_kinds(&mut self) {
+        let awaited = self.episodes.iter().filter_map(EpisodeState::awaited);
         self.awaited = match self.frozen {
             true => KindSet::default(),
-            false => awaited.fold(KindSet::default(), |all, one| all.and(one.kinds)),
+            false => awaited.fold(KindSet::default(), |all, one| all.union(one.kinds)),
         };
     }
 
     /// Returns the episode starts and ends that this event triggers.
-    pub(crate) fn triggered(&mut self, node: Option<NodeId>, event: &TraceEvent) -> Vec<Change> {
+    pub(crate) fn triggered(
+        &mut self,
+        node: Option<NodeId>,
+        event: &TraceEvent,
+    ) -> Vec<Transition> {
         let kind = EventKind::of(event);
         if kind == EventKind(Kind::StoreLed) {
             self.leader = node;
         }
-        if !self.awaited.has(kind) {
+        if !self.awaited.contains(kind) {
             return Vec::new();
         }
-        let leads = node.is_some() && node == self.leader;
-        let mut changes = Vec::new();
-        for (index, course) in (0..).zip(&mut self.courses) {
-            let Some(awaited) = course.awaited() else {
+        let is_leader = node.is_some() && node == self.leader;
+        let mut transitions = Vec::new();
+        for (index, state) in (0..).zip(&mut self.episodes) {
+            let Some(awaited) = state.awaited() else {
                 continue;
             };
-            if !awaited.kinds.has(kind) || !awaited.is(node, leads, event) {
+            if !awaited.kinds.contains(kind) || !awaited.matches(node, is_leader, event) {
                 continue;
             }
-            if course.has_its_event() {
-                course.last = None;
-                changes.push(Change::Ends(index));
+            if state.is_triggered() {
+                state.end_event = None;
+                transitions.push(Transition::End(index));
                 continue;
             }
-            course.seen += 1;
-            if course.has_its_event() {
-                course.places = Places {
+            state.occurrences += 1;
+            if state.is_triggered() {
+                state.placeholders = Placeholders {
                     leader: None,
                     event_node: node,
                     event_peer: node.and_then(|node| {
-                        peer(node, event).or_else(|| course.any_other(node, self.nodes))
+                        peer(node, event).or_else(|| state.random_peer(node, self.nodes))
                     }),
                 };
-                changes.push(Change::Begins(index));
+                transitions.push(Transition::Start(index));
             }
         }
-        if !changes.is_empty() {
-            self.await_events();
+        if !transitions.is_empty() {
+            self.update_awaited_kinds();
         }
-        changes
+        transitions
     }
 
     /// Starts an episode and returns it, or returns `None` if it cannot start.
     pub(crate) fn begin(&mut self, now: u64, index: u32) -> Option<Episode> {
         let frozen = self.frozen;
-        let course = self.courses.get_mut(index as usize)?;
-        if frozen || course.fired.is_some() {
+        let state = self.episodes.get_mut(index as usize)?;
+        if frozen || state.fired.is_some() {
             return None;
         }
-        let places = Places {
+        let placeholders = Placeholders {
             leader: self.leader,
-            ..course.places
+            ..state.placeholders
         };
-        course.episode.target = course.episode.target.resolve(places)?;
-        course.fired = Some(now);
-        course.active = true;
+        state.episode.target = state.episode.target.resolve(placeholders)?;
+        state.fired = Some(now);
+        state.active = true;
         self.generation += 1;
-        Some(course.episode.clone())
+        Some(state.episode.clone())
     }
 
     /// Ends an episode and returns how long it was active, or `None` if it is not active or the
@@ -219,26 +223,26 @@ impl Injector {
         self.freeze();
         self.healed = core.iter().copied().collect();
         self.generation += 1;
-        let within = |course: &Course| {
-            let nodes = course.episode.target.nodes();
+        let within = |state: &EpisodeState| {
+            let nodes = state.episode.target.nodes();
             !nodes.is_empty() && nodes.iter().all(|node| core.contains(node))
         };
-        let over: Vec<u32> = (0..)
-            .zip(&self.courses)
-            .filter(|(_, course)| course.active && within(course))
-            .filter(|(_, course)| !reaches_outside(&course.episode))
+        let ended: Vec<u32> = (0..)
+            .zip(&self.episodes)
+            .filter(|(_, state)| state.active && within(state))
+            .filter(|(_, state)| !reaches_outside(&state.episode))
             .map(|(index, _)| index)
             .collect();
-        self.finish_all(now, over)
+        self.finish_all(now, ended)
     }
 
     /// Heals all remaining episodes except crashes, so crashed nodes stay down.
     pub(crate) fn heal_rest(&mut self, now: u64) -> Vec<(u32, Duration)> {
         self.freeze();
         let left = (0..)
-            .zip(&self.courses)
-            .filter(|(_, course)| course.active)
-            .filter(|(_, course)| !matches!(course.episode.fault, Fault::Crash { .. }))
+            .zip(&self.episodes)
+            .filter(|(_, state)| state.active)
+            .filter(|(_, state)| !matches!(state.episode.fault, Fault::Crash { .. }))
             .map(|(index, _)| index)
             .collect();
         self.finish_all(now, left)
@@ -247,7 +251,7 @@ impl Injector {
     /// Heals all remaining episodes.
     pub(crate) fn heal_all(&mut self, now: u64) -> Vec<(u32, Duration)> {
         self.freeze();
-        self.finish_all(now, (0..self.courses.len() as u32).collect())
+        self.finish_all(now, (0..self.episodes.len() as u32).collect())
     }
 
     /// Returns the healed nodes in ascending order. Empty before the healing.
@@ -257,46 +261,46 @@ impl Injector {
 
     /// Marks an episode as effective in the report only.
     pub(crate) fn mark_effective_untraced(&mut self, index: u32) {
-        if let Some(course) = self.courses.get_mut(index as usize) {
-            course.effective_untraced = true;
+        if let Some(state) = self.episodes.get_mut(index as usize) {
+            state.effective_untraced = true;
         }
     }
 
     /// Marks an episode as effective, and returns whether it was not already marked.
     pub(crate) fn mark_effective(&mut self, index: u32) -> bool {
-        match self.courses.get_mut(index as usize) {
-            Some(course) => !std::mem::replace(&mut course.effective, true),
+        match self.episodes.get_mut(index as usize) {
+            Some(state) => !std::mem::replace(&mut state.effective, true),
             None => false,
         }
     }
 
     /// Returns an episode's contribution to the keys of its decisions.
     pub(crate) fn key(&self, index: u32) -> u64 {
-        self.courses[index as usize].key
+        self.episodes[index as usize].key
     }
 
     /// Returns the active faults of a node.
-    pub(crate) fn condition(&self, node: NodeId) -> Condition {
-        let mut condition = Condition::default();
+    pub(crate) fn node_faults(&self, node: NodeId) -> NodeFaults {
+        let mut faults = NodeFaults::default();
         if self.healed.contains(&node) {
-            return condition;
+            return faults;
         }
-        for (index, course) in (0..).zip(&self.courses) {
-            let Episode { fault, target, .. } = &course.episode;
-            if !course.active || !target.covers_node(node) {
+        for (index, state) in (0..).zip(&self.episodes) {
+            let Episode { fault, target, .. } = &state.episode;
+            if !state.active || !target.covers_node(node) {
                 continue;
             }
             if target.is_disk() {
-                condition.add_to_disk(index, course.key, fault);
+                faults.add_to_disk(index, state.key, fault);
             } else {
-                condition.add(index, course.key, fault);
+                faults.add(index, state.key, fault);
             }
         }
-        condition
+        faults
     }
 
     /// Returns the active message faults on a link.
-    pub(crate) fn on_link(&self, from: NodeId, to: NodeId) -> Vec<LinkFault> {
+    pub(crate) fn link_faults(&self, from: NodeId, to: NodeId) -> Vec<LinkFault> {
         // The workload's host, whose id follows the last node's, is healed with the quorum.
         let is_healed = |node: NodeId| self.healed.contains(&node) || node.0 > self.nodes;
         if !self.healed.is_empty() && is_healed(from) && is_healed(to) {
@@ -312,46 +316,46 @@ impl Injector {
             fault.is_on_links() && target.covers_link(from, to)
         };
         let active = (0..)
-            .zip(&self.courses)
-            .filter(|(_, course)| course.active && applies(&course.episode));
+            .zip(&self.episodes)
+            .filter(|(_, state)| state.active && applies(&state.episode));
         active
-            .map(|(episode, course)| LinkFault {
+            .map(|(episode, state)| LinkFault {
                 episode,
-                key: course.key,
-                fault: course.episode.fault,
+                key: state.key,
+                fault: state.episode.fault,
             })
             .collect()
     }
 
-    /// Returns a counter that changes whenever the result of [`on_link`](Self::on_link) may
+    /// Returns a counter that changes whenever the result of [`link_faults`](Self::link_faults) may
     /// change.
     pub(crate) const fn generation(&self) -> u64 {
         self.generation
     }
 
     pub(crate) fn reports(&self) -> Vec<EpisodeReport> {
-        let reports = self.courses.iter().map(|course| EpisodeReport {
-            fault: (course.episode.fault)
-                .word_on(&course.episode.target)
+        let reports = self.episodes.iter().map(|state| EpisodeReport {
+            fault: (state.episode.fault)
+                .word_on(&state.episode.target)
                 .to_owned(),
-            armed: course.armed,
-            fired: course.fired.is_some(),
-            effective: course.effective || course.effective_untraced,
-            healed: course.healed,
+            armed: state.armed,
+            fired: state.fired.is_some(),
+            effective: state.effective || state.effective_untraced,
+            healed: state.healed,
         });
         reports.collect()
     }
 
     fn freeze(&mut self) {
         self.frozen = true;
-        self.await_events();
+        self.update_awaited_kinds();
     }
 
     fn finish(&mut self, now: u64, index: u32) -> Option<Duration> {
-        let course = self.courses.get_mut(index as usize)?;
-        let fired = course.fired.filter(|_| course.active)?;
-        course.active = false;
-        course.healed = true;
+        let state = self.episodes.get_mut(index as usize)?;
+        let fired = state.fired.filter(|_| state.active)?;
+        state.active = false;
+        state.healed = true;
         self.generation += 1;
         Some(Duration::from_nanos(now.saturating_sub(fired)))
     }
@@ -362,28 +366,28 @@ impl Injector {
     }
 }
 
-impl Course {
+impl EpisodeState {
     /// Returns whether the start trigger has occurred the required number of times.
-    const fn has_its_event(&self) -> bool {
+    const fn is_triggered(&self) -> bool {
         match self.episode.start {
             Start::At(_) => true,
-            Start::On { count, .. } => self.seen >= count,
+            Start::On { count, .. } => self.occurrences >= count,
         }
     }
 
     /// Returns the event that the episode is currently waiting for.
-    const fn awaited(&self) -> Option<&Awaited> {
+    const fn awaited(&self) -> Option<&EventPattern> {
         if !self.armed {
             None
-        } else if self.has_its_event() {
-            self.last.as_ref()
+        } else if self.is_triggered() {
+            self.end_event.as_ref()
         } else {
-            self.first.as_ref()
+            self.start_event.as_ref()
         }
     }
 
     /// Returns a node other than `node`, chosen by the seed.
-    fn any_other(&self, node: NodeId, nodes: u32) -> Option<NodeId> {
+    fn random_peer(&self, node: NodeId, nodes: u32) -> Option<NodeId> {
         let others = u64::from(nodes).saturating_sub(1);
         let chosen = Key::new(self.key, "peer").below(others) as u32 + 1;
         (others > 0).then_some(NodeId(if chosen >= node.0 { chosen + 1 } else { chosen }))

@@ -4,7 +4,7 @@ use crate::fault::{Delay, ExtendedFault, Fault};
 
 /// The active faults of one node. Each list holds the contributing episodes.
 #[derive(Debug, Clone, PartialEq)]
-pub(crate) struct Condition {
+pub(crate) struct NodeFaults {
     pub(crate) crash: Vec<u32>,
     pub(crate) pause: Vec<u32>,
     pub(crate) slow: Vec<u32>,
@@ -50,7 +50,7 @@ pub(crate) struct DiskDelay {
     pub(crate) delay: Delay,
 }
 
-impl Condition {
+impl NodeFaults {
     const SLOW_MAX: u64 = 1_000_000_000;
     const RATE_MIN: i64 = 1_000;
     const RATE_MAX: i64 = 1_000_000_000;
@@ -113,7 +113,7 @@ impl Condition {
     }
 }
 
-impl Default for Condition {
+impl Default for NodeFaults {
     fn default() -> Self {
         Self {
             crash: Vec::new(),

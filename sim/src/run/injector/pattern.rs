@@ -11,78 +11,83 @@ use crate::trace::{NetEvent, TraceEvent};
 
 /// A pattern for an awaited event.
 #[derive(Debug, Clone, PartialEq)]
-pub(super) struct Awaited {
+pub(super) struct EventPattern {
     pub(super) kinds: KindSet,
-    only: Only,
+    filter: Filter,
 }
 
 /// A filter on the events of a kind.
 #[derive(Debug, Clone, PartialEq)]
-enum Only {
+enum Filter {
     Any,
     /// Events whose subject has this name.
     Named(Label),
     /// Events whose subject's name has this prefix.
-    About(Label),
+    Prefix(Label),
     /// Events of this node.
-    Of(NodeId),
+    OnNode(NodeId),
     /// Events of the store's leader (`true`) or of all other nodes (`false`).
     OfLeader(bool),
     Abnormal,
     OnLink(NodeId, NodeId),
 }
 
-impl Awaited {
+impl EventPattern {
     /// Returns the patterns of the events that start and end an episode.
     pub(super) fn of(start: &Start) -> (Option<Self>, Option<Self>) {
         let Start::On { event, .. } = start else {
             return (None, None);
         };
-        if let Some((first, last)) = event.events() {
-            return (Some(Self::named(first)), last.map(Self::named));
+        if let Some((start_event, end_event)) = event.events() {
+            return (Some(Self::named(start_event)), end_event.map(Self::named));
         }
-        let (kind, only) = match event {
-            Trigger::Restart => (Kind::ChildRestartScheduled, Only::Any),
-            Trigger::ChildStarted(child) => (Kind::ChildStarted, Only::Named(child.clone())),
-            Trigger::SupervisorStopping => (Kind::SupervisorStopping, Only::Any),
-            Trigger::AbnormalExit => (Kind::ProcessExited, Only::Abnormal),
-            Trigger::NodeStarted(node) => (Kind::NodeStarted, Only::Of(*node)),
-            Trigger::MessageSent { from, to } => (Kind::MessageSent, Only::OnLink(*from, *to)),
-            Trigger::Led => (Kind::StoreLed, Only::Any),
-            Trigger::LeaderStored => (Kind::StoreStored, Only::OfLeader(true)),
-            Trigger::FollowerStored => (Kind::StoreStored, Only::OfLeader(false)),
-            Trigger::LeaderApplied => (Kind::StoreApplied, Only::OfLeader(true)),
-            Trigger::Note(prefix) => (Kind::Note, Only::About(prefix.clone())),
+        let (kind, filter) = match event {
+            Trigger::Restart => (Kind::ChildRestartScheduled, Filter::Any),
+            Trigger::ChildStarted(child) => (Kind::ChildStarted, Filter::Named(child.clone())),
+            Trigger::SupervisorStopping => (Kind::SupervisorStopping, Filter::Any),
+            Trigger::AbnormalExit => (Kind::ProcessExited, Filter::Abnormal),
+            Trigger::NodeStarted(node) => (Kind::NodeStarted, Filter::OnNode(*node)),
+            Trigger::MessageSent { from, to } => (Kind::MessageSent, Filter::OnLink(*from, *to)),
+            Trigger::Led => (Kind::StoreLed, Filter::Any),
+            Trigger::LeaderStored => (Kind::StoreStored, Filter::OfLeader(true)),
+            Trigger::FollowerStored => (Kind::StoreStored, Filter::OfLeader(false)),
+            Trigger::LeaderApplied => (Kind::StoreApplied, Filter::OfLeader(true)),
+            Trigger::Note(prefix) => (Kind::Note, Filter::Prefix(prefix.clone())),
         };
         let kinds = KindSet::of(&[kind]);
-        (Some(Self { kinds, only }), None)
+        (Some(Self { kinds, filter }), None)
     }
 
     fn named(event: &str) -> Self {
         let (name, prefix) = split_event(event);
         let kinds = KindSet::named(name);
-        let only = match prefix {
-            "" => Only::Any,
-            prefix => Only::About(prefix.into()),
+        let filter = match prefix {
+            "" => Filter::Any,
+            prefix => Filter::Prefix(prefix.into()),
         };
-        Self { kinds, only }
+        Self { kinds, filter }
     }
 
-    /// Returns whether an event of a matching kind passes the filter. `leads` is whether
+    /// Returns whether an event of a matching kind passes the filter. `is_leader` is whether
     /// its node is the leader of a store.
-    pub(super) fn is(&self, node: Option<NodeId>, leads: bool, event: &TraceEvent) -> bool {
-        match &self.only {
-            Only::Any => true,
-            Only::Named(whole) => name(event) == Some(whole),
-            Only::About(prefix) => name(event).is_some_and(|name| name.starts_with(&**prefix)),
-            Only::Of(named) => node == Some(*named),
-            Only::OfLeader(wanted) => leads == *wanted,
-            Only::Abnormal => matches!(
+    pub(super) fn matches(
+        &self,
+        node: Option<NodeId>,
+        is_leader: bool,
+        event: &TraceEvent,
+    ) -> bool {
+        match &self.filter {
+            Filter::Any => true,
+            Filter::Named(whole) => name(event) == Some(whole),
+            Filter::Prefix(prefix) => name(event).is_some_and(|name| name.starts_with(&**prefix)),
+            Filter::OnNode(named) => node == Some(*named),
+            Filter::OfLeader(wanted) => is_leader == *wanted,
+            Filter::Abnormal => matches!(
                 event,
                 TraceEvent::Core(Event::Process(ProcessEvent::Exited { reason, .. }))
                     if reason.is_abnormal()
             ),
-            Only::OnLink(from, to) => matches!(
+            Filter::OnLink(from, to) => matches!(
                 event,
                 TraceEvent::Net(NetEvent::Sent { message, .. })
                     if (message.from, message.to) == (*from, *to)

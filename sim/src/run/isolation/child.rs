@@ -40,7 +40,7 @@ pub(crate) struct Child(Pid);
 
 /// The exit status of a child.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum ChildEnd {
+pub(crate) enum ChildExit {
     /// It exited with this code.
     Exited(i32),
     /// It was terminated by this signal.
@@ -62,16 +62,16 @@ impl Child {
         self.kill();
         match self.wait() {
             // The status is irrelevant, because the child was killed.
-            Ok(ChildEnd::Exited(_) | ChildEnd::Signalled(_)) | Err(_) => {}
+            Ok(ChildExit::Exited(_) | ChildExit::Signalled(_)) | Err(_) => {}
         }
     }
 
     /// Waits for the child to exit.
-    pub(crate) fn wait(self) -> Result<ChildEnd, Errno> {
+    pub(crate) fn wait(self) -> Result<ChildExit, Errno> {
         loop {
             match waitpid(self.0, None) {
-                Ok(WaitStatus::Exited(_, code)) => return Ok(ChildEnd::Exited(code)),
-                Ok(WaitStatus::Signaled(_, signal, _)) => return Ok(ChildEnd::Signalled(signal)),
+                Ok(WaitStatus::Exited(_, code)) => return Ok(ChildExit::Exited(code)),
+                Ok(WaitStatus::Signaled(_, signal, _)) => return Ok(ChildExit::Signalled(signal)),
                 // Keep waiting if the child was stopped or continued, or the wait was
                 // interrupted.
                 Ok(_) | Err(Errno::EINTR) => {}
@@ -84,27 +84,27 @@ impl Child {
 /// Runs `body` in a forked child. The process must be single-threaded, or the caller must
 /// be its lone thread. The child has only the calling thread.
 pub(crate) fn fork(body: impl FnOnce()) -> Result<Child, ForkError> {
-    let place = PLACE.get();
+    let role = ROLE.get();
     let body = || {
-        PLACE.set(Place::Anywhere);
+        ROLE.set(ThreadRole::Ordinary);
         body();
     };
-    match place {
-        Place::Anywhere => {
-            single_thread()?;
+    match role {
+        ThreadRole::Ordinary => {
+            check_single_threaded()?;
             fork_now(body)
         }
-        Place::Lone => {
+        ThreadRole::Lone => {
             let child = fork_beside_waiting_main(body)?;
-            PLACE.set(Place::Settled);
+            ROLE.set(ThreadRole::LoneWithMainBlocked);
             Ok(child)
         }
-        Place::Settled => fork_now(body),
+        ThreadRole::LoneWithMainBlocked => fork_now(body),
     }
 }
 
 /// Fails if this process has more than one thread.
-fn single_thread() -> Result<(), ForkError> {
+fn check_single_threaded() -> Result<(), ForkError> {
     match thread_count().map_err(ForkError::Uncounted)? {
         1 => Ok(()),
         threads => Err(ForkError::Threads { threads }),
@@ -122,7 +122,7 @@ pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, For
             return fork_now(body);
         }
         // The main thread may not have blocked yet.
-        if threads != 2 || since.elapsed() > SETTLE_MAX {
+        if threads != 2 || since.elapsed() > MAIN_BLOCK_TIMEOUT {
             return Err(ForkError::Threads { threads });
         }
         thread::yield_now();
@@ -132,17 +132,17 @@ pub(crate) fn fork_beside_waiting_main(body: impl FnOnce()) -> Result<Child, For
 /// Whether the calling thread is a lone thread (see `on_lone_thread`), and the state of the
 /// main thread.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum ThreadRole {
     /// Not a lone thread.
-    Anywhere,
+    Ordinary,
     /// A lone thread; the main thread is not yet known to be blocked.
     Lone,
     /// A lone thread; the main thread is blocked until it exits.
-    Settled,
+    LoneWithMainBlocked,
 }
 
 thread_local! {
-    static PLACE: Cell<Place> = const { Cell::new(Place::Anywhere) };
+    static ROLE: Cell<ThreadRole> = const { Cell::new(ThreadRole::Ordinary) };
 }
 
 /// Runs `work` on a *lone thread*, for which the main thread only waits. The caller must be
@@ -155,13 +155,13 @@ pub(crate) fn on_lone_thread(
     stack_bytes: usize,
     work: impl FnOnce() + Send,
 ) -> Result<(), ForkError> {
-    single_thread()?;
+    check_single_threaded()?;
     thread::scope(|scope| {
         thread::Builder::new()
             .name(RUN_THREAD.to_owned())
             .stack_size(stack_bytes)
             .spawn_scoped(scope, || {
-                PLACE.set(Place::Lone);
+                ROLE.set(ThreadRole::Lone);
                 work();
             })
             .map(|_| ())
@@ -174,13 +174,13 @@ pub(super) const RUN_THREAD: &str = "run";
 
 /// Returns whether the calling thread is a lone thread.
 pub(super) fn is_lone() -> bool {
-    PLACE.get() != Place::Anywhere
+    ROLE.get() != ThreadRole::Ordinary
 }
 
 pub(crate) use threads::{count as thread_count, count};
 
 /// The maximum time for the main thread to block after starting its only test.
-const SETTLE_MAX: Duration = Duration::from_secs(10);
+const MAIN_BLOCK_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// The threads of this process, read from `/proc`.
 #[cfg(not(target_os = "macos"))]
@@ -278,9 +278,9 @@ pub(super) fn exit_now(code: i32) -> ! {
 /// Ensures that this child does not outlive its parent.
 #[cfg(target_os = "linux")]
 pub(super) fn end_with_parent(parent: Pid) {
-    let asked = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
+    let result = nix::sys::prctl::set_pdeathsig(Signal::SIGKILL);
     // The parent may have exited before the death signal was set.
-    if asked.is_err() || nix::unistd::getppid() != parent {
+    if result.is_err() || nix::unistd::getppid() != parent {
         exit_now(EXIT_PANICKED);
     }
 }

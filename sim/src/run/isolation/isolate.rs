@@ -8,10 +8,10 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::child::{
-    ChildEnd, ForkError, RUN_THREAD, count as thread_count, exit_now, fork, is_lone,
+    ChildExit, ForkError, RUN_THREAD, count as thread_count, exit_now, fork, is_lone,
 };
 use crate::run::os::{FRAME_MAX, FrameError, PanicMessage, read_frame, write_frame};
-use crate::run::panic::text_of;
+use crate::run::panic::payload_text;
 
 /// The stack size of a run's thread.
 pub(crate) const STACK_BYTES: usize = 8 * 1024 * 1024;
@@ -74,7 +74,7 @@ pub enum IsolationError {
 
 /// The message that a child sends back.
 #[derive(Serialize, Deserialize)]
-enum Answer<T> {
+enum Response<T> {
     Returned(T),
     Panicked(String),
     Unsent(Unsent),
@@ -122,7 +122,7 @@ where
         } else {
             on_fresh_thread(work)
         };
-        drop(write_frame(&mut writer, &encode_answer(ending)));
+        drop(write_frame(&mut writer, &encode_response(ending)));
     })?;
     let frame = read_frame(&mut reader, Some(limit));
     if !matches!(frame, Ok(_) | Err(FrameError::Closed)) {
@@ -132,11 +132,11 @@ where
         .wait()
         .map_err(|error| IsolationError::Pipe(error.into()))?;
     match frame {
-        Ok(bytes) => decode_answer(&bytes),
+        Ok(bytes) => decode_response(&bytes),
         Err(FrameError::TimedOut) => Ok(Ending::TimedOut),
         Err(FrameError::Closed) => Ok(match ended {
-            ChildEnd::Exited(code) => Ending::Exited(code),
-            ChildEnd::Signalled(signal) => Ending::Signalled {
+            ChildExit::Exited(code) => Ending::Exited(code),
+            ChildExit::Signalled(signal) => Ending::Signalled {
                 signal: signal.as_str().to_owned(),
                 last_panics: panic_message.read().map_err(IsolationError::Pipe)?,
             },
@@ -168,10 +168,10 @@ where
                 .stack_size(STACK_BYTES)
                 .spawn_scoped(scope, work);
             if let Ok(thread) = thread {
-                let answer = watch(&|| thread.is_finished());
+                let response = watch(&|| thread.is_finished());
                 drop(write_frame(
                     &mut writer,
-                    &encode_answer(Ok(Ending::Returned(answer))),
+                    &encode_response(Ok(Ending::Returned(response))),
                 ));
             }
             // Exit without joining, because the thread may never finish.
@@ -181,8 +181,8 @@ where
     let frame = read_frame(&mut reader, Some(limit));
     child.end();
     match frame {
-        Ok(bytes) => match decode_answer(&bytes)? {
-            Ending::Returned(answer) => Ok(Some(answer)),
+        Ok(bytes) => match decode_response(&bytes)? {
+            Ending::Returned(response) => Ok(Some(response)),
             Ending::Panicked(_)
             | Ending::TimedOut
             | Ending::Signalled { .. }
@@ -213,7 +213,7 @@ where
             })?;
         Ok(match thread.join() {
             Ok(value) => Ending::Returned(value),
-            Err(payload) => Ending::Panicked(text_of(&*payload)),
+            Err(payload) => Ending::Panicked(payload_text(&*payload)),
         })
     })
 }
@@ -222,21 +222,21 @@ where
 fn on_this_thread<T>(work: impl FnOnce() -> T) -> Ending<T> {
     match catch_unwind(AssertUnwindSafe(work)) {
         Ok(value) => Ending::Returned(value),
-        Err(payload) => Ending::Panicked(text_of(&*payload)),
+        Err(payload) => Ending::Panicked(payload_text(&*payload)),
     }
 }
 
 /// Encodes the message that a child sends back.
-pub(super) fn encode_answer<T: Serialize>(ending: Result<Ending<T>, IsolationError>) -> Vec<u8> {
-    let answer = match ending {
-        Ok(Ending::Returned(value)) => Answer::Returned(value),
-        Ok(Ending::Panicked(text)) => Answer::Panicked(text),
+pub(super) fn encode_response<T: Serialize>(ending: Result<Ending<T>, IsolationError>) -> Vec<u8> {
+    let response = match ending {
+        Ok(Ending::Returned(value)) => Response::Returned(value),
+        Ok(Ending::Panicked(text)) => Response::Panicked(text),
         Ok(Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_)) => {
             unreachable!("a thread of this process neither times out nor ends a process")
         }
-        Err(error) => Answer::Unsent(Unsent::Thread(error.to_string())),
+        Err(error) => Response::Unsent(Unsent::Thread(error.to_string())),
     };
-    match postcard::to_stdvec(&answer) {
+    match postcard::to_stdvec(&response) {
         Ok(bytes) if bytes.len() <= FRAME_MAX => bytes,
         Ok(bytes) => encode_unsent(Unsent::TooLong(bytes.len() as u64)),
         Err(error) => encode_unsent(Unsent::Encoding(error.to_string())),
@@ -244,20 +244,22 @@ pub(super) fn encode_answer<T: Serialize>(ending: Result<Ending<T>, IsolationErr
 }
 
 fn encode_unsent(unsent: Unsent) -> Vec<u8> {
-    postcard::to_stdvec(&Answer::<()>::Unsent(unsent))
+    postcard::to_stdvec(&Response::<()>::Unsent(unsent))
         .expect("encoding a short string into memory cannot fail")
 }
 
 /// Decodes the message that a child sent back.
-pub(super) fn decode_answer<T: DeserializeOwned>(
+pub(super) fn decode_response<T: DeserializeOwned>(
     bytes: &[u8],
 ) -> Result<Ending<T>, IsolationError> {
     match postcard::from_bytes(bytes) {
-        Ok(Answer::Returned(value)) => Ok(Ending::Returned(value)),
-        Ok(Answer::Panicked(text)) => Ok(Ending::Panicked(text)),
-        Ok(Answer::Unsent(Unsent::Thread(reason))) => Err(IsolationError::Thread { reason }),
-        Ok(Answer::Unsent(Unsent::TooLong(bytes))) => Err(IsolationError::AnswerTooLong { bytes }),
-        Ok(Answer::Unsent(Unsent::Encoding(reason))) => Err(IsolationError::Encoding { reason }),
+        Ok(Response::Returned(value)) => Ok(Ending::Returned(value)),
+        Ok(Response::Panicked(text)) => Ok(Ending::Panicked(text)),
+        Ok(Response::Unsent(Unsent::Thread(reason))) => Err(IsolationError::Thread { reason }),
+        Ok(Response::Unsent(Unsent::TooLong(bytes))) => {
+            Err(IsolationError::AnswerTooLong { bytes })
+        }
+        Ok(Response::Unsent(Unsent::Encoding(reason))) => Err(IsolationError::Encoding { reason }),
         Err(error) => Err(IsolationError::Encoding {
             reason: error.to_string(),
         }),

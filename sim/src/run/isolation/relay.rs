@@ -27,10 +27,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use super::child::{ForkError, end_with_parent, fork_beside_waiting_main};
-use super::isolate::{Ending, IsolationError, decode_answer, encode_answer, is_single_threaded};
+use super::isolate::{
+    Ending, IsolationError, decode_response, encode_response, is_single_threaded,
+};
 use crate::isolation::Stopwatch;
 use crate::run::os::{FrameError, FrameReader, read_frame, wait_readable, write_frame};
-use crate::run::panic::text_of;
+use crate::run::panic::payload_text;
 
 /// The environment variable that marks an inner process. Its value is the number of the
 /// call to execute.
@@ -39,10 +41,10 @@ const INNER_CALL: &str = "STEADFAST_INNER_CALL";
 /// The first byte of the message in which an inner process identifies its next call. No
 /// result starts with this byte. The response is the stored result of that call, or an
 /// empty message if the inner process is to execute it.
-const QUESTION: u8 = u8::MAX;
+const QUERY: u8 = u8::MAX;
 
 /// Libraries that generate random test cases, as they appear in backtraces.
-const CASE_DRAWERS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
+const CASE_GENERATORS: [&str; 4] = ["proptest::", "quickcheck::", "bolero", "arbtest::"];
 
 /// The maximum number of bytes kept of an inner process's output.
 const OUTPUT_MAX: usize = 64 * 1024;
@@ -78,17 +80,17 @@ pub(crate) fn with_environment<T>(
     call: impl FnOnce() -> T,
 ) -> T {
     let before = ENVIRONMENT.replace(variables);
-    let answer = call();
+    let response = call();
     ENVIRONMENT.set(before);
-    answer
+    response
 }
 
 /// One relayed call of a test.
 struct Call {
     /// The digest of the call's input.
-    asked: u128,
+    input_digest: u128,
     /// The result from an inner process, if there was one.
-    answer: Option<Vec<u8>>,
+    response: Option<Vec<u8>>,
 }
 
 /// The isolation mode of a run.
@@ -146,9 +148,9 @@ where
     relay_asked(0, work)
 }
 
-/// Like [`relay`], for `work` whose input has the digest `asked`. If the re-executed test
+/// Like [`relay`], for `work` whose input has the digest `input_digest`. If the re-executed test
 /// arrives at a different digest, `work` runs on the current thread.
-pub(crate) fn relay_asked<T, F>(asked: u128, work: F) -> Result<T, RelayError>
+pub(crate) fn relay_asked<T, F>(input_digest: u128, work: F) -> Result<T, RelayError>
 where
     T: Serialize + DeserializeOwned + Send,
     F: FnOnce(Separation) -> T,
@@ -161,31 +163,34 @@ where
         return Ok(work(Separation::Thread));
     }
     let call = CALLS.with_borrow_mut(|calls| {
-        let answer = None;
-        calls.push(Call { asked, answer });
+        let response = None;
+        calls.push(Call {
+            input_digest,
+            response,
+        });
         calls.len()
     });
     let frame = match wanted {
-        Some(wanted) => match ask_outer(asked)? {
+        Some(wanted) => match query_outer(input_digest)? {
             Some(frame) => frame,
-            None if call < wanted => beside_waiting_main(work)?,
-            None => match hand_up(&beside_waiting_main(work)?)? {},
+            None if call < wanted => run_in_fork(work)?,
+            None => match send_result_and_exit(&run_in_fork(work)?)? {},
         },
         None => {
             let inner = test_name().map(|test| execute_inner(&test, call));
-            match inner.transpose()?.unwrap_or(Inner::KnowsNoTest) {
-                Inner::Answered(frame) => frame,
-                Inner::KnowsNoTest => return Ok(work(Separation::Thread)),
-                Inner::AskedForElse => {
+            match inner.transpose()?.unwrap_or(InnerOutcome::UnknownTest) {
+                InnerOutcome::Completed(frame) => frame,
+                InnerOutcome::UnknownTest => return Ok(work(Separation::Thread)),
+                InnerOutcome::DifferentCall => {
                     VARIES.set(Some(true));
                     return Ok(work(Separation::Thread));
                 }
             }
         }
     };
-    let answer = decode_answer(&frame)?;
-    CALLS.with_borrow_mut(|calls| calls[call - 1].answer = Some(frame));
-    match answer {
+    let response = decode_response(&frame)?;
+    CALLS.with_borrow_mut(|calls| calls[call - 1].response = Some(frame));
+    match response {
         Ending::Returned(value) => Ok(value),
         Ending::Panicked(text) => panic!("{text}"),
         Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
@@ -199,7 +204,9 @@ where
 fn varies() -> bool {
     VARIES.get().unwrap_or_else(|| {
         let callers = Backtrace::force_capture().to_string();
-        let varies = CASE_DRAWERS.iter().any(|drawer| callers.contains(drawer));
+        let varies = CASE_GENERATORS
+            .iter()
+            .any(|generator| callers.contains(generator));
         VARIES.set(Some(varies));
         varies
     })
@@ -221,7 +228,7 @@ pub(crate) fn test_name() -> Option<String> {
 }
 
 /// Runs `work` in a fork of the inner process and returns its encoded result.
-fn beside_waiting_main<T, F>(work: F) -> Result<Vec<u8>, RelayError>
+fn run_in_fork<T, F>(work: F) -> Result<Vec<u8>, RelayError>
 where
     T: Serialize + Send,
     F: FnOnce(Separation) -> T,
@@ -230,10 +237,10 @@ where
     let child = fork_beside_waiting_main(move || {
         let ending = match catch_unwind(AssertUnwindSafe(|| work(Separation::Process))) {
             Ok(value) => Ending::Returned(value),
-            Err(payload) => Ending::Panicked(text_of(&*payload)),
+            Err(payload) => Ending::Panicked(payload_text(&*payload)),
         };
         // If the write fails, the parent sees this child exit without a result.
-        drop(write_frame(&mut writer, &encode_answer(Ok(ending))));
+        drop(write_frame(&mut writer, &encode_response(Ok(ending))));
     })?;
     let frame = read_frame(&mut reader, None);
     let ended = child.wait().map_err(io::Error::from)?;
@@ -252,18 +259,18 @@ fn outer() -> io::Result<UnixStream> {
 }
 
 /// Sends the result to the outer process and exits the inner one.
-fn hand_up(frame: &[u8]) -> Result<Infallible, RelayError> {
+fn send_result_and_exit(frame: &[u8]) -> Result<Infallible, RelayError> {
     write_frame(&mut outer()?, frame)?;
     process::exit(0)
 }
 
 /// Requests the outer process's result for the same call. Returns `None` if the inner
 /// process must execute the call itself.
-fn ask_outer(asked: u128) -> Result<Option<Vec<u8>>, RelayError> {
+fn query_outer(input_digest: u128) -> Result<Option<Vec<u8>>, RelayError> {
     // If the outer process is already gone, the exchange below fails.
     end_with_parent(nix::unistd::getppid());
     let mut outer = outer()?;
-    write_frame(&mut outer, &question(asked))?;
+    write_frame(&mut outer, &query(input_digest))?;
     match read_frame(&mut outer, None) {
         Ok(frame) => Ok((!frame.is_empty()).then_some(frame)),
         Err(FrameError::Io(error)) => Err(error.into()),
@@ -271,48 +278,48 @@ fn ask_outer(asked: u128) -> Result<Option<Vec<u8>>, RelayError> {
     }
 }
 
-fn question(asked: u128) -> Vec<u8> {
-    [&[QUESTION], &asked.to_le_bytes()[..]].concat()
+fn query(input_digest: u128) -> Vec<u8> {
+    [&[QUERY], &input_digest.to_le_bytes()[..]].concat()
 }
 
 /// The outcome of an inner process.
-enum Inner {
+enum InnerOutcome {
     /// The result of the call.
-    Answered(Vec<u8>),
+    Completed(Vec<u8>),
     /// The executable has no test of that name and did nothing.
-    KnowsNoTest,
+    UnknownTest,
     /// The re-executed test reached a different call.
-    AskedForElse,
+    DifferentCall,
 }
 
 /// Re-executes the test in an inner process.
-fn execute_inner(test: &str, call: usize) -> Result<Inner, RelayError> {
-    let (mut answers, theirs) = UnixStream::pair()?;
+fn execute_inner(test: &str, call: usize) -> Result<InnerOutcome, RelayError> {
+    let (mut responses, inner_socket) = UnixStream::pair()?;
     let (mut printed, output) = io::pipe()?;
     let mut inner = Command::new(env::current_exe()?)
         .args([test, "--exact", "--include-ignored"])
         .args(["--test-threads=1", "--nocapture"])
         .envs(ENVIRONMENT.get().iter().copied())
         .env(INNER_CALL, call.to_string())
-        .stdin(OwnedFd::from(theirs))
+        .stdin(OwnedFd::from(inner_socket))
         .stdout(output.try_clone()?)
         .stderr(output)
         .spawn()?;
     let mut tail = Tail::default();
-    let frame = await_answer(&mut answers, &mut printed, &mut tail);
-    if !matches!(frame, Ok(Some(Inner::Answered(_)) | None)) {
+    let frame = await_response(&mut responses, &mut printed, &mut tail);
+    if !matches!(frame, Ok(Some(InnerOutcome::Completed(_)) | None)) {
         inner.kill()?;
     }
     let status = inner.wait()?;
     tail.drain(&mut printed)?;
     let text = tail.into_text(test);
     match frame? {
-        Some(Inner::Answered(frame)) => {
+        Some(InnerOutcome::Completed(frame)) => {
             relay_output(&text);
-            Ok(Inner::Answered(frame))
+            Ok(InnerOutcome::Completed(frame))
         }
         Some(other) => Ok(other),
-        None if status.success() => Ok(Inner::KnowsNoTest),
+        None if status.success() => Ok(InnerOutcome::UnknownTest),
         None => Err(RelayError::Ended {
             status,
             output: text,
@@ -323,40 +330,41 @@ fn execute_inner(test: &str, call: usize) -> Result<Inner, RelayError> {
 /// Waits for the inner process's result, while draining its output so that neither pipe
 /// fills up, and supplying the results of earlier calls. Returns `None` if it exits without
 /// a result.
-fn await_answer(
-    answers: &mut UnixStream,
+fn await_response(
+    responses: &mut UnixStream,
     printed: &mut PipeReader,
     tail: &mut Tail,
-) -> Result<Option<Inner>, RelayError> {
+) -> Result<Option<InnerOutcome>, RelayError> {
     let mut reader = FrameReader::default();
     let mut prints = true;
     let mut next = 0;
     loop {
         let ready = if prints {
-            wait_readable(&[answers.as_fd(), printed.as_fd()], None)?
+            wait_readable(&[responses.as_fd(), printed.as_fd()], None)?
         } else {
-            wait_readable(&[answers.as_fd()], None)?
+            wait_readable(&[responses.as_fd()], None)?
         };
         if ready.get(1) == Some(&true) {
             prints = tail.take_from(printed)?;
         }
         if ready[0] {
-            match reader.read(answers) {
-                Ok(Some(frame)) if frame.first() == Some(&QUESTION) => {
+            match reader.read(responses) {
+                Ok(Some(frame)) if frame.first() == Some(&QUERY) => {
                     let is_same = CALLS.with_borrow(|calls| {
                         let same = calls.get(next);
-                        let Some(call) = same.filter(|call| question(call.asked) == frame) else {
+                        let Some(call) = same.filter(|call| query(call.input_digest) == frame)
+                        else {
                             return Ok(false);
                         };
-                        write_frame(answers, call.answer.as_deref().unwrap_or_default())?;
+                        write_frame(responses, call.response.as_deref().unwrap_or_default())?;
                         Ok::<_, io::Error>(true)
                     })?;
                     if !is_same {
-                        return Ok(Some(Inner::AskedForElse));
+                        return Ok(Some(InnerOutcome::DifferentCall));
                     }
                     next += 1;
                 }
-                Ok(Some(frame)) => return Ok(Some(Inner::Answered(frame))),
+                Ok(Some(frame)) => return Ok(Some(InnerOutcome::Completed(frame))),
                 Ok(None) => {}
                 Err(FrameError::Closed) => return Ok(None),
                 Err(FrameError::TooLong { bytes }) => {

@@ -7,5 +7,5 @@ mod stopwatch;
 pub(crate) use frame::{
     FRAME_MAX, FrameError, FrameReader, read_frame, wait_readable, write_frame,
 };
-pub(crate) use panic_message::{PanicMessage, keep_panic_message};
+pub(crate) use panic_message::{PanicMessage, record_panic_message};
 pub use stopwatch::Stopwatch;

@@ -88,7 +88,7 @@ fn create() -> io::Result<File> {
 }
 
 /// Records a panic message, as formatted by the panic hook.
-pub(crate) fn keep_panic_message(panic: &str) {
+pub(crate) fn record_panic_message(panic: &str) {
     let Some(shared) = SHARED.get() else {
         return;
     };

@@ -10,14 +10,14 @@ use steadfast::runtime::NodeId;
 
 use super::figures::Figures;
 use super::merge::{Event, Merge};
-use super::nodes::{Leaving, Nodes};
-use super::process::Told;
-use super::protocol::Order;
+use super::nodes::{ExitCause, Nodes};
+use super::process::NodeMessage;
+use super::protocol::NodeCommand;
 use super::proxy::Proxy;
 use crate::check::REAL_TIME;
 use crate::plan::{Plan, PlanError};
 use crate::record::{Outcome, PlannedRun};
-use crate::run::injector::{Change, Injector};
+use crate::run::injector::{Injector, Transition};
 use crate::run::runtime::{Journal, Report, machine_time, nanoseconds};
 use crate::run::scenario::Scenario;
 use crate::trace::{Capture, NodeEvent, Phase, RunEvent, TaskEvent, TraceEvent};
@@ -26,19 +26,19 @@ use crate::trace::{Capture, NodeEvent, Phase, RunEvent, TaskEvent, TraceEvent};
 const BOOT_MAX: Duration = Duration::from_secs(60);
 
 /// The factor by which simulated timeouts are extended, because the machine is shared.
-const PATIENCE: u32 = 4;
+const TIMEOUT_FACTOR: u32 = 4;
 
 /// The grace period after the safety phase for a workload that must complete.
 const LAST_STEPS_MAX: Duration = Duration::from_secs(20);
 
 /// The polling interval while no reports arrive.
-const LOOK: Duration = Duration::from_millis(20);
+const POLL_INTERVAL: Duration = Duration::from_millis(20);
 
 /// The interval between resource usage samples.
-const SAMPLE: Duration = Duration::from_secs(1);
+const SAMPLE_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The capacity of the report queue.
-const TOLD_MAX: usize = 4_096;
+const MESSAGES_MAX: usize = 4_096;
 
 /// The number of records kept of a run. The checkers see all records.
 const RECORDS_KEPT: usize = 400_000;
@@ -88,16 +88,16 @@ pub fn play(
 ) -> Result<Option<Played>, RealError> {
     plan.validate()?;
     let proxy = Proxy::start(&plan)?;
-    let left_out = super::faults::leave_out(&mut plan, proxy.loses_packets());
-    let (sender, told) = sync_channel(TOLD_MAX);
+    let left_out = super::faults::remove_unsupported(&mut plan, proxy.loses_packets());
+    let (sender, messages) = sync_channel(MESSAGES_MAX);
     let start = machine_time();
     let arguments = arguments.iter().map(|&argument| argument.to_owned());
     let capture = Capture::Tail(RECORDS_KEPT);
-    let mut play = Play {
+    let mut controller = Controller {
         scenario,
         start,
         nodes: Nodes::new(plan.topology.ids(), arguments.collect(), start, sender)?,
-        told,
+        messages,
         proxy,
         injector: Injector::new(&plan),
         journal: Journal::new(capture, plan.limits.records_max, scenario.checkers()),
@@ -110,55 +110,55 @@ pub fn play(
         tasks: 0,
         next_sample: 0,
         phase: Phase::Boot,
-        trouble: None,
+        os_error: None,
         stop,
         plan,
     };
-    let ended = play.run();
-    if let Some(error) = play.trouble.take() {
+    let ended = controller.run();
+    if let Some(error) = controller.os_error.take() {
         return Err(error.into());
     }
-    Ok((ended != Err(Over::Interrupted)).then(|| play.finish()))
+    Ok((ended != Err(Aborted::Interrupted)).then(|| controller.finish()))
 }
 
 /// The reason why a run ended early.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Over {
-    /// The cause is in the journal or in `trouble`.
+pub(super) enum Aborted {
+    /// The cause is in the journal or in `os_error`.
     Ended,
     /// The stop flag was set.
     Interrupted,
 }
 
 /// A run in progress. Fault injection is in `faults.rs`.
-pub(super) struct Play<'a> {
+pub(super) struct Controller<'a> {
     scenario: &'a dyn Scenario,
     pub(super) plan: Plan,
     /// The machine time at the start of the run.
     pub(super) start: u64,
     pub(super) nodes: Nodes,
-    told: Receiver<Told>,
+    messages: Receiver<NodeMessage>,
     pub(super) proxy: Proxy,
     pub(super) injector: Injector,
     journal: Journal,
     merge: Merge,
-    pub(super) due: BTreeSet<(u64, Change)>,
+    pub(super) due: BTreeSet<(u64, Transition)>,
     figures: Figures,
     tasks: u64,
     next_sample: u64,
     phase: Phase,
     /// The operating-system error that ends the run, if any.
-    pub(super) trouble: Option<io::Error>,
+    pub(super) os_error: Option<io::Error>,
     stop: &'a AtomicBool,
 }
 
-impl Play<'_> {
+impl Controller<'_> {
     /// Returns the time since the start of the run, in nanoseconds.
     pub(super) fn now(&self) -> u64 {
         machine_time().saturating_sub(self.start)
     }
 
-    fn run(&mut self) -> Result<(), Over> {
+    fn run(&mut self) -> Result<(), Aborted> {
         let note = RunEvent::Note {
             text: REAL_TIME.into(),
         };
@@ -168,14 +168,17 @@ impl Play<'_> {
         for node in self.plan.topology.ids() {
             self.start(node);
         }
-        self.wait(BOOT_MAX, |play| play.nodes.all(|node| node.is_booted))?;
+        self.wait(BOOT_MAX, |controller| {
+            controller.nodes.all(|node| node.is_booted)
+        })?;
         self.safety()?;
         self.begin(Phase::Liveness);
         self.heal();
-        self.nodes.order(&Order::Settle, |node| node.is_booted);
-        let limit = self.plan.limits.liveness * PATIENCE;
-        let settled = |play: &Self| {
-            let mut nodes = play.nodes.states.values();
+        self.nodes
+            .command(&NodeCommand::Settle, |node| node.is_booted);
+        let limit = self.plan.limits.liveness * TIMEOUT_FACTOR;
+        let settled = |controller: &Self| {
+            let mut nodes = controller.nodes.states.values();
             nodes.all(|node| node.is_up() && node.is_settled)
         };
         if !self.wait(limit, settled)? {
@@ -183,30 +186,34 @@ impl Play<'_> {
         }
         self.begin(Phase::Stop);
         let limit = self.plan.limits.stop;
-        self.nodes.order(&Order::Stop { limit }, |_| true);
+        self.nodes.command(&NodeCommand::Stop { limit }, |_| true);
         for state in self.nodes.states.values_mut() {
-            state.leaving = Some(Leaving::Stopping);
+            state.exit_cause = Some(ExitCause::Stopping);
         }
-        let gone = |play: &Self| {
-            let mut nodes = play.nodes.states.values();
+        let has_exited = |controller: &Self| {
+            let mut nodes = controller.nodes.states.values();
             nodes.all(|node| node.process.is_none())
         };
-        if self.wait(limit * PATIENCE, gone)? {
+        if self.wait(limit * TIMEOUT_FACTOR, has_exited)? {
             return Ok(());
         }
         Err(self.stall("stop"))
     }
 
-    fn safety(&mut self) -> Result<(), Over> {
+    fn safety(&mut self) -> Result<(), Aborted> {
         self.begin(Phase::Safety);
         let end = self.plan.limits.safety;
         let left = end.saturating_sub(Duration::from_nanos(self.now()));
         let ends_with_drive = self.scenario.ends_with_drive();
-        self.wait(left, |play| {
-            ends_with_drive && play.nodes.all(|node| node.is_driven)
+        self.wait(left, |controller| {
+            ends_with_drive && controller.nodes.all(|node| node.is_driven)
         })?;
         let must_end = self.scenario.drive_must_end();
-        if !must_end || self.wait(LAST_STEPS_MAX, |play| play.nodes.all(|node| node.is_driven))? {
+        if !must_end
+            || self.wait(LAST_STEPS_MAX, |controller| {
+                controller.nodes.all(|node| node.is_driven)
+            })?
+        {
             return Ok(());
         }
         Err(self.stall("safety"))
@@ -218,10 +225,10 @@ impl Play<'_> {
     }
 
     /// Waits until `holds` is true or `limit` has elapsed, and returns whether it held.
-    fn wait(&mut self, limit: Duration, holds: impl Fn(&Self) -> bool) -> Result<bool, Over> {
+    fn wait(&mut self, limit: Duration, holds: impl Fn(&Self) -> bool) -> Result<bool, Aborted> {
         let deadline = self.now().saturating_add(nanoseconds(limit));
         loop {
-            self.turn()?;
+            self.step()?;
             if holds(self) {
                 return Ok(true);
             }
@@ -232,9 +239,9 @@ impl Play<'_> {
     }
 
     /// Applies the due episode changes and processes incoming reports.
-    fn turn(&mut self) -> Result<(), Over> {
+    fn step(&mut self) -> Result<(), Aborted> {
         if self.stop.load(Ordering::Relaxed) {
-            return Err(Over::Interrupted);
+            return Err(Aborted::Interrupted);
         }
         while self.due.first().is_some_and(|(at, _)| *at <= self.now())
             && let Some((_, due)) = self.due.pop_first()
@@ -242,19 +249,19 @@ impl Play<'_> {
             self.change(due);
         }
         let next = self.due.first().map_or(u64::MAX, |(at, _)| *at);
-        let pause = Duration::from_nanos(next.saturating_sub(self.now())).min(LOOK);
-        if let Ok(told) = self.told.recv_timeout(pause) {
-            self.take(told);
-            for _ in 0..TOLD_MAX {
-                let Ok(told) = self.told.try_recv() else {
+        let pause = Duration::from_nanos(next.saturating_sub(self.now())).min(POLL_INTERVAL);
+        if let Ok(message) = self.messages.recv_timeout(pause) {
+            self.handle(message);
+            for _ in 0..MESSAGES_MAX {
+                let Ok(message) = self.messages.try_recv() else {
                     break;
                 };
-                self.take(told);
+                self.handle(message);
             }
         }
-        self.look_at_paths();
+        self.mark_effective_paths();
         self.sample();
-        self.merge.hear(None, self.now());
+        self.merge.advance(None, self.now());
         self.flush();
         if self.merge.is_full() {
             return Err(self.stall("events that wait for a node"));
@@ -262,8 +269,8 @@ impl Play<'_> {
         if self.journal.is_full() {
             return Err(self.stall("records_max"));
         }
-        if self.journal.is_closed() || self.trouble.is_some() {
-            return Err(Over::Ended);
+        if self.journal.is_closed() || self.os_error.is_some() {
+            return Err(Aborted::Ended);
         }
         Ok(())
     }
@@ -290,7 +297,7 @@ impl Play<'_> {
         self.flush();
     }
 
-    fn stall(&mut self, bound: &str) -> Over {
+    fn stall(&mut self, bound: &str) -> Aborted {
         let nodes = self.nodes.states.iter();
         let live = nodes.map(|(node, state)| {
             let (booted, settled) = (state.is_booted, state.is_settled);
@@ -301,14 +308,14 @@ impl Play<'_> {
         let live = live.collect();
         let bound = bound.to_owned();
         self.end(Outcome::Stalled { bound, live });
-        Over::Ended
+        Aborted::Ended
     }
 
     /// Records an event caused by the controller.
     pub(super) fn record(&mut self, node: Option<NodeId>, event: TraceEvent) {
         let time = self.now();
         self.trigger(node, &event);
-        self.merge.take(None, Event { time, node, event });
+        self.merge.push(None, Event { time, node, event });
     }
 
     /// Schedules the episode starts and ends that an event triggers.
@@ -319,14 +326,14 @@ impl Play<'_> {
         }
     }
 
-    fn take(&mut self, told: Told) {
-        let node = told.node;
+    fn handle(&mut self, message: NodeMessage) {
+        let node = message.node;
         let state = self.nodes.get(node);
-        if state.incarnation != told.incarnation.0 {
+        if state.incarnation != message.incarnation.0 {
             return;
         }
-        let Some(report) = told.report else {
-            self.gone(node);
+        let Some(report) = message.report else {
+            self.on_exit(node);
             return;
         };
         match report {
@@ -345,29 +352,29 @@ impl Play<'_> {
                 let of = on_node.then_some(node);
                 self.trigger(of, &event);
                 let (node, source, event) = (of, Some(node), *event);
-                self.merge.take(source, Event { time, node, event });
+                self.merge.push(source, Event { time, node, event });
                 if begins {
                     self.update_paths();
                 }
             }
-            Report::Alive { time } => self.merge.hear(Some(node), time),
+            Report::Heartbeat { time } => self.merge.advance(Some(node), time),
             Report::Booted => {
                 state.is_booted = true;
                 if self.phase == Phase::Liveness
                     && let Some(process) = &mut state.process
                 {
-                    process.order(&Order::Settle);
+                    process.command(&NodeCommand::Settle);
                 }
             }
-            Report::Driven(answer) => {
+            Report::Driven(result) => {
                 state.is_driven = true;
-                self.judge(answer, "workload", "the workload sees what it must");
+                self.check_result(result, "workload", "the workload sees what it must");
             }
-            Report::Settled(answer) => {
+            Report::Settled(result) => {
                 state.is_settled = true;
-                self.judge(answer, "liveness", "the healed core converges");
+                self.check_result(result, "liveness", "the healed core converges");
             }
-            Report::DiskStruck(fault) => self.disk_struck(node, fault),
+            Report::DiskFaultHit(fault) => self.on_disk_fault_hit(node, fault),
             Report::Ended(outcome) => self.end(outcome),
         }
     }
@@ -377,8 +384,8 @@ impl Play<'_> {
         self.merge.begin(Some(node), now);
     }
 
-    fn judge(&mut self, answer: Result<(), String>, checker: &str, invariant: &str) {
-        if let Err(text) = answer {
+    fn check_result(&mut self, result: Result<(), String>, checker: &str, invariant: &str) {
+        if let Err(text) = result {
             let now = self.now();
             self.flush_all();
             self.journal.violate(now, checker, invariant, text);
@@ -386,15 +393,15 @@ impl Play<'_> {
     }
 
     /// Handles the exit of a node process.
-    fn gone(&mut self, node: NodeId) {
+    fn on_exit(&mut self, node: NodeId) {
         self.merge.end(Some(node));
-        let ended = self.nodes.gone(node);
+        let ended = self.nodes.reap(node);
         let state = self.nodes.get(node);
-        let (incarnation, leaving) = (state.incarnation, state.leaving.take());
-        match (leaving, ended) {
-            (_, Err(error)) => self.trouble = Some(error),
-            (_, Ok(None)) | (Some(Leaving::Stopping), Ok(_)) => {}
-            (Some(Leaving::Killed { wiped }), Ok(Some(_))) => self.crashed(node, wiped),
+        let (incarnation, exit_cause) = (state.incarnation, state.exit_cause.take());
+        match (exit_cause, ended) {
+            (_, Err(error)) => self.os_error = Some(error),
+            (_, Ok(None)) | (Some(ExitCause::Stopping), Ok(_)) => {}
+            (Some(ExitCause::Killed { wiped }), Ok(Some(_))) => self.crashed(node, wiped),
             (None, Ok(Some((status, words)))) => self.end(Outcome::Panicked {
                 text: format!(
                     "the process of {node}.{incarnation} exited unexpectedly: {status}\n{words}"
@@ -409,7 +416,7 @@ impl Play<'_> {
         if now < self.next_sample {
             return;
         }
-        self.next_sample = now + nanoseconds(SAMPLE);
+        self.next_sample = now + nanoseconds(SAMPLE_INTERVAL);
         let length = self.plan.limits.safety;
         for sample in self.nodes.samples() {
             self.figures
@@ -423,7 +430,7 @@ impl Play<'_> {
             state.process = None;
         }
         let now = self.now();
-        self.merge.hear(None, now);
+        self.merge.advance(None, now);
         self.flush();
         self.journal.conclude(now);
         (self.figures.processes, self.figures.left) = self.nodes.count();

@@ -7,20 +7,20 @@ use std::time::Duration;
 use nix::sys::signal::Signal;
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::controller::Play;
-use super::nodes::Leaving;
+use super::controller::Controller;
+use super::nodes::ExitCause;
 use super::path::PathCondition;
-use super::protocol::{Begin, Order};
+use super::protocol::{NodeCommand, NodeConfig};
 use crate::fault::{Episode, Fault};
 use crate::plan::Plan;
-use crate::run::injector::{Change, Condition};
-use crate::run::runtime::{DiskCondition, DiskFault, nanoseconds};
+use crate::run::injector::{NodeFaults, Transition};
+use crate::run::runtime::{DiskFault, DiskFaults, nanoseconds};
 use crate::trace::{FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
 /// Removes the episodes that cannot be injected into real processes, and returns the names
 /// of their faults.
-pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
-    let can_be = |episode: &Episode| match episode.fault {
+pub(super) fn remove_unsupported(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
+    let is_supported = |episode: &Episode| match episode.fault {
         // The proxy and the disk wrapper do not implement extended faults.
         _ if episode.fault.extended().is_some() => false,
         Fault::Cut { .. }
@@ -42,7 +42,7 @@ pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
     };
     let (kept, left_out) = std::mem::take(&mut plan.episodes)
         .into_iter()
-        .partition(can_be);
+        .partition(is_supported);
     plan.episodes = kept;
     let names = left_out
         .iter()
@@ -54,24 +54,24 @@ pub(super) fn leave_out(plan: &mut Plan, loses_packets: bool) -> Vec<String> {
         .collect()
 }
 
-fn disk(condition: &Condition) -> DiskCondition {
-    let errors = condition.disk_error.iter().map(|error| error.probability);
-    DiskCondition {
-        full: !condition.disk_full.is_empty(),
-        stalled: !condition.disk_stall.is_empty(),
+fn disk(faults: &NodeFaults) -> DiskFaults {
+    let errors = faults.disk_error.iter().map(|error| error.probability);
+    DiskFaults {
+        full: !faults.disk_full.is_empty(),
+        stalled: !faults.disk_stall.is_empty(),
         errors: errors.fold(0.0, f64::max),
-        delays: condition.disk_delay.iter().map(|it| it.delay).collect(),
+        delays: faults.disk_delay.iter().map(|it| it.delay).collect(),
     }
 }
 
-impl Play<'_> {
+impl Controller<'_> {
     /// Arms all episodes.
     pub(super) fn arm(&mut self) {
         for (episode, start) in self.injector.arm() {
             self.record_fault(FaultEvent::Armed { episode });
             if let Some(start) = start {
                 self.due
-                    .insert((nanoseconds(start), Change::Begins(episode)));
+                    .insert((nanoseconds(start), Transition::Start(episode)));
             }
         }
     }
@@ -84,7 +84,7 @@ impl Play<'_> {
         };
         let operations = self.plan.operations.iter();
         let operations = operations.filter(|it| it.node == node && nanoseconds(it.at) >= now);
-        let begin = Begin {
+        let begin = NodeConfig {
             parent: std::process::id().cast_signed(),
             plan: self.plan.clone(),
             operations: operations.cloned().collect(),
@@ -95,24 +95,24 @@ impl Play<'_> {
             shared: self.nodes.shared(),
             address,
             peers: self.proxy.peers(node),
-            disk: disk(&self.nodes.get(node).condition),
+            disk: disk(&self.nodes.get(node).faults),
         };
         self.begin_source(node, now);
         match self.nodes.start(&begin) {
             Ok(()) => self.update_paths(),
-            Err(error) => self.trouble = Some(error),
+            Err(error) => self.os_error = Some(error),
         }
-        if !self.nodes.get(node).condition.pause.is_empty() {
+        if !self.nodes.get(node).faults.pause.is_empty() {
             self.pause(node);
         }
     }
 
     /// Starts or ends an episode.
-    pub(super) fn change(&mut self, due: Change) {
+    pub(super) fn change(&mut self, due: Transition) {
         self.count_packets();
         let now = self.now();
         match due {
-            Change::Begins(index) => {
+            Transition::Start(index) => {
                 let Some(episode) = self.injector.begin(now, index) else {
                     return;
                 };
@@ -123,11 +123,11 @@ impl Play<'_> {
                 });
                 if let Some(duration) = episode.duration {
                     let end = now.saturating_add(nanoseconds(duration));
-                    self.due.insert((end, Change::Ends(index)));
+                    self.due.insert((end, Transition::End(index)));
                 }
                 self.crash(index, &episode);
             }
-            Change::Ends(index) => {
+            Transition::End(index) => {
                 let Some(after) = self.injector.end(now, index) else {
                     return;
                 };
@@ -164,11 +164,11 @@ impl Play<'_> {
             let was_up = state.is_up();
             if let (Some(process), true) = (&state.process, was_up) {
                 process.signal(Signal::SIGKILL);
-                state.leaving = Some(Leaving::Killed { wiped: wipe_disk });
+                state.exit_cause = Some(ExitCause::Killed { wiped: wipe_disk });
             } else if wipe_disk {
-                match &mut state.leaving {
-                    Some(Leaving::Killed { wiped }) => *wiped = true,
-                    Some(Leaving::Stopping) | None => self.wipe(node),
+                match &mut state.exit_cause {
+                    Some(ExitCause::Killed { wiped }) => *wiped = true,
+                    Some(ExitCause::Stopping) | None => self.wipe(node),
                 }
             }
             if was_up || wipe_disk {
@@ -184,12 +184,12 @@ impl Play<'_> {
         }
         let state = self.nodes.get(node);
         let incarnation = Incarnation(state.incarnation);
-        let starts_again = std::mem::take(&mut state.starts_again);
+        let must_restart = std::mem::take(&mut state.must_restart);
         if state.has_started {
             let crashed = NodeEvent::Crashed { incarnation, wiped };
             self.record(Some(node), TraceEvent::Node(crashed));
         }
-        if starts_again {
+        if must_restart {
             self.start(node);
         } else {
             self.update_paths();
@@ -216,12 +216,12 @@ impl Play<'_> {
         }
     }
 
-    /// Transitions every node and path to the condition given by the active episodes.
+    /// Transitions every node and path to the faults of the active episodes.
     fn update(&mut self) {
         for node in self.plan.topology.ids() {
-            let next = self.injector.condition(node);
+            let next = self.injector.node_faults(node);
             let state = self.nodes.get(node);
-            let last = std::mem::replace(&mut state.condition, next.clone());
+            let last = std::mem::replace(&mut state.faults, next.clone());
             if last == next {
                 continue;
             }
@@ -230,11 +230,11 @@ impl Play<'_> {
                 && disk(&last) != disk(&next)
                 && let Some(process) = &mut state.process
             {
-                process.order(&Order::Disk(disk(&next)));
+                process.command(&NodeCommand::Disk(disk(&next)));
             }
             let starts = !last.crash.is_empty() && next.crash.is_empty();
             if state.process.is_some() && !is_up {
-                state.starts_again |= starts;
+                state.must_restart |= starts;
                 continue;
             }
             match (last.pause.is_empty(), next.pause.is_empty()) {
@@ -258,38 +258,38 @@ impl Play<'_> {
         let set = self.proxy.set(|from, to| {
             // A node listens before it reports that it has started.
             let end = nodes.states.get(&to);
-            let leads_on = end.is_some_and(|end| end.is_up() && end.has_started);
-            PathCondition::new(leads_on, &injector.on_link(from, to))
+            let is_listening = end.is_some_and(|end| end.is_up() && end.has_started);
+            PathCondition::new(is_listening, &injector.link_faults(from, to))
         });
-        self.trouble = self.trouble.take().or(set.err());
+        self.os_error = self.os_error.take().or(set.err());
     }
 
     /// Credits dropped packets to the active faults. Must be called before the faults
     /// change.
     fn count_packets(&mut self) {
         if let Err(error) = self.proxy.count_packets() {
-            self.trouble = Some(error);
+            self.os_error = Some(error);
         }
-        self.look_at_paths();
+        self.mark_effective_paths();
     }
 
     /// Marks the faults that have affected a path as effective.
-    pub(super) fn look_at_paths(&mut self) {
-        for (from, to) in self.proxy.take_struck() {
-            for fault in self.injector.on_link(from, to) {
+    pub(super) fn mark_effective_paths(&mut self) {
+        for (from, to) in self.proxy.take_hit() {
+            for fault in self.injector.link_faults(from, to) {
                 self.mark_effective(fault.episode);
             }
         }
     }
 
     /// Marks a node's disk faults of this kind as effective.
-    pub(super) fn disk_struck(&mut self, node: NodeId, fault: DiskFault) {
-        let condition = &self.nodes.get(node).condition;
+    pub(super) fn on_disk_fault_hit(&mut self, node: NodeId, fault: DiskFault) {
+        let faults = &self.nodes.get(node).faults;
         let episodes: Vec<u32> = match fault {
-            DiskFault::Full => condition.disk_full.clone(),
-            DiskFault::Stall => condition.disk_stall.clone(),
-            DiskFault::Error => condition.disk_error.iter().map(|it| it.episode).collect(),
-            DiskFault::Delay => condition.disk_delay.iter().map(|it| it.episode).collect(),
+            DiskFault::Full => faults.disk_full.clone(),
+            DiskFault::Stall => faults.disk_stall.clone(),
+            DiskFault::Error => faults.disk_error.iter().map(|it| it.episode).collect(),
+            DiskFault::Delay => faults.disk_delay.iter().map(|it| it.episode).collect(),
         };
         for episode in episodes {
             self.mark_effective(episode);
@@ -323,7 +323,10 @@ mod tests {
         let during = |fault| Episode::during(fault, Target::All, Duration::ZERO..Duration::MAX);
         let mut plan = Plan::new("real", 0, 3);
         plan.episodes = faults.map(during).into();
-        assert_eq!(leave_out(&mut plan, true), ["flip_bit", "link_bandwidth"]);
+        assert_eq!(
+            remove_unsupported(&mut plan, true),
+            ["flip_bit", "link_bandwidth"]
+        );
         assert_eq!(plan.episodes, [during(Fault::Pause)]);
     }
 }

@@ -66,15 +66,15 @@ impl Length {
             return Err(LengthError::SimulatedOnly { scenario, reason });
         }
         let mut plan = scenario.plan(seed);
-        let drawn = plan.topology.nodes;
-        let nodes = self.nodes.unwrap_or(drawn);
-        if nodes != drawn && !scenario.takes_any_nodes() {
+        let generated = plan.topology.nodes;
+        let nodes = self.nodes.unwrap_or(generated);
+        if nodes != generated && !scenario.takes_any_nodes() {
             return Err(LengthError::FixedNodes {
                 scenario: name,
-                nodes: drawn,
+                nodes: generated,
             });
         }
-        let min = scenario.nodes_min().max(drawn);
+        let min = scenario.nodes_min().max(generated);
         if !(min..=NODES_MAX).contains(&nodes) {
             return Err(LengthError::Nodes {
                 scenario: name,
@@ -82,15 +82,15 @@ impl Length {
                 nodes,
             });
         }
-        if self.time.is_some() || nodes != drawn {
+        if self.time.is_some() || nodes != generated {
             let time = self.time.unwrap_or(plan.limits.safety);
-            lengthen(&mut plan, scenario, nodes, time);
+            extend_plan(&mut plan, scenario, nodes, time);
         }
         Ok(plan)
     }
 }
 
-fn lengthen(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Duration) {
+fn extend_plan(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Duration) {
     let seed = plan.seed;
     plan.episodes.clear();
     plan.operations.clear();
@@ -99,22 +99,22 @@ fn lengthen(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Duration
         if begin >= time {
             break;
         }
-        let drawn = scenario.plan(seed.wrapping_add(u64::from(part)));
-        let length = drawn.limits.safety.max(Duration::from_secs(1));
-        let chosen = chosen(Key::new(seed, "nodes").with(u64::from(part)), nodes);
+        let generated = scenario.plan(seed.wrapping_add(u64::from(part)));
+        let length = generated.limits.safety.max(Duration::from_secs(1));
+        let shuffled = shuffled(Key::new(seed, "nodes").with(u64::from(part)), nodes);
         let node = |node: NodeId| {
             // Ids outside the plan are placeholders, and stay unchanged.
-            let place = (node.0 as usize).checked_sub(1);
-            place
-                .and_then(|place| chosen.get(place))
+            let index = (node.0 as usize).checked_sub(1);
+            index
+                .and_then(|index| shuffled.get(index))
                 .copied()
                 .unwrap_or(node)
         };
-        let episodes = drawn.episodes.into_iter();
+        let episodes = generated.episodes.into_iter();
         plan.episodes
-            .extend(episodes.map(|episode| moved(episode, (begin, length), part, &node)));
+            .extend(episodes.map(|episode| shift_episode(episode, (begin, length), part, &node)));
         plan.operations
-            .extend(drawn.operations.into_iter().map(|mut operation| {
+            .extend(generated.operations.into_iter().map(|mut operation| {
                 operation.at += begin;
                 operation.node = node(operation.node);
                 operation
@@ -128,7 +128,7 @@ fn lengthen(plan: &mut Plan, scenario: &dyn Scenario, nodes: u32, time: Duration
 }
 
 /// Moves an episode into its part of a longer plan.
-fn moved(
+fn shift_episode(
     mut episode: Episode,
     (begin, length): (Duration, Duration),
     part: u32,
@@ -156,7 +156,7 @@ fn moved(
 }
 
 /// Returns all nodes, shuffled by the key.
-fn chosen(key: Key, nodes: u32) -> Vec<NodeId> {
+fn shuffled(key: Key, nodes: u32) -> Vec<NodeId> {
     let mut all: Vec<_> = (1..=nodes).map(NodeId).collect();
     all.sort_by_key(|node| key.with(u64::from(node.0)).bits());
     all

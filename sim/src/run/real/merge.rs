@@ -22,7 +22,7 @@ pub(super) struct Event {
 struct Source {
     waiting: VecDeque<Event>,
     /// The watermark: no older event will arrive from this source.
-    heard: u64,
+    watermark: u64,
 }
 
 /// Buffers events until no older event can arrive.
@@ -40,28 +40,28 @@ impl Merge {
     /// Activates a source at `time`.
     pub(super) fn begin(&mut self, source: Option<NodeId>, time: u64) {
         let source = self.sources.entry(source).or_default();
-        source.heard = time;
+        source.watermark = time;
     }
 
     /// Adds an event from a source.
-    pub(super) fn take(&mut self, source: Option<NodeId>, mut event: Event) {
+    pub(super) fn push(&mut self, source: Option<NodeId>, mut event: Event) {
         let source = self.sources.entry(source).or_default();
         let last = source.waiting.back().map_or(0, |last| last.time);
         event.time = event.time.max(last);
-        source.heard = source.heard.max(event.time);
+        source.watermark = source.watermark.max(event.time);
         source.waiting.push_back(event);
         self.waiting += 1;
     }
 
     /// Advances a source's watermark to `time`.
-    pub(super) fn hear(&mut self, source: Option<NodeId>, time: u64) {
+    pub(super) fn advance(&mut self, source: Option<NodeId>, time: u64) {
         let source = self.sources.entry(source).or_default();
-        source.heard = source.heard.max(time);
+        source.watermark = source.watermark.max(time);
     }
 
     /// Deactivates a source until it [begins](Self::begin) again.
     pub(super) fn end(&mut self, source: Option<NodeId>) {
-        self.sources.entry(source).or_default().heard = u64::MAX;
+        self.sources.entry(source).or_default().watermark = u64::MAX;
     }
 
     /// Returns the next event in time order, if it can be determined.
@@ -69,7 +69,7 @@ impl Merge {
         let heads = self.sources.iter();
         let heads = heads.filter_map(|(source, it)| Some((it.waiting.front()?.time, *source)));
         let (time, first) = heads.min()?;
-        let is_known = |source: &Source| !source.waiting.is_empty() || source.heard >= time;
+        let is_known = |source: &Source| !source.waiting.is_empty() || source.watermark >= time;
         if !self.sources.values().all(is_known) {
             return None;
         }
@@ -106,12 +106,12 @@ mod tests {
         let mut merge = Merge::default();
         merge.begin(N1, 0);
         merge.begin(N2, 0);
-        merge.take(N1, event(N1, 10));
-        merge.take(N1, event(N1, 30));
+        merge.push(N1, event(N1, 10));
+        merge.push(N1, event(N1, 30));
         assert!(times(&mut merge).is_empty());
-        merge.take(N2, event(N2, 20));
+        merge.push(N2, event(N2, 20));
         assert_eq!(times(&mut merge), [10, 20]);
-        merge.hear(N2, 29);
+        merge.advance(N2, 29);
         assert!(times(&mut merge).is_empty());
         merge.end(N2);
         assert_eq!(times(&mut merge), [30]);
@@ -122,12 +122,12 @@ mod tests {
         let mut merge = Merge::default();
         merge.begin(N1, 0);
         merge.end(N2);
-        merge.take(N1, event(N1, 10));
+        merge.push(N1, event(N1, 10));
         assert_eq!(times(&mut merge), [10]);
         merge.begin(N2, 15);
-        merge.take(N1, event(N1, 20));
+        merge.push(N1, event(N1, 20));
         assert!(times(&mut merge).is_empty());
-        merge.take(N2, event(N2, 25));
+        merge.push(N2, event(N2, 25));
         assert_eq!(times(&mut merge), [20]);
     }
 
@@ -137,7 +137,7 @@ mod tests {
 
         for (time, text) in [(10, "a"), (9, "b")] {
             let (node, event) = (N1, note(text));
-            merge.take(N1, Event { time, node, event });
+            merge.push(N1, Event { time, node, event });
         }
         merge.end(N1);
         let events: Vec<_> = std::iter::from_fn(|| merge.next()).collect();

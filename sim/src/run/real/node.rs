@@ -19,13 +19,13 @@ use tokio::task::AbortHandle;
 use tokio::time::{Instant, sleep_until};
 
 use super::controller::RealError;
-use super::protocol::{Begin, Order};
+use super::protocol::{NodeCommand, NodeConfig};
 use super::world::RealWorld;
 use crate::plan::Plan;
 use crate::record::{Outcome, Violation};
 use crate::run::os::read_frame;
 use crate::run::panic::catch;
-use crate::run::runtime::{Announcer, DiskCondition, NodeInstance, RealNode, Report, run_on};
+use crate::run::runtime::{DiskFaults, NodeInstance, RealNode, Report, Reporter, run_on};
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
 use crate::trace::{NodeEvent, TraceEvent};
@@ -34,10 +34,10 @@ use crate::trace::{NodeEvent, TraceEvent};
 const THREADS: usize = 2;
 
 /// The heartbeat interval.
-const ALIVE: Duration = Duration::from_millis(50);
+const HEARTBEAT_INTERVAL: Duration = Duration::from_millis(50);
 
 /// The capacity of the command queue.
-const ORDERS_MAX: usize = 64;
+const COMMANDS_MAX: usize = 64;
 
 /// Runs one node of a plan, following the commands that the controller sends
 /// on standard input, until the controller exits. `find` looks up a scenario by name.
@@ -49,28 +49,28 @@ const ORDERS_MAX: usize = 64;
 pub fn run_node(find: impl FnOnce(&str) -> Option<Arc<dyn Scenario>>) -> Result<(), RealError> {
     // Bypass the standard library's buffer, which would swallow the next frame.
     let mut input = File::from(io::stdin().as_fd().try_clone_to_owned()?);
-    let begin = read_frame(&mut input, None).map_err(io::Error::other)?;
-    let begin: Begin = postcard::from_bytes(&begin).map_err(io::Error::other)?;
-    end_with_parent(begin.parent);
-    let scenario = find(&begin.plan.scenario).ok_or_else(|| RealError::UnknownScenario {
-        name: begin.plan.scenario.to_string(),
+    let config = read_frame(&mut input, None).map_err(io::Error::other)?;
+    let config: NodeConfig = postcard::from_bytes(&config).map_err(io::Error::other)?;
+    end_with_parent(config.parent);
+    let scenario = find(&config.plan.scenario).ok_or_else(|| RealError::UnknownScenario {
+        name: config.plan.scenario.to_string(),
     })?;
-    let announcer = Announcer::open(begin.start)?;
+    let reporter = Reporter::open(config.start)?;
     let mut executor = if scenario.single_threaded() {
         Builder::new_current_thread()
     } else {
         Builder::new_multi_thread()
     };
     let executor = executor.worker_threads(THREADS).enable_all().build()?;
-    let (sender, orders) = mpsc::channel(ORDERS_MAX);
+    let (sender, commands) = mpsc::channel(COMMANDS_MAX);
     thread::Builder::new()
         .name("orders".to_owned())
         .spawn(move || listen(&mut input, &sender))?;
     let live = async {
         // Without a handler, a write to a full disk would terminate the process.
         let _too_large = signal(SignalKind::from_raw(nix::libc::SIGXFSZ))?;
-        let node = LiveNode::start(&begin, scenario, announcer).await?;
-        node.run(begin.plan, orders).await;
+        let node = LiveNode::start(&config, scenario, reporter).await?;
+        node.run(config.plan, commands).await;
         io::Result::Ok(())
     };
     executor.block_on(live)?;
@@ -81,20 +81,20 @@ pub fn run_node(find: impl FnOnce(&str) -> Option<Arc<dyn Scenario>>) -> Result<
 /// Ensures that this process does not outlive the controller.
 fn end_with_parent(parent: i32) {
     #[cfg(target_os = "linux")]
-    let asked = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).is_ok();
+    let is_set = nix::sys::prctl::set_pdeathsig(nix::sys::signal::Signal::SIGKILL).is_ok();
     #[cfg(not(target_os = "linux"))]
-    let asked = true;
+    let is_set = true;
     // The controller may have exited before the death signal was set.
-    if !asked || nix::unistd::getppid().as_raw() != parent {
+    if !is_set || nix::unistd::getppid().as_raw() != parent {
         std::process::exit(1);
     }
 }
 
 /// Forwards commands until the controller closes the pipe, then exits.
-fn listen(input: &mut File, orders: &mpsc::Sender<Order>) {
+fn listen(input: &mut File, commands: &mpsc::Sender<NodeCommand>) {
     while let Ok(frame) = read_frame(input, None) {
-        let order = postcard::from_bytes(&frame);
-        if !order.is_ok_and(|order| orders.blocking_send(order).is_ok()) {
+        let command = postcard::from_bytes(&frame);
+        if !command.is_ok_and(|command| commands.blocking_send(command).is_ok()) {
             break;
         }
     }
@@ -104,51 +104,51 @@ fn listen(input: &mut File, orders: &mpsc::Sender<Order>) {
 /// A running node.
 struct LiveNode {
     scenario: Arc<dyn Scenario>,
-    announcer: Arc<Announcer>,
+    reporter: Arc<Reporter>,
     world: RealWorld,
 }
 
 impl LiveNode {
     async fn start(
-        begin: &Begin,
+        config: &NodeConfig,
         scenario: Arc<dyn Scenario>,
-        announcer: Arc<Announcer>,
+        reporter: Arc<Reporter>,
     ) -> io::Result<Self> {
-        let mut network = TcpNetwork::bind(begin.address).await?;
-        for (node, address) in &begin.peers {
+        let mut network = TcpNetwork::bind(config.address).await?;
+        for (node, address) in &config.peers {
             network = network.peer(*node, *address);
         }
-        let runtime = TokioRuntime::builder(begin.node)
-            .incarnation(begin.incarnation)
-            .storage(&begin.folder)
+        let runtime = TokioRuntime::builder(config.node)
+            .incarnation(config.incarnation)
+            .storage(&config.folder)
             .tcp_network(network)
             .build()
             .map_err(io::Error::other)?;
-        limit_files(&begin.disk);
-        let shared = begin.shared.clone();
-        let disk = begin.disk.clone();
-        let real = RealNode::new(runtime, shared, announcer.clone(), begin.start, disk);
-        let world = RealWorld::new(begin, real, announcer.clone());
+        limit_files(&config.disk);
+        let shared = config.shared.clone();
+        let disk = config.disk.clone();
+        let real = RealNode::new(runtime, shared, reporter.clone(), config.start, disk);
+        let world = RealWorld::new(config, real, reporter.clone());
         let world = world
             .ok_or_else(|| io::Error::other("cannot spawn the thread that creates the world"))?;
         Ok(Self {
             scenario,
-            announcer,
+            reporter,
             world,
         })
     }
 
     /// Runs the phases as commanded by the controller.
-    async fn run(self, plan: Plan, mut orders: mpsc::Receiver<Order>) {
+    async fn run(self, plan: Plan, mut commands: mpsc::Receiver<NodeCommand>) {
         let mut phase = self.boot_and_drive(Arc::new(plan));
         loop {
-            match self.alive_during(orders.recv()).await {
-                Some(Order::Disk(condition)) => self.change_disk(condition),
-                Some(Order::Settle) => {
+            match self.with_heartbeats(commands.recv()).await {
+                Some(NodeCommand::Disk(condition)) => self.change_disk(condition),
+                Some(NodeCommand::Settle) => {
                     phase.abort();
                     phase = self.settle();
                 }
-                Some(Order::Stop { limit }) => {
+                Some(NodeCommand::Stop { limit }) => {
                     phase.abort();
                     self.stop(limit).await;
                     return;
@@ -159,13 +159,13 @@ impl LiveNode {
     }
 
     /// Awaits `work` while sending heartbeats.
-    async fn alive_during<T>(&self, work: impl Future<Output = T>) -> T {
+    async fn with_heartbeats<T>(&self, work: impl Future<Output = T>) -> T {
         let mut work = pin!(work);
         let mut next = Box::pin(sleep_until(Instant::now()));
         std::future::poll_fn(|context| {
             while next.as_mut().poll(context).is_ready() {
-                self.look();
-                next.set(sleep_until(Instant::now() + ALIVE));
+                self.report_status();
+                next.set(sleep_until(Instant::now() + HEARTBEAT_INTERVAL));
             }
             work.as_mut().poll(context)
         })
@@ -173,7 +173,7 @@ impl LiveNode {
     }
 
     /// Sends a heartbeat, or the outcome if the node's run has ended.
-    fn look(&self) {
+    fn report_status(&self) {
         let ending = {
             let mut state = self.world.shared.lock();
             let is_over = state.journal.is_closed();
@@ -182,12 +182,12 @@ impl LiveNode {
                 .flatten()
         };
         match ending {
-            Some(outcome) => self.announcer.tell(&Report::Ended(outcome)),
-            None => self.announcer.tell_time(),
+            Some(outcome) => self.reporter.send(&Report::Ended(outcome)),
+            None => self.reporter.send_heartbeat(),
         }
     }
 
-    fn change_disk(&self, condition: DiskCondition) {
+    fn change_disk(&self, condition: DiskFaults) {
         limit_files(&condition);
         if let Some(real) = self.world.shared.real() {
             *real.disk() = condition;
@@ -201,7 +201,7 @@ impl LiveNode {
     fn boot_and_drive(&self, plan: Arc<Plan>) -> AbortHandle {
         let (scenario, world) = (self.scenario.clone(), self.world());
         let processes = self.world.processes.clone();
-        let (announcer, id) = (self.announcer.clone(), self.world.instance.node);
+        let (reporter, id) = (self.reporter.clone(), self.world.instance.node);
         self.spawn(move |hosted| async move {
             let booted = hosted.run(|| scenario.boot(processes, plan)).await;
             if let Err(text) = booted {
@@ -212,18 +212,18 @@ impl LiveNode {
                     index: 0,
                     time: 0,
                 };
-                announcer.tell(&Report::Ended(Outcome::Violated(violation)));
+                reporter.send(&Report::Ended(Outcome::Violated(violation)));
                 return;
             }
-            announcer.tell(&Report::Booted);
+            reporter.send(&Report::Booted);
             let driven = hosted.run(|| scenario.drive(world)).await;
-            announcer.tell(&Report::Driven(driven));
+            reporter.send(&Report::Driven(driven));
         })
     }
 
     fn settle(&self) -> AbortHandle {
         let (scenario, world) = (self.scenario.clone(), self.world());
-        let announcer = self.announcer.clone();
+        let reporter = self.reporter.clone();
         {
             let now = self.world.shared.now();
             let core = [self.world.instance.node];
@@ -231,7 +231,7 @@ impl LiveNode {
         }
         self.spawn(move |hosted| async move {
             let settled = hosted.run(|| scenario.settle(world)).await;
-            announcer.tell(&Report::Settled(settled));
+            reporter.send(&Report::Settled(settled));
         })
     }
 
@@ -244,7 +244,7 @@ impl LiveNode {
             shared.lock().record(now, node, TraceEvent::Node(event));
         };
         record(NodeEvent::Stopping { incarnation });
-        let orderly = self.alive_during(self.world.processes.stop(limit)).await;
+        let orderly = self.with_heartbeats(self.world.processes.stop(limit)).await;
         record(NodeEvent::Stopped {
             incarnation,
             orderly,
@@ -263,7 +263,7 @@ impl LiveNode {
     {
         let hosted = Hosted {
             instance: self.world.instance.clone(),
-            announcer: self.announcer.clone(),
+            reporter: self.reporter.clone(),
         };
         tokio::spawn(work(hosted)).abort_handle()
     }
@@ -272,7 +272,7 @@ impl LiveNode {
 /// Runs futures of the scenario. A panic ends the run.
 struct Hosted {
     instance: Arc<NodeInstance>,
-    announcer: Arc<Announcer>,
+    reporter: Arc<Reporter>,
 }
 
 impl Hosted {
@@ -288,25 +288,25 @@ impl Hosted {
             let future: Pin<&mut _> = future.as_mut();
             match run_on(&self.instance, || catch(|| future.poll(context))) {
                 Ok(Poll::Pending) => Poll::Pending,
-                Ok(Poll::Ready(answer)) => Poll::Ready(Ok(answer)),
+                Ok(Poll::Ready(result)) => Poll::Ready(Ok(result)),
                 Err(caught) => Poll::Ready(Err(caught)),
             }
         });
         match polled.await {
-            Ok(answer) => answer,
+            Ok(result) => result,
             Err(caught) => self.panicked(caught.into()).await,
         }
     }
 
     /// Reports a panic and waits for the controller to kill the process.
     async fn panicked(&self, outcome: Outcome) -> Result<(), String> {
-        self.announcer.tell(&Report::Ended(outcome));
+        self.reporter.send(&Report::Ended(outcome));
         std::future::pending().await
     }
 }
 
 /// Emulates a full disk with a file size limit of zero.
-fn limit_files(disk: &DiskCondition) {
+fn limit_files(disk: &DiskFaults) {
     let limited = getrlimit(Resource::RLIMIT_FSIZE).and_then(|(_, hard)| {
         let soft = if disk.full { 0 } else { hard };
         setrlimit(Resource::RLIMIT_FSIZE, soft, hard)

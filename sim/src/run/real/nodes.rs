@@ -9,13 +9,13 @@ use std::{fs, io};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::figures::Resources;
-use super::process::{Process, Told};
-use super::protocol::{Begin, Order};
-use crate::run::injector::Condition;
+use super::process::{NodeMessage, Process};
+use super::protocol::{NodeCommand, NodeConfig};
+use crate::run::injector::NodeFaults;
 
 /// The reason why a process is about to exit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Leaving {
+pub(super) enum ExitCause {
     /// It was killed.
     Killed {
         /// Whether its files are deleted too.
@@ -31,22 +31,22 @@ pub(super) struct NodeState {
     pub(super) process: Option<Process>,
     /// The most recently started incarnation, or 0 before the first start.
     pub(super) incarnation: u32,
-    pub(super) leaving: Option<Leaving>,
+    pub(super) exit_cause: Option<ExitCause>,
     /// Whether to restart the node once its process has exited.
-    pub(super) starts_again: bool,
+    pub(super) must_restart: bool,
     /// Whether the incarnation has reported its start.
     pub(super) has_started: bool,
     pub(super) is_booted: bool,
     pub(super) is_driven: bool,
     pub(super) is_settled: bool,
     /// The active faults.
-    pub(super) condition: Condition,
+    pub(super) faults: NodeFaults,
 }
 
 impl NodeState {
     /// Returns whether the process is running and not about to exit.
     pub(super) const fn is_up(&self) -> bool {
-        self.process.is_some() && self.leaving.is_none()
+        self.process.is_some() && self.exit_cause.is_none()
     }
 }
 
@@ -55,16 +55,16 @@ pub(super) struct Nodes {
     pub(super) states: BTreeMap<NodeId, NodeState>,
     /// The arguments that start this program as a node.
     arguments: Vec<String>,
-    folder: Folder,
-    told: SyncSender<Told>,
+    folder: TempDir,
+    messages: SyncSender<NodeMessage>,
     /// The ids of all processes started so far.
     started: Vec<u32>,
 }
 
 /// A temporary directory that is removed on drop.
-struct Folder(PathBuf);
+struct TempDir(PathBuf);
 
-impl Folder {
+impl TempDir {
     fn new(start: u64) -> io::Result<Self> {
         let name = format!("steadfast-{}-{start}", std::process::id());
         let path = std::env::temp_dir().join(name);
@@ -73,7 +73,7 @@ impl Folder {
     }
 }
 
-impl Drop for Folder {
+impl Drop for TempDir {
     fn drop(&mut self) {
         // Anything that cannot be removed is left in the temporary directory.
         drop(fs::remove_dir_all(&self.0));
@@ -85,15 +85,15 @@ impl Nodes {
         ids: impl Iterator<Item = NodeId>,
         arguments: Vec<String>,
         start: u64,
-        told: SyncSender<Told>,
+        messages: SyncSender<NodeMessage>,
     ) -> io::Result<Self> {
-        let folder = Folder::new(start)?;
+        let folder = TempDir::new(start)?;
         fs::create_dir(folder.0.join("shared"))?;
         Ok(Self {
             states: ids.map(|id| (id, NodeState::default())).collect(),
             arguments,
             folder,
-            told,
+            messages,
             started: Vec::new(),
         })
     }
@@ -118,16 +118,16 @@ impl Nodes {
     }
 
     /// Starts a process for the next incarnation of a node.
-    pub(super) fn start(&mut self, begin: &Begin) -> io::Result<()> {
-        let name = format!("{}.{}.log", begin.node, begin.incarnation);
+    pub(super) fn start(&mut self, config: &NodeConfig) -> io::Result<()> {
+        let name = format!("{}.{}.log", config.node, config.incarnation);
         let log = self.folder.0.join(name);
-        let process = Process::start(&self.arguments, begin, log, self.told.clone())?;
+        let process = Process::start(&self.arguments, config, log, self.messages.clone())?;
         self.started.push(process.id());
-        let state = self.get(begin.node);
+        let state = self.get(config.node);
         *state = NodeState {
             process: Some(process),
-            incarnation: begin.incarnation.0,
-            condition: state.condition.clone(),
+            incarnation: config.incarnation.0,
+            faults: state.faults.clone(),
             ..NodeState::default()
         };
         Ok(())
@@ -135,20 +135,20 @@ impl Nodes {
 
     /// Reaps a node process that has closed its output. Returns its exit status and the end
     /// of its log.
-    pub(super) fn gone(&mut self, node: NodeId) -> io::Result<Option<(ExitStatus, String)>> {
+    pub(super) fn reap(&mut self, node: NodeId) -> io::Result<Option<(ExitStatus, String)>> {
         let Some(mut process) = self.get(node).process.take() else {
             return Ok(None);
         };
         let status = process.wait()?;
-        Ok(Some((status, process.last_words())))
+        Ok(Some((status, process.log_tail())))
     }
 
     /// Sends a command to all running nodes that satisfy `holds`.
-    pub(super) fn order(&mut self, order: &Order, holds: impl Fn(&NodeState) -> bool) {
+    pub(super) fn command(&mut self, command: &NodeCommand, holds: impl Fn(&NodeState) -> bool) {
         let up = self.states.values_mut();
         let up = up.filter(|state| state.is_up() && holds(state));
         for process in up.filter_map(|state| state.process.as_mut()) {
-            process.order(order);
+            process.command(command);
         }
     }
 

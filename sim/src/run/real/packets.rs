@@ -50,7 +50,7 @@ pub fn enter_network_namespace() -> io::Result<()> {
 pub(super) struct Loss {
     pub(super) ends: (NodeId, NodeId),
     /// The address that the sender connects to.
-    pub(super) entrance: SocketAddr,
+    pub(super) proxy_address: SocketAddr,
     /// The address that the receiver connects to, which is the source of replies on its
     /// connections.
     pub(super) back: SocketAddr,
@@ -62,7 +62,7 @@ pub(super) struct Loss {
 pub(super) struct PacketFilter {
     losses: Vec<Loss>,
     /// The links that have dropped packets since the last query.
-    struck: BTreeSet<(NodeId, NodeId)>,
+    hit: BTreeSet<(NodeId, NodeId)>,
 }
 
 impl PacketFilter {
@@ -71,7 +71,7 @@ impl PacketFilter {
     pub(super) fn open() -> Option<Self> {
         let filter = Self {
             losses: Vec::new(),
-            struck: BTreeSet::new(),
+            hit: BTreeSet::new(),
         };
         let is_own = HAS_OWN_NAMESPACE.load(Ordering::Relaxed);
         (is_own && filter.write().is_ok()).then_some(filter)
@@ -97,12 +97,12 @@ impl PacketFilter {
             "",
         )?;
         let lines = listed.lines().filter(|line| !line.contains("packets 0 "));
-        self.struck.extend(lines.filter_map(ends_of));
+        self.hit.extend(lines.filter_map(ends_of));
         Ok(())
     }
 
-    pub(super) fn take_struck(&mut self) -> BTreeSet<(NodeId, NodeId)> {
-        std::mem::take(&mut self.struck)
+    pub(super) fn take_hit(&mut self) -> BTreeSet<(NodeId, NodeId)> {
+        std::mem::take(&mut self.hit)
     }
 
     fn write(&self) -> io::Result<()> {
@@ -114,7 +114,7 @@ impl PacketFilter {
         for loss in &self.losses {
             let Loss {
                 ends,
-                entrance,
+                proxy_address,
                 back,
                 probability,
             } = loss;
@@ -123,8 +123,8 @@ impl PacketFilter {
                 parts => format!("numgen random mod {PARTS} < {parts} "),
             };
             let what = format!("{some}counter drop comment \"{} {}\"\n", ends.0.0, ends.1.0);
-            let (to, from) = (entrance.ip(), back.ip());
-            let port = entrance.port();
+            let (to, from) = (proxy_address.ip(), back.ip());
+            let port = proxy_address.port();
             rules += &format!("ip daddr {to} tcp dport {port} {what}");
             rules += &format!("ip saddr {from} tcp sport {port} {what}");
         }
@@ -161,6 +161,6 @@ fn run(command: &mut Command, input: &str) -> io::Result<String> {
     if ended.status.success() {
         return Ok(String::from_utf8_lossy(&ended.stdout).into_owned());
     }
-    let said = String::from_utf8_lossy(&ended.stderr);
-    Err(io::Error::other(format!("{name}: {}", said.trim())))
+    let stderr = String::from_utf8_lossy(&ended.stderr);
+    Err(io::Error::other(format!("{name}: {}", stderr.trim())))
 }

@@ -17,7 +17,7 @@ use crate::sync::Mutex;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct PathCondition {
     /// Whether the destination node is listening.
-    pub(super) leads_on: bool,
+    pub(super) is_listening: bool,
     /// Whether traffic is blocked and data in flight is lost.
     pub(super) cut: bool,
     /// Whether traffic is blocked and delivered later.
@@ -29,9 +29,9 @@ pub(super) struct PathCondition {
 
 impl PathCondition {
     /// Creates the condition for these faults.
-    pub(super) fn new(leads_on: bool, faults: &[LinkFault]) -> Self {
+    pub(super) fn new(is_listening: bool, faults: &[LinkFault]) -> Self {
         let mut condition = Self {
-            leads_on,
+            is_listening,
             ..Self::default()
         };
         for link_fault in faults {
@@ -63,35 +63,35 @@ impl PathCondition {
 /// A directed path from one node to another.
 pub(super) struct Path {
     /// The proxy address that the sender connects to.
-    pub(super) entrance: SocketAddr,
+    pub(super) proxy_address: SocketAddr,
     /// The address on which the destination node listens.
     pub(super) end: SocketAddr,
     /// The fault-free delay.
     healthy: Delay,
     key: Key,
-    pieces: AtomicU64,
+    chunks: AtomicU64,
     condition: Mutex<PathCondition>,
     changed: Notify,
-    struck: AtomicBool,
+    hit: AtomicBool,
 }
 
 impl Path {
     pub(super) fn new(
-        (from, entrance): (NodeId, SocketAddr),
+        (from, proxy_address): (NodeId, SocketAddr),
         (to, end): (NodeId, SocketAddr),
         healthy: Delay,
         seed: u64,
     ) -> Self {
         let key = Key::new(seed, "path");
         Self {
-            entrance,
+            proxy_address,
             end,
             healthy,
             key: key.with(u64::from(from.0)).with(u64::from(to.0)),
-            pieces: AtomicU64::new(0),
+            chunks: AtomicU64::new(0),
             condition: Mutex::default(),
             changed: Notify::new(),
-            struck: AtomicBool::new(false),
+            hit: AtomicBool::new(false),
         }
     }
 
@@ -101,34 +101,35 @@ impl Path {
     }
 
     /// Returns whether a fault has affected the path since the last call.
-    pub(super) fn take_struck(&self) -> bool {
-        self.struck.swap(false, Ordering::Relaxed)
+    pub(super) fn take_hit(&self) -> bool {
+        self.hit.swap(false, Ordering::Relaxed)
     }
 
     pub(super) fn is_blocked(&self) -> bool {
         let blocked = self.condition.lock().is_blocked();
         if blocked {
-            self.struck.store(true, Ordering::Relaxed);
+            self.hit.store(true, Ordering::Relaxed);
         }
         blocked
     }
 
     /// Samples the delay of the next chunk.
     pub(super) fn delay(&self) -> Duration {
-        let piece = self.pieces.fetch_add(1, Ordering::Relaxed);
+        let chunk = self.chunks.fetch_add(1, Ordering::Relaxed);
         let faults = self.condition.lock().delays.clone();
         if !faults.is_empty() {
-            self.struck.store(true, Ordering::Relaxed);
+            self.hit.store(true, Ordering::Relaxed);
         }
-        let key = self.key.with(piece);
+        let key = self.key.with(chunk);
         let delays = (0..).zip([self.healthy].into_iter().chain(faults));
         let delays = delays.map(|(index, delay)| delay_time(key.with(index), delay));
         Duration::from_nanos(delays.fold(0, u64::saturating_add))
     }
 
     /// Waits until the destination's listening state equals `wanted`.
-    pub(super) async fn until_it_leads_on(&self, wanted: bool) {
-        self.until(|condition| condition.leads_on == wanted).await;
+    pub(super) async fn until_listening(&self, wanted: bool) {
+        self.until(|condition| condition.is_listening == wanted)
+            .await;
     }
 
     /// Waits until the path is not blocked. Returns `false` if it was cut in the meantime,

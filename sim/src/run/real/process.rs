@@ -12,13 +12,13 @@ use nix::unistd::Pid;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use super::figures::Resources;
-use super::protocol::{Begin, Order};
+use super::protocol::{NodeCommand, NodeConfig};
 use crate::record::Build;
 use crate::run::os::{read_frame, write_frame};
 use crate::run::runtime::Report;
 
 /// A message from a node process.
-pub(super) struct Told {
+pub(super) struct NodeMessage {
     pub(super) node: NodeId,
     pub(super) incarnation: Incarnation,
     /// The report, or `None` once the process has exited.
@@ -28,7 +28,7 @@ pub(super) struct Told {
 /// A running process. Dropping the handle kills it.
 pub(super) struct Process {
     child: std::process::Child,
-    orders: ChildStdin,
+    commands: ChildStdin,
     log: PathBuf,
 }
 
@@ -36,12 +36,12 @@ impl Process {
     /// Starts the current executable as a node.
     pub(super) fn start(
         arguments: &[String],
-        begin: &Begin,
+        config: &NodeConfig,
         log: PathBuf,
-        told: SyncSender<Told>,
+        messages: SyncSender<NodeMessage>,
     ) -> io::Result<Self> {
         let mut child = Command::new(Build::executable_file()?)
-            .arg0(format!("{}.{}", begin.node, begin.incarnation))
+            .arg0(format!("{}.{}", config.node, config.incarnation))
             .args(arguments)
             .env("RUST_BACKTRACE", "0")
             .stdin(Stdio::piped())
@@ -52,15 +52,19 @@ impl Process {
             .process_group(0)
             .spawn()?;
         let pipes = (child.stdin.take(), child.stdout.take());
-        let (Some(orders), Some(output)) = pipes else {
+        let (Some(commands), Some(output)) = pipes else {
             return Err(io::ErrorKind::BrokenPipe.into());
         };
-        let mut process = Self { child, orders, log };
-        process.send(begin)?;
-        let (node, incarnation) = (begin.node, begin.incarnation);
+        let mut process = Self {
+            child,
+            commands,
+            log,
+        };
+        process.send(config)?;
+        let (node, incarnation) = (config.node, config.incarnation);
         thread::Builder::new()
             .name(format!("reports of {node}"))
-            .spawn(move || hand_on(output, node, incarnation, &told))?;
+            .spawn(move || forward_reports(output, node, incarnation, &messages))?;
         Ok(process)
     }
 
@@ -70,13 +74,13 @@ impl Process {
 
     fn send(&mut self, message: &impl serde::Serialize) -> io::Result<()> {
         let frame = postcard::to_stdvec(message).map_err(io::Error::other)?;
-        write_frame(&mut self.orders, &frame)
+        write_frame(&mut self.commands, &frame)
     }
 
     /// Sends a command. Errors are ignored, because an exit is detected on the process's
     /// output.
-    pub(super) fn order(&mut self, order: &Order) {
-        drop(self.send(order));
+    pub(super) fn command(&mut self, command: &NodeCommand) {
+        drop(self.send(command));
     }
 
     /// Sends a signal.
@@ -94,7 +98,7 @@ impl Process {
     }
 
     /// Returns the last lines of the process's standard error.
-    pub(super) fn last_words(&self) -> String {
+    pub(super) fn log_tail(&self) -> String {
         const LINES: usize = 8;
         let text = fs::read(&self.log).unwrap_or_default();
         let text = String::from_utf8_lossy(&text);
@@ -128,22 +132,22 @@ impl Drop for Process {
 }
 
 /// Forwards a process's reports until it exits.
-fn hand_on(
+fn forward_reports(
     mut output: ChildStdout,
     node: NodeId,
     incarnation: Incarnation,
-    told: &SyncSender<Told>,
+    messages: &SyncSender<NodeMessage>,
 ) {
     loop {
         let frame = read_frame(&mut output, None).ok();
         let report = frame.and_then(|frame| postcard::from_bytes(&frame).ok());
         let is_last = report.is_none();
-        let report = Told {
+        let report = NodeMessage {
             node,
             incarnation,
             report,
         };
-        if told.send(report).is_err() || is_last {
+        if messages.send(report).is_err() || is_last {
             return;
         }
     }

@@ -8,11 +8,11 @@ use serde::{Deserialize, Serialize};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::plan::{Operation, Plan};
-use crate::run::runtime::DiskCondition;
+use crate::run::runtime::DiskFaults;
 
 /// The first message to a node.
 #[derive(Debug, Clone, Serialize, Deserialize)]
-pub(super) struct Begin {
+pub(super) struct NodeConfig {
     /// The process id of the controller.
     pub(super) parent: i32,
     pub(super) plan: Plan,
@@ -30,14 +30,14 @@ pub(super) struct Begin {
     pub(super) address: SocketAddr,
     /// The proxy address for each peer.
     pub(super) peers: Vec<(NodeId, SocketAddr)>,
-    pub(super) disk: DiskCondition,
+    pub(super) disk: DiskFaults,
 }
 
 /// A command from the controller to a running node.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-pub(super) enum Order {
+pub(super) enum NodeCommand {
     /// Replaces the active disk faults.
-    Disk(DiskCondition),
+    Disk(DiskFaults),
     /// Waits for the node to converge, now that all faults are healed.
     Settle,
     /// Stops gracefully and exits.

@@ -30,14 +30,14 @@ use crate::fault::Delay;
 use crate::plan::Plan;
 
 /// The maximum chunk size in bytes, and the maximum number of chunks in flight.
-const PIECE_LEN: usize = 64 << 10;
-const PIECES_MAX: usize = 64;
+const CHUNK_LEN: usize = 64 << 10;
+const CHUNKS_MAX: usize = 64;
 
 /// The maximum number of connections per path.
 const CONNECTIONS_MAX: usize = 64;
 
 /// The delay before a failed bind or accept is retried.
-const AGAIN: Duration = Duration::from_millis(20);
+const RETRY_DELAY: Duration = Duration::from_millis(20);
 
 type Paths = BTreeMap<(NodeId, NodeId), Arc<Path>>;
 
@@ -73,16 +73,16 @@ impl Proxy {
         }
         let (end, ended) = oneshot::channel();
         let executor = Builder::new_current_thread().enable_all().build()?;
-        let carried = paths.clone();
+        let forwarded = paths.clone();
         let thread = thread::Builder::new()
             .name("paths".to_owned())
             .spawn(move || {
                 executor.block_on(async {
-                    let mut carrying = JoinSet::new();
-                    for ((from, to), path) in &carried {
-                        let back = carried.get(&(*to, *from)).cloned();
+                    let mut forwarders = JoinSet::new();
+                    for ((from, to), path) in &forwarded {
+                        let back = forwarded.get(&(*to, *from)).cloned();
                         if let Some(back) = back {
-                            carrying.spawn(carry(path.clone(), back));
+                            forwarders.spawn(forward_path(path.clone(), back));
                         }
                     }
                     // Completes when the sender is dropped.
@@ -108,7 +108,7 @@ impl Proxy {
         let paths = self.paths.iter();
         paths
             .filter(|((from, _), _)| *from == node)
-            .map(|((_, to), path)| (*to, path.entrance))
+            .map(|((_, to), path)| (*to, path.proxy_address))
             .collect()
     }
 
@@ -133,8 +133,8 @@ impl Proxy {
                 if probability > 0.0 {
                     losses.push(Loss {
                         ends: (from, to),
-                        entrance: path.entrance,
-                        back: back.entrance,
+                        proxy_address: path.proxy_address,
+                        back: back.proxy_address,
                         probability,
                     });
                 }
@@ -151,12 +151,12 @@ impl Proxy {
     }
 
     /// Returns the paths that faults have affected since the last call.
-    pub(super) fn take_struck(&mut self) -> BTreeSet<(NodeId, NodeId)> {
+    pub(super) fn take_hit(&mut self) -> BTreeSet<(NodeId, NodeId)> {
         let filter = self.filter.as_mut();
-        let mut struck = filter.map(PacketFilter::take_struck).unwrap_or_default();
-        let paths = self.paths.iter().filter(|(_, path)| path.take_struck());
-        struck.extend(paths.map(|(ends, _)| *ends));
-        struck
+        let mut hit = filter.map(PacketFilter::take_hit).unwrap_or_default();
+        let paths = self.paths.iter().filter(|(_, path)| path.take_hit());
+        hit.extend(paths.map(|(ends, _)| *ends));
+        hit
     }
 }
 
@@ -184,11 +184,11 @@ fn own_addresses() -> io::Result<impl Iterator<Item = SocketAddr>> {
 }
 
 /// Forwards all connections from one node to another, including their replies.
-async fn carry(path: Arc<Path>, back: Arc<Path>) {
+async fn forward_path(path: Arc<Path>, back: Arc<Path>) {
     loop {
-        path.until_it_leads_on(true).await;
-        let Ok(listener) = TcpListener::bind(path.entrance).await else {
-            sleep_until(Instant::now() + AGAIN).await;
+        path.until_listening(true).await;
+        let Ok(listener) = TcpListener::bind(path.proxy_address).await else {
+            sleep_until(Instant::now() + RETRY_DELAY).await;
             continue;
         };
         let mut connections = JoinSet::new();
@@ -199,12 +199,12 @@ async fn carry(path: Arc<Path>, back: Arc<Path>) {
                     Ok((stream, _)) if connections.len() < CONNECTIONS_MAX => {
                         connections.spawn(connect(stream, path.clone(), back.clone()));
                     }
-                    Ok(_) | Err(_) => sleep_until(Instant::now() + AGAIN).await,
+                    Ok(_) | Err(_) => sleep_until(Instant::now() + RETRY_DELAY).await,
                 }
             }
         };
         // While the destination is down, refuse connections and close the existing ones.
-        first_of(path.until_it_leads_on(false), accepting).await;
+        first_of(path.until_listening(false), accepting).await;
     }
 }
 
@@ -222,16 +222,16 @@ async fn connect(from: TcpStream, path: Arc<Path>, back: Arc<Path>) {
         return;
     }
     let ((from_read, from_write), (to_read, to_write)) = (from.into_split(), to.into_split());
-    let there = pass(from_read, to_write, &path);
-    first_of(there, pass(to_read, from_write, &back)).await;
+    let there = forward_stream(from_read, to_write, &path);
+    first_of(there, forward_stream(to_read, from_write, &back)).await;
 }
 
 /// Forwards each chunk after its delay, until the connection is closed or lost.
-async fn pass(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
-    let (sender, pieces) = mpsc::channel(PIECES_MAX);
+async fn forward_stream(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
+    let (sender, chunks) = mpsc::channel(CHUNKS_MAX);
     let (mut reading, mut writing) = (
         pin!(read(from, sender, path)),
-        pin!(write(to, pieces, path)),
+        pin!(write(to, chunks, path)),
     );
     let mut reads = true;
     std::future::poll_fn(|context| {
@@ -243,24 +243,24 @@ async fn pass(from: OwnedReadHalf, to: OwnedWriteHalf, path: &Path) {
     .await;
 }
 
-type Piece = (Instant, Vec<u8>);
+type Chunk = (Instant, Vec<u8>);
 
-async fn read(mut from: OwnedReadHalf, pieces: mpsc::Sender<Piece>, path: &Path) {
-    let mut buffer = vec![0; PIECE_LEN];
+async fn read(mut from: OwnedReadHalf, chunks: mpsc::Sender<Chunk>, path: &Path) {
+    let mut buffer = vec![0; CHUNK_LEN];
     while let Ok(len) = from.read(&mut buffer).await
         && len > 0
     {
         let due = Instant::now() + path.delay();
-        if pieces.send((due, buffer[..len].to_vec())).await.is_err() {
+        if chunks.send((due, buffer[..len].to_vec())).await.is_err() {
             return;
         }
     }
 }
 
-async fn write(mut to: OwnedWriteHalf, mut pieces: mpsc::Receiver<Piece>, path: &Path) {
-    while let Some((due, piece)) = pieces.recv().await {
+async fn write(mut to: OwnedWriteHalf, mut chunks: mpsc::Receiver<Chunk>, path: &Path) {
+    while let Some((due, chunk)) = chunks.recv().await {
         sleep_until(due).await;
-        if !path.until_open().await || to.write_all(&piece).await.is_err() {
+        if !path.until_open().await || to.write_all(&chunk).await.is_err() {
             return;
         }
     }

@@ -13,10 +13,10 @@ use madsim::time::TimeHandle;
 use steadfast::process::Node;
 use steadfast::runtime::NodeId;
 
-use super::protocol::Begin;
+use super::protocol::NodeConfig;
 use crate::plan::Plan;
 use crate::run::runtime::{
-    Announcer, Forwarding, Journal, NodeInstance, RealNode, Shared, SimRuntime, State,
+    ForwardingChecker, Journal, NodeInstance, RealNode, Reporter, Shared, SimRuntime, State,
 };
 use crate::trace::Capture;
 
@@ -29,26 +29,30 @@ pub(super) struct RealWorld {
 
 impl RealWorld {
     /// Creates the world of a node that is starting.
-    pub(super) fn new(begin: &Begin, real: RealNode, announcer: Arc<Announcer>) -> Option<Self> {
+    pub(super) fn new(
+        config: &NodeConfig,
+        real: RealNode,
+        reporter: Arc<Reporter>,
+    ) -> Option<Self> {
         // The node sees only its own remaining operations.
         let plan = Plan {
-            operations: begin.operations.clone(),
-            ..begin.plan.clone()
+            operations: config.operations.clone(),
+            ..config.plan.clone()
         };
-        let (shared, handle) = idle_simulation(plan, announcer, begin.node)?;
+        let (shared, handle) = idle_simulation(plan, reporter, config.node)?;
         shared.set_real(real);
         let now = shared.now();
         let instance = {
             let mut state = shared.lock();
-            state.node_mut(begin.node).incarnation = begin.incarnation.0.saturating_sub(1);
-            let incarnation = state.begin_incarnation(now, begin.node);
-            NodeInstance::new(begin.node, incarnation, shared.clone(), handle)
+            state.node_mut(config.node).incarnation = config.incarnation.0.saturating_sub(1);
+            let incarnation = state.begin_incarnation(now, config.node);
+            NodeInstance::new(config.node, incarnation, shared.clone(), handle)
         };
         let instance = Arc::new(instance);
         let processes = Node::new(SimRuntime(instance.clone()));
         shared.lock().install(now, &instance, processes.clone());
         // Use the machine's clock.
-        instance.set_plain(None);
+        instance.set_clock_offset(None);
         Some(Self {
             shared,
             instance,
@@ -60,13 +64,13 @@ impl RealWorld {
 /// Creates the world of a simulation that never runs, and the madsim handle of one node.
 fn idle_simulation(
     plan: Plan,
-    announcer: Arc<Announcer>,
+    reporter: Arc<Reporter>,
     node: NodeId,
 ) -> Option<(Arc<Shared>, madsim::runtime::NodeHandle)> {
     let journal = Journal::new(
         Capture::Nothing,
         u64::MAX,
-        vec![Box::new(Forwarding(announcer))],
+        vec![Box::new(ForwardingChecker(reporter))],
     );
     // Use a separate thread, because madsim intercepts time and randomness on its thread.
     let thread = thread::Builder::new().spawn(move || {

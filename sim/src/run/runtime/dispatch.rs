@@ -14,36 +14,41 @@ use madsim::rand::GlobalRng;
 use madsim::task::NodeId as MadsimId;
 use madsim::time::TimeHandle;
 
-use super::event_queue::{Due, Entry};
-use super::faults::{Act, begin_episode, crash, end_episode, restart_if_due};
-use super::node::end_of_program;
+use super::event_queue::{Entry, QueuedEvent};
+use super::faults::{NodeCommand, begin_episode, crash, end_episode, restart_if_due};
+use super::node::terminate_program;
 use super::shared::Shared;
 use super::sockets::Kernel;
 use super::state::{State, nanoseconds};
 use crate::plan::Key;
 
-/// Dispatches all due events. The caller must process `wakers` and `acts` outside the
+/// Dispatches all due events. The caller must process `wakers` and `commands` outside the
 /// world's lock.
-pub(crate) fn run_due(state: &mut State, now: u64, wakers: &mut Vec<Waker>, acts: &mut Vec<Act>) {
+pub(crate) fn dispatch_due(
+    state: &mut State,
+    now: u64,
+    wakers: &mut Vec<Waker>,
+    commands: &mut Vec<NodeCommand>,
+) {
     reseed_at(state, now);
     while let Some(entry) = state.event_queue.pop_due(now) {
-        match entry.what {
-            Due::Timer(slot) => fire(state, now, slot, &entry, wakers),
-            Due::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
-            Due::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
-            Due::EpisodeStart(episode) => begin_episode(state, now, episode, acts),
-            Due::EpisodeEnd(episode) => end_episode(state, now, episode, acts),
-            Due::Attention => {
-                state.attention = true;
+        match entry.event {
+            QueuedEvent::Timer(slot) => fire_timer(state, now, slot, &entry, wakers),
+            QueuedEvent::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
+            QueuedEvent::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
+            QueuedEvent::EpisodeStart(episode) => begin_episode(state, now, episode, commands),
+            QueuedEvent::EpisodeEnd(episode) => end_episode(state, now, episode, commands),
+            QueuedEvent::PollPhases => {
+                state.must_poll_phases = true;
                 for node in state.ids() {
-                    restart_if_due(state, now, node, acts);
+                    restart_if_due(state, now, node, commands);
                 }
             }
-            Due::ProgramEnd(node) => {
-                if let Some(remains) = end_of_program(state, now, node) {
-                    let remains = Box::new(remains);
-                    acts.push(Act::Kill { node, remains });
-                    restart_if_due(state, now, node, acts);
+            QueuedEvent::ProgramExit(node) => {
+                if let Some(dead) = terminate_program(state, now, node) {
+                    let dead = Box::new(dead);
+                    commands.push(NodeCommand::Kill { node, dead });
+                    restart_if_due(state, now, node, commands);
                 }
             }
         }
@@ -54,31 +59,35 @@ pub(crate) fn run_due(state: &mut State, now: u64, wakers: &mut Vec<Waker>, acts
 
 /// Dispatches the due events that need no call into madsim, and leaves the rest to the
 /// pump. madsim's timers are locked here, so no alarm can be registered.
-fn ring(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
+fn dispatch_in_alarm(state: &mut State, now: u64, wakers: &mut Vec<Waker>) {
     reseed_at(state, now);
-    state.event_queue.set_ringing(true);
-    while let Some(what @ (Due::Timer(_) | Due::Message(_) | Due::Socket(_))) =
-        state.event_queue.peek_due(now)
+    state.event_queue.set_firing(true);
+    while let Some(
+        event @ (QueuedEvent::Timer(_) | QueuedEvent::Message(_) | QueuedEvent::Socket(_)),
+    ) = state.event_queue.peek_due(now)
         && let Some(entry) = state.event_queue.pop_due(now)
     {
-        match what {
-            Due::Timer(slot) => fire(state, now, slot, &entry, wakers),
-            Due::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
-            Due::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
-            Due::EpisodeStart(_) | Due::EpisodeEnd(_) | Due::Attention | Due::ProgramEnd(_) => {}
+        match event {
+            QueuedEvent::Timer(slot) => fire_timer(state, now, slot, &entry, wakers),
+            QueuedEvent::Message(slot) => state.deliver(now, slot, entry.sequence, wakers),
+            QueuedEvent::Socket(slot) => Kernel::new(state, now, wakers).tick(slot, entry.sequence),
+            QueuedEvent::EpisodeStart(_)
+            | QueuedEvent::EpisodeEnd(_)
+            | QueuedEvent::PollPhases
+            | QueuedEvent::ProgramExit(_) => {}
         }
     }
-    state.event_queue.set_ringing(false);
+    state.event_queue.set_firing(false);
     if state.event_queue.peek_due(now).is_some() || !state.event_queue.is_armed() {
         state.event_queue.wake_pump();
     }
 }
 
-fn fire(state: &mut State, now: u64, slot: u32, entry: &Entry, wakers: &mut Vec<Waker>) {
-    if let Some((node, waker)) = state.event_queue.fire(slot, entry) {
+fn fire_timer(state: &mut State, now: u64, slot: u32, entry: &Entry, wakers: &mut Vec<Waker>) {
+    if let Some((node, waker)) = state.event_queue.fire_timer(slot, entry) {
         wakers.push(waker);
         if let Some(node) = node {
-            state.note_wanted(now, node);
+            state.note_runnable(now, node);
         }
     }
 }
@@ -114,8 +123,8 @@ impl Wake for Alarm {
             let mut state = world.lock();
             let mut wakers = std::mem::take(&mut state.fired);
             // madsim fires its timers before it advances the readable time.
-            let now = state.event_queue.rung();
-            ring(&mut state, now, &mut wakers);
+            let now = state.event_queue.pop_alarm();
+            dispatch_in_alarm(&mut state, now, &mut wakers);
             if wakers.len() > 1 {
                 (None, wakers)
             } else {
@@ -180,13 +189,13 @@ impl Simulator for WorldSimulator {
             return;
         };
         let now = world.now();
-        let remains = {
+        let dead = {
             let mut state = world.lock();
             state
                 .find_madsim(id)
                 .and_then(|node| crash(&mut state, now, node, false))
         };
         // Drop outside the lock, because destructors of the code under test may run.
-        drop(remains);
+        drop(dead);
     }
 }

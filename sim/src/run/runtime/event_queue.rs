@@ -18,9 +18,9 @@ use super::slab::Slab;
 )]
 type MadsimInstant = std::time::Instant;
 
-/// The action to take when an entry is due.
+/// An event that is scheduled for a simulated time.
 #[derive(Debug, Clone, Copy)]
-pub(crate) enum Due {
+pub(crate) enum QueuedEvent {
     /// The timer in this slot fires.
     Timer(u32),
     /// The message in this slot arrives.
@@ -32,9 +32,9 @@ pub(crate) enum Due {
     /// The episode with this index ends.
     EpisodeEnd(u32),
     /// The director must poll the phases of the run.
-    Attention,
+    PollPhases,
     /// The program of this node has exited.
-    ProgramEnd(NodeId),
+    ProgramExit(NodeId),
 }
 
 /// A queue entry, ordered by time and then by insertion order. The order is reversed, so
@@ -43,15 +43,15 @@ pub(crate) enum Due {
 pub(crate) struct Entry {
     pub(crate) due: u64,
     pub(crate) sequence: u64,
-    pub(crate) what: Due,
+    pub(crate) event: QueuedEvent,
 }
 
 impl Entry {
-    const fn new(due: u64, sequence: u64, what: Due) -> Self {
+    const fn new(due: u64, sequence: u64, event: QueuedEvent) -> Self {
         Self {
             due,
             sequence,
-            what,
+            event,
         }
     }
 
@@ -100,7 +100,7 @@ struct Timer {
 
 impl Timer {
     /// Returns whether `entry` is this timer's current queue entry.
-    const fn is_of(&self, entry: &Entry) -> bool {
+    const fn owns(&self, entry: &Entry) -> bool {
         self.due == entry.due && self.sequence == entry.sequence
     }
 }
@@ -121,7 +121,7 @@ pub(crate) struct EventQueue {
     heap: BinaryHeap<Entry>,
     sequence: u64,
     timers: Slab<Timer>,
-    withdrawn: usize,
+    cancelled: usize,
     /// Used to register madsim alarms; never awaited.
     sleep: Pin<Box<Sleep>>,
     /// madsim's instant for simulated time zero.
@@ -135,13 +135,13 @@ pub(crate) struct EventQueue {
     last_alarms: [u64; 2],
     /// Whether an alarm is firing. madsim's timers are then locked, so no alarm can be
     /// registered.
-    is_ringing: bool,
+    is_firing: bool,
 }
 
 impl EventQueue {
     /// The number of stale entries of cancelled timers tolerated before the heap is
     /// rebuilt.
-    const WITHDRAWN_MIN: usize = 256;
+    const CANCELLED_MIN: usize = 256;
 
     /// The horizon within which an entry is due soon, in nanoseconds. It covers message
     /// delays and the periods of busy nodes, because whenever no alarm is pending the pump
@@ -159,14 +159,14 @@ impl EventQueue {
             heap: BinaryHeap::new(),
             sequence: 0,
             timers: Slab::new(),
-            withdrawn: 0,
+            cancelled: 0,
             sleep: Box::pin(time.sleep(Duration::ZERO)),
             zero: time.now_instant() - time.elapsed(),
             alarm: Waker::noop().clone(),
             pump: Waker::noop().clone(),
             alarms: BinaryHeap::new(),
             last_alarms: [0; 2],
-            is_ringing: false,
+            is_firing: false,
         }
     }
 
@@ -188,10 +188,10 @@ impl EventQueue {
     }
 
     /// Adds an entry and returns its sequence number. A `due` of `u64::MAX` means never.
-    pub(crate) fn push(&mut self, now: u64, due: u64, what: Due) -> u64 {
+    pub(crate) fn push(&mut self, now: u64, due: u64, event: QueuedEvent) -> u64 {
         self.sequence += 1;
         let sequence = self.sequence;
-        self.insert(now, Entry::new(due, sequence, what));
+        self.insert(now, Entry::new(due, sequence, event));
         sequence
     }
 
@@ -205,20 +205,20 @@ impl EventQueue {
 
     /// Returns the action of the next due entry without removing it. It may belong to a
     /// cancelled timer.
-    pub(crate) fn peek_due(&self, now: u64) -> Option<Due> {
+    pub(crate) fn peek_due(&self, now: u64) -> Option<QueuedEvent> {
         let entry = self.heap.peek()?;
-        (entry.due <= now).then_some(entry.what)
+        (entry.due <= now).then_some(entry.event)
     }
 
     /// Sets whether an alarm is firing. While it is, no alarms are registered for later
     /// entries.
-    pub(crate) const fn set_ringing(&mut self, is_ringing: bool) {
-        self.is_ringing = is_ringing;
+    pub(crate) const fn set_firing(&mut self, is_firing: bool) {
+        self.is_firing = is_firing;
     }
 
     /// Records that an alarm fired and returns its deadline. madsim fires each alarm once,
     /// in order.
-    pub(crate) fn rung(&mut self) -> u64 {
+    pub(crate) fn pop_alarm(&mut self) -> u64 {
         self.alarms.pop().map_or(0, |Reverse(alarm)| alarm)
     }
 
@@ -263,13 +263,13 @@ impl EventQueue {
             sequence,
             waker: waker.clone(),
         });
-        let what = Due::Timer(slot);
-        self.insert(now, Entry::new(due, sequence, what));
+        let event = QueuedEvent::Timer(slot);
+        self.insert(now, Entry::new(due, sequence, event));
         TimerId { slot, sequence }
     }
 
     /// Returns whether the timer is still pending, and if so updates its waker.
-    pub(crate) fn keep_timer(&mut self, id: TimerId, waker: &Waker) -> bool {
+    pub(crate) fn refresh_timer(&mut self, id: TimerId, waker: &Waker) -> bool {
         match self.timers.get_mut(id.slot) {
             Some(timer) if timer.sequence == id.sequence => {
                 if !timer.waker.will_wake(waker) {
@@ -282,20 +282,24 @@ impl EventQueue {
     }
 
     /// Cancels a timer. Returns its waker, which must be dropped outside the lock.
-    pub(crate) fn withdraw_timer(&mut self, id: TimerId) -> Option<Waker> {
+    pub(crate) fn cancel_timer(&mut self, id: TimerId) -> Option<Waker> {
         let timer = self.timers.get(id.slot)?;
         if timer.sequence != id.sequence {
             return None;
         }
-        self.withdraw(id.slot)
+        self.cancel(id.slot)
     }
 
     /// Fires the timer in this slot and returns its node and waker, or `None` if the entry
     /// belongs to a cancelled timer.
-    pub(crate) fn fire(&mut self, slot: u32, entry: &Entry) -> Option<(Option<NodeId>, Waker)> {
-        let is_live = |timer: &mut Timer| timer.is_of(entry);
+    pub(crate) fn fire_timer(
+        &mut self,
+        slot: u32,
+        entry: &Entry,
+    ) -> Option<(Option<NodeId>, Waker)> {
+        let is_live = |timer: &mut Timer| timer.owns(entry);
         let Some(timer) = self.timers.remove_if(slot, is_live) else {
-            self.withdrawn = self.withdrawn.saturating_sub(1);
+            self.cancelled = self.cancelled.saturating_sub(1);
             return None;
         };
         Some((timer.node, timer.waker))
@@ -306,18 +310,18 @@ impl EventQueue {
     pub(crate) fn end(&mut self) -> Vec<Waker> {
         self.alarm = Waker::noop().clone();
         let slots: Vec<u32> = self.timers.iter().map(|(slot, _)| slot).collect();
-        let wakers = slots.into_iter().filter_map(|slot| self.withdraw(slot));
+        let wakers = slots.into_iter().filter_map(|slot| self.cancel(slot));
         let wakers = wakers.collect();
         self.heap.clear();
         wakers
     }
 
     /// Cancels all timers of a node.
-    pub(crate) fn withdraw_node(&mut self, node: NodeId) -> Vec<Waker> {
+    pub(crate) fn cancel_node_timers(&mut self, node: NodeId) -> Vec<Waker> {
         let slots: Vec<u32> = self.slots_of(node).collect();
         slots
             .into_iter()
-            .filter_map(|slot| self.withdraw(slot))
+            .filter_map(|slot| self.cancel(slot))
             .collect()
     }
 
@@ -334,9 +338,9 @@ impl EventQueue {
             if due != timer.due {
                 timer.due = due;
                 let sequence = timer.sequence;
-                let what = Due::Timer(slot);
-                self.withdrawn += 1;
-                self.insert(now, Entry::new(due, sequence, what));
+                let event = QueuedEvent::Timer(slot);
+                self.cancelled += 1;
+                self.insert(now, Entry::new(due, sequence, event));
                 moved += 1;
             }
         }
@@ -355,25 +359,23 @@ impl EventQueue {
         timers.filter_map(move |(slot, timer)| (timer.node == Some(node)).then_some(slot))
     }
 
-    fn withdraw(&mut self, slot: u32) -> Option<Waker> {
+    fn cancel(&mut self, slot: u32) -> Option<Waker> {
         let timer = self.timers.remove(slot)?;
-        self.withdrawn += 1;
-        if self.withdrawn > Self::WITHDRAWN_MIN && self.withdrawn > self.heap.len() / 2 {
+        self.cancelled += 1;
+        if self.cancelled > Self::CANCELLED_MIN && self.cancelled > self.heap.len() / 2 {
             let mut entries = std::mem::take(&mut self.heap).into_vec();
             entries.retain(|entry| self.is_live(entry));
             self.heap = entries.into();
-            self.withdrawn = 0;
+            self.cancelled = 0;
         }
         Some(timer.waker)
     }
 
     fn is_live(&self, entry: &Entry) -> bool {
-        let Due::Timer(slot) = entry.what else {
+        let QueuedEvent::Timer(slot) = entry.event else {
             return true;
         };
-        self.timers
-            .get(slot)
-            .is_some_and(|timer| timer.is_of(entry))
+        self.timers.get(slot).is_some_and(|timer| timer.owns(entry))
     }
 
     fn insert(&mut self, now: u64, entry: Entry) {
@@ -389,7 +391,7 @@ impl EventQueue {
             self.pump.wake_by_ref();
             return;
         }
-        if self.is_ringing {
+        if self.is_firing {
             return;
         }
         let is_soon = due - now < Self::SOON;

@@ -23,7 +23,7 @@ pub(crate) struct Journal {
     /// Whether message records are neither captured nor read by a checker.
     messages_are_unseen: bool,
     findings: Findings,
-    ending: Option<Outcome>,
+    recorded_outcome: Option<Outcome>,
     /// Whether the record limit was reached. The live tasks have yet to be listed.
     full: bool,
     closed: bool,
@@ -39,7 +39,7 @@ impl Journal {
             traffic_is_read,
             checkers,
             findings: Findings::new(),
-            ending: None,
+            recorded_outcome: None,
             full: false,
             closed: false,
         }
@@ -92,8 +92,8 @@ impl Journal {
     /// Ends the run. Only the first outcome is kept.
     pub(crate) fn end(&mut self, outcome: Outcome) {
         self.closed = true;
-        if self.ending.is_none() {
-            self.ending = Some(outcome);
+        if self.recorded_outcome.is_none() {
+            self.recorded_outcome = Some(outcome);
         }
     }
 
@@ -144,13 +144,13 @@ impl Journal {
 
     /// Returns the outcome, unless the run passed.
     pub(crate) fn into_outcome(self) -> Option<Outcome> {
-        self.ending
+        self.recorded_outcome
     }
 
     /// Returns the finished run, without its statistics. A `failure` outside the journal takes
     /// precedence over the recorded outcome.
     pub(crate) fn into_run(self, failure: Option<Outcome>) -> Run {
-        let outcome = failure.or(self.ending).unwrap_or(Outcome::Passed);
+        let outcome = failure.or(self.recorded_outcome).unwrap_or(Outcome::Passed);
         let mut violations = self.findings.violations().to_vec();
         if let (Outcome::Violated(violation), true) = (&outcome, violations.is_empty()) {
             violations.push(violation.clone());
@@ -187,15 +187,15 @@ impl Journal {
 
     /// Ends the run if a checker panicked or reported a violation.
     fn end_on_findings(&mut self, checked: Result<(), Caught>) -> bool {
-        let ending = match checked {
+        let recorded_outcome = match checked {
             Err(caught) => Some(caught.into()),
             Ok(()) => {
                 let first = self.findings.violations().first();
                 first.map(|violation| Outcome::Violated(violation.clone()))
             }
         };
-        let ends = ending.is_some();
-        if let Some(outcome) = ending {
+        let ends = recorded_outcome.is_some();
+        if let Some(outcome) = recorded_outcome {
             self.end(outcome);
         }
         ends

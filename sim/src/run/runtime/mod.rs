@@ -35,20 +35,20 @@ mod task;
 
 pub(crate) use clock::{WorldSleep, check_std_clocks};
 pub use disk::{FileStatus, OpenFlags, SimFile, SimFiles};
-pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, run_due};
-pub(crate) use event_queue::Due;
+pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
+pub(crate) use event_queue::QueuedEvent;
 pub(crate) use faults::{
-    Act, arm_episodes, crash, heal_all, heal_core, heal_rest, pauses_at_start,
+    NodeCommand, arm_episodes, crash, heal_all, heal_core, heal_rest, pauses_at_start,
 };
 pub(crate) use journal::Journal;
 pub(crate) use network::{delay_time, noting_payloads};
 pub(crate) use node::{
     NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, boot_failed, describe_outage,
-    end_detached, end_program, failed, name_main_task, program_failed, recovering, run_program,
+    end_detached, failed, name_main_task, program_failed, recovering, request_exit, run_program,
 };
 pub use node::{SimRuntime, asked_to_end, violate};
 pub(crate) use real_node::{
-    Announcer, DiskCondition, DiskFault, Forwarding, RealNode, Report, machine_time,
+    DiskFault, DiskFaults, ForwardingChecker, RealNode, Report, Reporter, machine_time,
 };
 pub(crate) use shared::Shared;
 pub(crate) use state::{State, nanoseconds};

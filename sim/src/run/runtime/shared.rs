@@ -18,12 +18,12 @@ use crate::sync::Mutex;
 /// because madsim calls back.
 pub(crate) struct Shared {
     pub(crate) plan: Arc<Plan>,
-    pub(crate) board: Board,
+    pub(crate) shared_state: TypeMap,
     /// The tokio runtimes of the incarnations that started one.
     pub(crate) tokio: TokioRuntimes,
     time: TimeHandle,
     /// The cached time during a task poll, when time does not advance; otherwise 0.
-    held: AtomicU64,
+    cached_time: AtomicU64,
     /// The replacement for madsim when the only node is an operating-system process.
     real: OnceLock<RealNode>,
     state: Mutex<State>,
@@ -33,10 +33,10 @@ impl Shared {
     pub(crate) fn new(plan: Arc<Plan>, time: TimeHandle, state: State) -> Self {
         Self {
             plan,
-            board: Board::default(),
+            shared_state: TypeMap::default(),
             tokio: TokioRuntimes::default(),
             time,
-            held: AtomicU64::new(0),
+            cached_time: AtomicU64::new(0),
             real: OnceLock::new(),
             state: Mutex::new(state),
         }
@@ -55,24 +55,24 @@ impl Shared {
 
     /// Returns the simulated time since the start of the run, in nanoseconds.
     pub(crate) fn now(&self) -> u64 {
-        match self.held.load(Ordering::Relaxed) {
+        match self.cached_time.load(Ordering::Relaxed) {
             0 => self.read_time(),
-            held => held,
+            cached_time => cached_time,
         }
     }
 
     /// Caches the time before a task is polled; madsim only advances it between polls. Pass
-    /// the return value to [`release_time`](Self::release_time).
-    pub(crate) fn hold_time(&self) -> u64 {
+    /// the return value to [`restore_time`](Self::restore_time).
+    pub(crate) fn cache_time(&self) -> u64 {
         // Plain loads and stores suffice because a run is single-threaded.
-        let outer = self.held.load(Ordering::Relaxed);
-        self.held.store(self.read_time(), Ordering::Relaxed);
+        let outer = self.cached_time.load(Ordering::Relaxed);
+        self.cached_time.store(self.read_time(), Ordering::Relaxed);
         outer
     }
 
     /// Restores the previous cached time after a poll.
-    pub(crate) fn release_time(&self, outer: u64) {
-        self.held.store(outer, Ordering::Relaxed);
+    pub(crate) fn restore_time(&self, outer: u64) {
+        self.cached_time.store(outer, Ordering::Relaxed);
     }
 
     /// Returns the current time as a standard `Instant` that no clock fault affects.
@@ -112,9 +112,9 @@ impl Shared {
 /// workload. It survives crashes and is unaffected by faults, so code under test must not
 /// rely on it.
 #[derive(Default)]
-pub(crate) struct Board(Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
+pub(crate) struct TypeMap(Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
 
-impl Board {
+impl TypeMap {
     pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
         let mut values = self.0.lock();
         let value = values
@@ -124,7 +124,7 @@ impl Board {
         value.clone().downcast().unwrap_or_default()
     }
 
-    /// Drops all values, which may form a reference cycle with the board.
+    /// Drops all values, which may form a reference cycle with the map.
     pub(crate) fn clear(&self) {
         let values = std::mem::take(&mut *self.0.lock());
         // Drop outside the lock, because scenario destructors may run.

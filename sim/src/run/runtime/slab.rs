@@ -3,34 +3,34 @@
 /// Values keyed by small integers. The slot of a removed value is reused.
 #[derive(Debug)]
 pub(crate) struct Slab<T> {
-    cells: Vec<Option<T>>,
+    slots: Vec<Option<T>>,
     free: Vec<u32>,
 }
 
 impl<T> Slab<T> {
     pub(crate) const fn new() -> Self {
         Self {
-            cells: Vec::new(),
+            slots: Vec::new(),
             free: Vec::new(),
         }
     }
 
     pub(crate) fn insert(&mut self, value: T) -> u32 {
         if let Some(slot) = self.free.pop() {
-            self.cells[slot as usize] = Some(value);
+            self.slots[slot as usize] = Some(value);
             return slot;
         }
-        let slot = u32::try_from(self.cells.len()).expect("slab has fewer than 2^32 slots");
-        self.cells.push(Some(value));
+        let slot = u32::try_from(self.slots.len()).expect("slab has fewer than 2^32 slots");
+        self.slots.push(Some(value));
         slot
     }
 
     pub(crate) fn get(&self, slot: u32) -> Option<&T> {
-        self.cells.get(slot as usize)?.as_ref()
+        self.slots.get(slot as usize)?.as_ref()
     }
 
     pub(crate) fn get_mut(&mut self, slot: u32) -> Option<&mut T> {
-        self.cells.get_mut(slot as usize)?.as_mut()
+        self.slots.get_mut(slot as usize)?.as_mut()
     }
 
     pub(crate) fn remove(&mut self, slot: u32) -> Option<T> {
@@ -42,16 +42,16 @@ impl<T> Slab<T> {
     pub(crate) fn remove_if(
         &mut self,
         slot: u32,
-        is_right: impl FnOnce(&mut T) -> bool,
+        predicate: impl FnOnce(&mut T) -> bool,
     ) -> Option<T> {
-        let value = self.cells.get_mut(slot as usize)?.take_if(is_right)?;
+        let value = self.slots.get_mut(slot as usize)?.take_if(predicate)?;
         self.free.push(slot);
         Some(value)
     }
 
     /// Iterates over slots and values in slot order.
     pub(crate) fn iter(&self) -> impl Iterator<Item = (u32, &T)> {
-        let cells = self.cells.iter().enumerate();
-        cells.filter_map(|(slot, value)| Some((slot as u32, value.as_ref()?)))
+        let slots = self.slots.iter().enumerate();
+        slots.filter_map(|(slot, value)| Some((slot as u32, value.as_ref()?)))
     }
 }

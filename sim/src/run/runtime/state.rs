@@ -15,16 +15,16 @@ use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
 use super::clock::NodeClock;
 use super::disk::Disk;
 use super::dispatch::Reseed;
-use super::event_queue::{Due, EventQueue};
-use super::faults::apply_clock_condition;
+use super::event_queue::{EventQueue, QueuedEvent};
+use super::faults::apply_clock_faults;
 use super::journal::Journal;
 use super::network::{Bandwidth, Links};
 use super::node::{NodeInstance, Program, SimRuntime};
 use super::sockets::Sockets;
-use super::task::{LiveTask, Places, TaskPanic, WakerId, describe_workload, live_tasks};
+use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
 use crate::plan::{Key, Plan, SimulationModel};
 use crate::record::Outcome;
-use crate::run::injector::{Change, Condition, Injector};
+use crate::run::injector::{Injector, NodeFaults, Transition};
 use crate::run::panic::unseen_panic;
 use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, TaskEvent, TraceEvent};
 
@@ -43,7 +43,7 @@ pub(crate) struct NodeState {
     pub(crate) disk: Disk,
     /// The tasks waiting for a stalled disk.
     pub(crate) disk_waiting: Vec<Waker>,
-    pub(crate) condition: Condition,
+    pub(crate) faults: NodeFaults,
     pub(crate) program: Program,
     madsim: MadsimId,
 }
@@ -51,7 +51,7 @@ pub(crate) struct NodeState {
 /// The resources of a dead incarnation. They must be dropped outside the world's lock,
 /// because destructors of the code under test may run.
 #[expect(dead_code, reason = "held only to be dropped")]
-pub(crate) struct Remains {
+pub(crate) struct DeadIncarnation {
     pub(crate) processes: Option<Node<SimRuntime>>,
     pub(crate) ports: BTreeMap<Port, InboxSender>,
     pub(crate) wakers: Vec<Waker>,
@@ -69,11 +69,11 @@ pub(crate) struct State {
     pub(crate) injector: Injector,
     /// The world's own clock, which reads simulated time.
     pub(crate) clock: NodeClock,
-    pub(crate) places: Places,
+    pub(crate) locations: LocationLabels,
     /// The number of tasks spawned on all nodes.
     pub(crate) tasks: u64,
     /// Whether the director must poll the phases of the run.
-    pub(crate) attention: bool,
+    pub(crate) must_poll_phases: bool,
     /// Whether the run continues after unobserved panics.
     pub(crate) ignores_lost_panics: bool,
     /// Task panics that were still unobserved when last checked.
@@ -116,7 +116,7 @@ impl State {
             booting: false,
             disk: Disk::new(),
             disk_waiting: Vec::new(),
-            condition: Condition::default(),
+            faults: NodeFaults::default(),
             program: Program::default(),
             madsim: *madsim,
         };
@@ -129,9 +129,9 @@ impl State {
             sockets: Sockets::new(ids.len()),
             injector: Injector::new(plan),
             clock: NodeClock::new(0, 0),
-            places: Places::default(),
+            locations: LocationLabels::default(),
             tasks: 0,
-            attention: true,
+            must_poll_phases: true,
             ignores_lost_panics: false,
             panics: Vec::new(),
             workload: None,
@@ -194,14 +194,14 @@ impl State {
         }
         // Workload events belong to the world, because its host is not a node.
         let node = node.filter(|node| *node != self.workload_host());
-        let changes = self.injector.triggered(node, &event);
+        let transitions = self.injector.triggered(node, &event);
         if self.journal.record(now, node, event) {
-            self.see_ending();
+            self.on_run_ended();
         }
-        for change in changes {
-            let due = match change {
-                Change::Begins(episode) => Due::EpisodeStart(episode),
-                Change::Ends(episode) => Due::EpisodeEnd(episode),
+        for transition in transitions {
+            let due = match transition {
+                Transition::Start(episode) => QueuedEvent::EpisodeStart(episode),
+                Transition::End(episode) => QueuedEvent::EpisodeEnd(episode),
             };
             self.event_queue.push(now, now, due);
         }
@@ -221,17 +221,17 @@ impl State {
         if self.injector.awaits_messages() {
             self.record(now, Some(node), TraceEvent::Net(event));
         } else if self.journal.record_message(now, node, event) {
-            self.see_ending();
+            self.on_run_ended();
         }
     }
 
     /// Handles a record that ended the run.
     #[cold]
-    fn see_ending(&mut self) {
+    fn on_run_ended(&mut self) {
         if self.journal.is_full() {
             self.stall("records_max");
         }
-        self.call_attention();
+        self.wake_director();
     }
 
     /// Marks an episode as effective.
@@ -248,9 +248,9 @@ impl State {
         &mut self,
         now: u64,
         node: NodeId,
-        episodes: impl FnOnce(&Condition) -> &Vec<u32>,
+        episodes: impl FnOnce(&NodeFaults) -> &Vec<u32>,
     ) -> bool {
-        let episodes = episodes(&self.node(node).condition);
+        let episodes = episodes(&self.node(node).faults);
         if episodes.is_empty() {
             return false;
         }
@@ -261,8 +261,8 @@ impl State {
     }
 
     /// Makes the director poll the phases of the run.
-    pub(crate) fn call_attention(&mut self) {
-        self.attention = true;
+    pub(crate) fn wake_director(&mut self) {
+        self.must_poll_phases = true;
         self.event_queue.wake_pump();
     }
 
@@ -277,13 +277,13 @@ impl State {
         }
         let bound = bound.to_owned();
         self.journal.end(Outcome::Stalled { bound, live });
-        self.call_attention();
+        self.wake_director();
     }
 
     /// Ends the run.
     pub(crate) fn end(&mut self, outcome: Outcome) {
         self.journal.end(outcome);
-        self.call_attention();
+        self.wake_director();
     }
 
     /// Records a task panic. It is tolerated if the task's result is observed before the
@@ -293,7 +293,7 @@ impl State {
         self.panics.push(panic);
         if self.panics.len() > Self::PANICS_MAX {
             self.end_on_unseen_panic();
-            self.call_attention();
+            self.wake_director();
         }
     }
 
@@ -358,7 +358,7 @@ impl State {
     pub(crate) fn start_workload_host(&mut self, instance: &Arc<NodeInstance>) {
         let state = self.node_mut(instance.node);
         state.booting = false;
-        instance.set_plain(state.clock.ahead());
+        instance.set_clock_offset(state.clock.ahead());
         state.instance = Some(instance.clone());
     }
 
@@ -375,12 +375,15 @@ impl State {
         let incarnation = instance.incarnation;
         let event = TraceEvent::Node(NodeEvent::Started { incarnation });
         self.record(now, Some(instance.node), event);
-        apply_clock_condition(self, now, instance.node);
+        apply_clock_faults(self, now, instance.node);
     }
 
     /// Discards a node's in-memory state. The caller must close its sockets. Returns `None`
     /// if the node was down.
-    pub(crate) fn forget(&mut self, node: NodeId) -> Option<(Incarnation, Remains)> {
+    pub(crate) fn take_incarnation(
+        &mut self,
+        node: NodeId,
+    ) -> Option<(Incarnation, DeadIncarnation)> {
         let state = self.node_mut(node);
         let instance = state.instance.take()?;
         instance.die();
@@ -389,19 +392,19 @@ impl State {
         let waiting = std::mem::take(&mut state.disk_waiting);
         state.tasks.clear();
         state.booting = false;
-        let mut wakers = self.event_queue.withdraw_node(node);
+        let mut wakers = self.event_queue.cancel_node_timers(node);
         wakers.extend(waiting);
-        self.call_attention();
-        let remains = Remains {
+        self.wake_director();
+        let dead = DeadIncarnation {
             processes,
             ports,
             wakers,
         };
-        Some((instance.incarnation, remains))
+        Some((instance.incarnation, dead))
     }
 
     /// Records tasks that were spawned on a node without going through the runtime.
-    pub(crate) fn note_foreign(&mut self, now: u64, node: NodeId, count: u64) {
+    pub(crate) fn record_foreign_tasks(&mut self, now: u64, node: NodeId, count: u64) {
         if count > 0 {
             let event = TraceEvent::Task(TaskEvent::Foreign { count });
             self.record(now, Some(node), event);
@@ -426,7 +429,7 @@ impl State {
     }
 
     /// Marks pause episodes as effective when a task of the node becomes runnable.
-    pub(crate) fn note_wanted(&mut self, now: u64, node: NodeId) {
+    pub(crate) fn note_runnable(&mut self, now: u64, node: NodeId) {
         self.mark_effective_on(now, node, |faults| &faults.pause);
     }
 

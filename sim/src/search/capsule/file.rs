@@ -229,7 +229,7 @@ fn parse(path: &Path, bytes: &[u8]) -> Result<Value, CapsuleError> {
         path: path.to_owned(),
         line: error.line(),
         column: error.column(),
-        reason: without_place(&error),
+        reason: without_position(&error),
     })
 }
 
@@ -288,13 +288,13 @@ fn decode<'de, T: Deserialize<'de>>(path: &Path, value: &'de Value) -> Result<T,
             } else {
                 field
             },
-            reason: without_place(error.inner()),
+            reason: without_position(error.inner()),
         }
     })
 }
 
 /// Returns the message of a JSON error without its position, which is reported separately.
-fn without_place(error: &serde_json::Error) -> String {
+fn without_position(error: &serde_json::Error) -> String {
     let text = error.to_string();
     match text.split_once(" at line ") {
         Some((reason, _)) => reason.to_owned(),

@@ -16,7 +16,7 @@ const CREATE_TRIES_MAX: usize = 10;
 #[derive(Debug)]
 pub struct CapsuleFolder {
     path: PathBuf,
-    made: bool,
+    was_created: bool,
 }
 
 impl CapsuleFolder {
@@ -32,12 +32,12 @@ impl CapsuleFolder {
             path: path.clone(),
             source,
         };
-        let made = !path.exists();
+        let was_created = !path.exists();
         let probe = path.join(format!(".probe-{}", std::process::id()));
         create_file(&probe)
             .and_then(|_| fs::remove_file(&probe))
             .map_err(failed)?;
-        Ok(Self { path, made })
+        Ok(Self { path, was_created })
     }
 
     /// Writes a capsule and returns its path. If an identical capsule exists, returns that
@@ -92,7 +92,7 @@ impl CapsuleFolder {
                 path: path.clone(),
                 source,
             })?;
-            if taken == Taken::ByTheSame {
+            if taken == Contents::Identical {
                 return Ok(path);
             }
         }
@@ -102,7 +102,7 @@ impl CapsuleFolder {
 
 impl Drop for CapsuleFolder {
     fn drop(&mut self) {
-        if self.made {
+        if self.was_created {
             // Removes only an empty directory, so written capsules are kept.
             drop(fs::remove_dir(&self.path));
         }
@@ -110,9 +110,9 @@ impl Drop for CapsuleFolder {
 }
 
 #[derive(PartialEq, Eq)]
-enum Taken {
-    ByTheSame,
-    ByAnother,
+enum Contents {
+    Identical,
+    Different,
 }
 
 /// Creates a new file, and its directory if that is missing. Retries, because another
@@ -131,10 +131,10 @@ fn create_file(path: &Path) -> io::Result<File> {
 }
 
 /// Writes a new file. If the file exists, returns whether its contents are identical.
-fn write_new(path: &Path, text: &str) -> io::Result<Taken> {
+fn write_new(path: &Path, text: &str) -> io::Result<Contents> {
     match create_file(path) {
         Ok(mut file) => match file.write_all(text.as_bytes()) {
-            Ok(()) => Ok(Taken::ByTheSame),
+            Ok(()) => Ok(Contents::Identical),
             Err(error) => {
                 // Remove the partial file. If that fails too, the write error is
                 // sufficient.
@@ -144,9 +144,9 @@ fn write_new(path: &Path, text: &str) -> io::Result<Taken> {
         },
         Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {
             if fs::read(path)? == text.as_bytes() {
-                Ok(Taken::ByTheSame)
+                Ok(Contents::Identical)
             } else {
-                Ok(Taken::ByAnother)
+                Ok(Contents::Different)
             }
         }
         Err(error) => Err(error),

@@ -141,14 +141,14 @@ fn a_capsule_of_another_build_is_refused_unless_any_build_will_do() {
         // precedence.
         value["plan"] = json!("unknown");
     });
-    let told = matches!(
+    let is_expected = matches!(
         error,
         CapsuleError::OtherBuild {
             field: "executable",
             ..
         }
     );
-    assert!(told, "{error:?}");
+    assert!(is_expected, "{error:?}");
     assert!(error.remedy().contains("--any-build"));
 
     let folder = tempfile::tempdir().unwrap();

@@ -18,7 +18,7 @@ use crate::trace::{DiskEvent, NodeEvent, TraceEvent};
 pub(super) struct NodePhases {
     is_up: bool,
     /// Whether no child has started yet.
-    is_bare: bool,
+    has_no_children: bool,
     /// Whether the node is reading files, which happens only at startup.
     is_reading: bool,
     is_electing: bool,
@@ -27,7 +27,7 @@ pub(super) struct NodePhases {
     appended: BTreeSet<Label>,
     replaced: BTreeSet<Label>,
     held: u32,
-    let_go: u32,
+    releasing: u32,
     restarting: BTreeSet<(ProcessId, Label)>,
     suspected: BTreeSet<NodeId>,
     stopping: u32,
@@ -38,13 +38,13 @@ impl NodePhases {
     pub(super) fn now(&self) -> impl Iterator<Item = ProtocolPhase> {
         use ProtocolPhase as P;
         let busy = [
-            (P::Booting, self.is_bare || self.is_reading),
+            (P::Booting, self.has_no_children || self.is_reading),
             (P::Electing, self.is_electing),
             (P::Writing, !self.appended.is_empty()),
             (P::Replicating, self.stored > self.applied),
             (P::Replacing, !self.replaced.is_empty()),
             (P::Holding, self.held > 0),
-            (P::HandingOver, self.let_go > 0),
+            (P::HandingOver, self.releasing > 0),
             (P::Restarting, !self.restarting.is_empty()),
             (P::Suspecting, !self.suspected.is_empty()),
             (P::Stopping, self.stopping > 0),
@@ -89,7 +89,7 @@ impl NodePhases {
             NodeEvent::Started { .. } => {
                 *self = Self {
                     is_up: true,
-                    is_bare: true,
+                    has_no_children: true,
                     ..Self::default()
                 };
             }
@@ -129,7 +129,7 @@ impl NodePhases {
             }
             | S::ChildRemoved { supervisor, child }
             | S::RestartCancelled { supervisor, child } => {
-                self.is_bare = false;
+                self.has_no_children = false;
                 self.restarting.remove(&(*supervisor, child.clone()));
             }
             S::SupervisorStopping { supervisor, .. } => {
@@ -176,11 +176,11 @@ impl NodePhases {
             CoordinationEvent::Lock(L::Released { .. } | L::Lost { .. })
             | CoordinationEvent::Election(E::Resigned { .. } | E::Lost { .. }) => {
                 self.held = self.held.saturating_sub(1);
-                self.let_go += 1;
+                self.releasing += 1;
             }
             CoordinationEvent::Lock(L::Removed { .. })
             | CoordinationEvent::Election(E::Removed { .. }) => {
-                self.let_go = self.let_go.saturating_sub(1);
+                self.releasing = self.releasing.saturating_sub(1);
             }
             CoordinationEvent::Lock(
                 L::Requested { .. }

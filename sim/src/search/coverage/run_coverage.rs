@@ -32,7 +32,7 @@ pub struct RunCoverage {
 }
 
 /// An active episode.
-struct Holding {
+struct ActiveEpisode {
     fault: Fault,
     target: Target,
     /// The phases of its nodes when it started. A crash clears them before it becomes
@@ -48,8 +48,8 @@ impl RunCoverage {
             coverage: Self::default(),
             features: Features::new(),
             nodes: BTreeMap::new(),
-            holding: BTreeMap::new(),
-            wrong: BTreeMap::new(),
+            active: BTreeMap::new(),
+            fault_classes: BTreeMap::new(),
             is_healed: false,
         };
         let mut events = BTreeSet::new();
@@ -76,15 +76,15 @@ struct Reader {
     coverage: RunCoverage,
     features: Features,
     nodes: BTreeMap<NodeId, NodePhases>,
-    holding: BTreeMap<u32, Holding>,
+    active: BTreeMap<u32, ActiveEpisode>,
     /// The bit set of active fault classes for each node.
-    wrong: BTreeMap<NodeId, u64>,
+    fault_classes: BTreeMap<NodeId, u64>,
     is_healed: bool,
 }
 
 impl Reader {
     fn observe_node(&mut self, node: NodeId, event: &TraceEvent) {
-        let faults = self.wrong.get(&node).copied().unwrap_or(0);
+        let faults = self.fault_classes.get(&node).copied().unwrap_or(0);
         self.features.observe(Some(node), event, faults);
         // These events make up most of a trace and change no phase.
         if matches!(event, TraceEvent::Net(_) | TraceEvent::Task(_)) {
@@ -96,7 +96,8 @@ impl Reader {
             self.coverage.phases.extend(phases.now());
         }
         if matches!(event, TraceEvent::Node(NodeEvent::Started { .. })) {
-            self.wrong.insert(node, faults_on(node, &self.holding));
+            self.fault_classes
+                .insert(node, faults_on(node, &self.active));
         }
     }
 
@@ -110,18 +111,18 @@ impl Reader {
                 fault,
                 target,
             }) => {
-                let begun = Holding {
+                let begun = ActiveEpisode {
                     fault: *fault,
                     target: target.clone(),
                     phases: phases_of(target, &self.nodes),
                 };
-                self.holding.insert(*episode, begun);
-                self.look_what_is_wrong();
+                self.active.insert(*episode, begun);
+                self.update_fault_classes();
             }
-            TraceEvent::Fault(FaultEvent::Effective { episode }) => self.strike(*episode),
+            TraceEvent::Fault(FaultEvent::Effective { episode }) => self.record_effect(*episode),
             TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
-                self.holding.remove(episode);
-                self.look_what_is_wrong();
+                self.active.remove(episode);
+                self.update_fault_classes();
             }
             TraceEvent::Fault(FaultEvent::Armed { .. })
             | TraceEvent::Core(_)
@@ -134,25 +135,25 @@ impl Reader {
     }
 
     /// Records the first effect of an episode.
-    fn strike(&mut self, episode: u32) {
-        let Some(held) = self.holding.get(&episode) else {
+    fn record_effect(&mut self, episode: u32) {
+        let Some(episode_state) = self.active.get(&episode) else {
             return;
         };
-        let phases = if matches!(held.fault, Fault::Crash { .. }) {
-            held.phases.clone()
+        let phases = if matches!(episode_state.fault, Fault::Crash { .. }) {
+            episode_state.phases.clone()
         } else {
-            phases_of(&held.target, &self.nodes)
+            phases_of(&episode_state.target, &self.nodes)
         };
-        let word = held.fault.word_on(&held.target);
+        let word = episode_state.fault.word_on(&episode_state.target);
         let struck = phases.into_iter();
         let struck = struck.map(|phase| (episode, word.to_owned(), phase));
         self.coverage.struck.extend(struck);
     }
 
-    fn look_what_is_wrong(&mut self) {
+    fn update_fault_classes(&mut self) {
         let nodes = self.nodes.keys();
-        let wrong = nodes.map(|node| (*node, faults_on(*node, &self.holding)));
-        self.wrong = wrong.collect();
+        let fault_classes = nodes.map(|node| (*node, faults_on(*node, &self.active)));
+        self.fault_classes = fault_classes.collect();
     }
 }
 
@@ -166,15 +167,21 @@ fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<
 }
 
 /// Returns a bit set of the fault classes that are active on a node.
-fn faults_on(node: NodeId, holding: &BTreeMap<u32, Holding>) -> u64 {
-    let on_node = holding
-        .values()
-        .filter(|held| held.target == Target::All || held.target.nodes().contains(&node));
-    on_node.fold(0, |bits, held| {
+fn faults_on(node: NodeId, active: &BTreeMap<u32, ActiveEpisode>) -> u64 {
+    let on_node = active.values().filter(|episode_state| {
+        episode_state.target == Target::All || episode_state.target.nodes().contains(&node)
+    });
+    on_node.fold(0, |bits, episode_state| {
         bits | 1
-            << match held.fault {
-                _ if held.target.is_disk() => 0,
-                _ if held.fault.extended().is_some_and(ExtendedFault::is_on_disk) => 0,
+            << match episode_state.fault {
+                _ if episode_state.target.is_disk() => 0,
+                _ if episode_state
+                    .fault
+                    .extended()
+                    .is_some_and(ExtendedFault::is_on_disk) =>
+                {
+                    0
+                }
                 Fault::Cut { .. } | Fault::Drop { .. } => 1,
                 Fault::Delay(_) | Fault::Hold | Fault::Duplicate { .. } | Fault::Reorder { .. } => {
                     2

@@ -13,14 +13,14 @@ use crate::trace::EventKind;
 /// occurred.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Coverage {
-    scenarios: BTreeMap<String, OfScenario>,
+    scenarios: BTreeMap<String, ScenarioCoverage>,
     events: BTreeSet<String>,
     runs: u64,
 }
 
 /// The coverage of one scenario's runs.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-struct OfScenario {
+struct ScenarioCoverage {
     planned: BTreeSet<String>,
     phases: BTreeSet<ProtocolPhase>,
     struck: BTreeMap<(String, ProtocolPhase), u64>,

@@ -10,13 +10,13 @@ use crate::plan::{Key, Plan};
 use crate::record::PlannedRun;
 
 /// Maximum number of plans in the corpus.
-const KEPT_MAX: usize = 256;
+const CORPUS_MAX: usize = 256;
 
 /// Number of plans generated from seeds before mutation starts.
-const FIRST_DRAWN: u64 = 16;
+const INITIAL_SEEDS: u64 = 16;
 
 /// Probability of generating a plan from the next seed instead of by mutation.
-const DRAWN: f64 = 0.4;
+const SEED_PROBABILITY: f64 = 0.4;
 
 /// The next plan to run.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
@@ -34,13 +34,13 @@ pub struct Guide {
     key: Key,
     next_seed: u64,
     chosen: u64,
-    learnt: u64,
+    runs: u64,
     /// Bit set of the features seen in any run.
     seen: Vec<u64>,
     features: u64,
     /// The last run with a new feature, counted from 1.
     last_new: u64,
-    kept: VecDeque<Plan>,
+    corpus: VecDeque<Plan>,
 }
 
 impl Guide {
@@ -51,11 +51,11 @@ impl Guide {
             key: Key::new(first_seed, "guide"),
             next_seed: first_seed,
             chosen: 0,
-            learnt: 0,
+            runs: 0,
             seen: vec![0; (usize::from(u16::MAX) + 1) / 64],
             features: 0,
             last_new: 0,
-            kept: VecDeque::new(),
+            corpus: VecDeque::new(),
         }
     }
 
@@ -63,24 +63,24 @@ impl Guide {
     pub fn choose(&mut self) -> Choice {
         let key = self.key.with(self.chosen);
         self.chosen += 1;
-        if self.kept.is_empty() || self.chosen <= FIRST_DRAWN || key.chance(DRAWN) {
+        if self.corpus.is_empty() || self.chosen <= INITIAL_SEEDS || key.chance(SEED_PROBABILITY) {
             self.next_seed += 1;
             return Choice::Seed(self.next_seed - 1);
         }
-        let plan = self.any_kept(key.with_text("plan"));
-        let other = self.any_kept(key.with_text("other"));
+        let plan = self.pick_from_corpus(key.with_text("plan"));
+        let other = self.pick_from_corpus(key.with_text("other"));
         Choice::Plan(Box::new(mutate(plan, other, key)))
     }
 
     /// Picks a plan from the corpus, biased towards recent ones.
-    fn any_kept(&self, key: Key) -> &Plan {
-        let back = key.unit().powi(2) * self.kept.len() as f64;
-        &self.kept[self.kept.len() - 1 - (back as usize).min(self.kept.len() - 1)]
+    fn pick_from_corpus(&self, key: Key) -> &Plan {
+        let back = key.unit().powi(2) * self.corpus.len() as f64;
+        &self.corpus[self.corpus.len() - 1 - (back as usize).min(self.corpus.len() - 1)]
     }
 
     /// Records the coverage of a run and returns the number of new features.
     pub fn learn(&mut self, planned: &PlannedRun, coverage: &RunCoverage) -> u64 {
-        self.learnt += 1;
+        self.runs += 1;
         let mut new = 0;
         for feature in &coverage.features {
             let (word, bit) = (usize::from(*feature) / 64, 1 << (feature % 64));
@@ -89,11 +89,11 @@ impl Guide {
         }
         if new > 0 {
             self.features += new;
-            self.last_new = self.learnt;
-            if self.kept.len() == KEPT_MAX {
-                self.kept.pop_front();
+            self.last_new = self.runs;
+            if self.corpus.len() == CORPUS_MAX {
+                self.corpus.pop_front();
             }
-            self.kept.push_back(planned.plan.clone());
+            self.corpus.push_back(planned.plan.clone());
         }
         new
     }
@@ -107,7 +107,7 @@ impl Guide {
     /// Returns the number of runs since the last one with a new feature.
     #[must_use]
     pub const fn runs_without_new_coverage(&self) -> u64 {
-        self.learnt - self.last_new
+        self.runs - self.last_new
     }
 
     /// Renamed to [`runs_without_new_coverage`](Self::runs_without_new_coverage).

@@ -9,7 +9,7 @@ use crate::plan::{Key, Plan};
 const CHANGES_MAX: u64 = 4;
 
 /// Maximum number of episodes that a plan can grow to.
-const LENGTH_MAX: usize = 200;
+const EPISODES_MAX: usize = 200;
 
 /// Returns a copy of `plan` with a few mutations, some of which copy from `other`.
 pub(super) fn mutate(plan: &Plan, other: &Plan, key: Key) -> Plan {
@@ -18,12 +18,12 @@ pub(super) fn mutate(plan: &Plan, other: &Plan, key: Key) -> Plan {
     for change in 0..1 + key.with_text("changes").below(CHANGES_MAX) {
         let key = key.with(change);
         match key.below(10) {
-            0 => drop_one(&mut plan.episodes, key),
-            1..=2 => take_over(&mut plan, other, key),
+            0 => remove_random(&mut plan.episodes, key),
+            1..=2 => copy_episode(&mut plan, other, key),
             3 => retarget(&mut plan, other, key),
-            4..=5 => move_one(&mut plan, end, key),
+            4..=5 => move_episode(&mut plan, end, key),
             6 => stretch(&mut plan, end, key),
-            7 => drop_one(&mut plan.operations, key),
+            7 => remove_random(&mut plan.operations, key),
             8 => move_operation(&mut plan, key),
             _ => plan.scheduler_seed = key.with_text("scheduler").bits() >> 1,
         }
@@ -35,15 +35,15 @@ fn any<T>(items: &[T], key: Key) -> Option<usize> {
     (!items.is_empty()).then(|| key.with_text("which").below(items.len() as u64) as usize)
 }
 
-fn drop_one<T>(items: &mut Vec<T>, key: Key) {
+fn remove_random<T>(items: &mut Vec<T>, key: Key) {
     if let Some(index) = any(items, key) {
         items.remove(index);
     }
 }
 
 /// Copies an episode from `other`, if both plans have the same number of nodes.
-fn take_over(plan: &mut Plan, other: &Plan, key: Key) {
-    let fits = plan.topology.nodes == other.topology.nodes && plan.episodes.len() < LENGTH_MAX;
+fn copy_episode(plan: &mut Plan, other: &Plan, key: Key) {
+    let fits = plan.topology.nodes == other.topology.nodes && plan.episodes.len() < EPISODES_MAX;
     if let Some(index) = any(&other.episodes, key).filter(|_| fits) {
         plan.episodes.push(other.episodes[index].clone());
     }
@@ -55,14 +55,18 @@ fn retarget(plan: &mut Plan, other: &Plan, key: Key) {
         return;
     };
     let episode = &plan.episodes[index];
-    let is_alike = |known: &&Episode| {
+    let is_compatible = |known: &&Episode| {
         known.is_on_links() == episode.is_on_links()
             && known.target.is_disk() == episode.target.is_disk()
             && !(known.target.needs_event() && matches!(episode.start, Start::At(_)))
     };
-    let mut targets = plan.episodes.iter().filter(is_alike).collect::<Vec<_>>();
+    let mut targets = plan
+        .episodes
+        .iter()
+        .filter(is_compatible)
+        .collect::<Vec<_>>();
     if plan.topology.nodes == other.topology.nodes {
-        targets.extend(other.episodes.iter().filter(is_alike));
+        targets.extend(other.episodes.iter().filter(is_compatible));
     }
     if let Some(chosen) = any(&targets, key.with(1)) {
         let target = targets[chosen].target.clone();
@@ -71,7 +75,7 @@ fn retarget(plan: &mut Plan, other: &Plan, key: Key) {
 }
 
 /// Moves an episode's start to another time or another occurrence of its trigger event.
-fn move_one(plan: &mut Plan, end: Duration, key: Key) {
+fn move_episode(plan: &mut Plan, end: Duration, key: Key) {
     let Some(index) = any(&plan.episodes, key) else {
         return;
     };

@@ -9,7 +9,7 @@ use crate::fault::{FaultKind, Start, Swarm};
 use crate::plan::{Key, Operation, Plan};
 use crate::record::{Outcome, PlannedRun, Run, RunReport};
 
-fn drawn(seed: u64) -> Plan {
+fn generated(seed: u64) -> Plan {
     let mut plan = Plan::new("guided", seed, 4);
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .and(FaultKind::NODES)
@@ -53,7 +53,7 @@ fn a_changed_plan_can_be_run_and_ends_its_faults_no_later() {
     };
     let mut different = 0;
     for seed in 0..400 {
-        let (plan, other) = (drawn(seed), drawn(seed + 1_000));
+        let (plan, other) = (generated(seed), generated(seed + 1_000));
         let mut changed = plan.clone();
         for change in 0..5 {
             changed = mutate(&changed, &other, Key::new(seed, "test").with(change));
@@ -77,7 +77,7 @@ fn plans_that_did_something_new_are_kept_and_changed() {
                 // One generated plan in four has a unique feature.
                 let mut coverage = RunCoverage::default();
                 coverage.features.push(if run % 4 == 0 { run } else { 0 });
-                guide.learn(&passed(drawn(seed)), &coverage);
+                guide.learn(&passed(generated(seed)), &coverage);
             }
             Choice::Plan(plan) => {
                 assert_eq!(
@@ -90,6 +90,6 @@ fn plans_that_did_something_new_are_kept_and_changed() {
     }
     assert!((100..240).contains(&plans.len()), "{}", plans.len());
     assert!(guide.features() > 20 && guide.runs_without_new_coverage() < 50);
-    let known = (7..200).map(drawn).collect::<Vec<_>>();
+    let known = (7..200).map(generated).collect::<Vec<_>>();
     assert!(plans.iter().filter(|plan| known.contains(plan)).count() < plans.len() / 10);
 }

@@ -102,7 +102,7 @@ impl Sweep {
         take: impl FnMut(SeedResult) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
         let pool = Pool::fork(self.workers, |hunt| {
-            self.follow(hunt).map_err(|error| error_chain(&error))
+            self.search_seeds(hunt).map_err(|error| error_chain(&error))
         })?;
         pool.stopped_by(self.stop.clone())
             .run(hunts.into_iter(), tick, take)
@@ -113,7 +113,7 @@ impl Sweep {
     }
 
     /// Performs one search in a worker.
-    fn follow(&self, hunt: Hunt) -> Result<SeedResult, IsolationError> {
+    fn search_seeds(&self, hunt: Hunt) -> Result<SeedResult, IsolationError> {
         let scenario = &*self.scenarios[hunt.scenario];
         let mut seed = hunt.first;
         let last = hunt.first.saturating_add(hunt.seeds_max.saturating_sub(1));

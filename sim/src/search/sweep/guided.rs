@@ -105,7 +105,7 @@ impl Sweep {
         let mut guides = vec![Guide::new(seeds.range().start); scenarios];
         let mut explored = vec![Explored::new(); scenarios];
         let mut pool = Pool::fork(self.workers, |job: Job| {
-            self.cover(job).map_err(|error| error_chain(&error))
+            self.run_job(job).map_err(|error| error_chain(&error))
         })?
         .stopped_by(self.stop.clone());
         let mut is_over = false;
@@ -138,7 +138,7 @@ impl Sweep {
                 is_over = flow.is_break();
                 flow
             };
-            pool.work_off(jobs.into_iter(), &mut tick, learn)?;
+            pool.run_batch(jobs.into_iter(), &mut tick, learn)?;
         }
         Ok(explored)
     }
@@ -157,14 +157,15 @@ impl Sweep {
         take: impl FnMut(CoveredResult) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
         let pool = Pool::fork(self.workers, |hunt| {
-            self.follow_guide(hunt).map_err(|error| error_chain(&error))
+            self.search_guided(hunt)
+                .map_err(|error| error_chain(&error))
         })?;
         pool.stopped_by(self.stop.clone())
             .run(hunts.into_iter(), tick, take)
     }
 
     /// Performs one run in a worker.
-    fn cover(&self, job: Job) -> Result<CoveredResult, IsolationError> {
+    fn run_job(&self, job: Job) -> Result<CoveredResult, IsolationError> {
         let Job {
             scenario,
             choice,
@@ -188,11 +189,11 @@ impl Sweep {
     }
 
     /// Performs one guided search in a worker.
-    fn follow_guide(&self, hunt: Hunt) -> Result<CoveredResult, IsolationError> {
+    fn search_guided(&self, hunt: Hunt) -> Result<CoveredResult, IsolationError> {
         let mut guide = Guide::new(hunt.first);
         let mut run = 1;
         loop {
-            let covered = self.cover(Job {
+            let covered = self.run_job(Job {
                 scenario: hunt.scenario,
                 choice: guide.choose(),
                 run,

@@ -23,7 +23,7 @@ const OUTSTANDING_MAX: usize = 2;
 const WAITING_MAX: usize = 64;
 
 /// The interval for checking the stop flag while no results arrive.
-const GLANCE: Duration = Duration::from_millis(100);
+const STOP_POLL_INTERVAL: Duration = Duration::from_millis(100);
 
 /// An error of the worker pool. Earlier results have already been delivered, and retrying
 /// the whole sweep may succeed.
@@ -56,7 +56,7 @@ pub enum PoolError {
 struct Worker {
     child: Child,
     jobs: PipeWriter,
-    answers: PipeReader,
+    results: PipeReader,
     reader: FrameReader,
     /// The numbers of its pending jobs, oldest first.
     outstanding: VecDeque<u64>,
@@ -86,8 +86,8 @@ where
             messages: PhantomData,
         };
         for _ in 0..count {
-            let (their_jobs, jobs) = io::pipe()?;
-            let (answers, their_answers) = io::pipe()?;
+            let (worker_jobs, jobs) = io::pipe()?;
+            let (results, worker_results) = io::pipe()?;
             let workers = &mut pool.workers;
             let work = &mut work;
             let child = fork(move || {
@@ -96,13 +96,13 @@ where
                 drop(mem::take(workers));
                 // If the thread cannot be spawned, the parent sees the worker exit.
                 drop(on_lone_thread(STACK_BYTES, || {
-                    serve(their_jobs, their_answers, work);
+                    serve(worker_jobs, worker_results, work);
                 }));
             })?;
             pool.workers.push(Worker {
                 child,
                 jobs,
-                answers,
+                results,
                 reader: FrameReader::default(),
                 outstanding: VecDeque::new(),
             });
@@ -124,12 +124,12 @@ where
         tick: impl FnMut(&T),
         take: impl FnMut(T) -> ControlFlow<()>,
     ) -> Result<(), PoolError> {
-        self.work_off(jobs, tick, take)
+        self.run_batch(jobs, tick, take)
     }
 
     /// Runs jobs like [`run`](Self::run), but the pool can be reused unless `take` returned
     /// `Break`.
-    pub(super) fn work_off(
+    pub(super) fn run_batch(
         &mut self,
         jobs: impl Iterator<Item = J>,
         mut tick: impl FnMut(&T),
@@ -144,7 +144,7 @@ where
                 for worker in &mut self.workers {
                     let free = worker.outstanding.len() < depth;
                     if free && let Some((number, job)) = jobs.next_if(|(n, _)| n - next < window) {
-                        worker.give(number, &job)?;
+                        worker.send_job(number, &job)?;
                     }
                 }
             }
@@ -155,13 +155,13 @@ where
             {
                 return Ok(());
             }
-            for (number, answer) in self.collect()? {
-                tick(&answer);
-                waiting.insert(number, answer);
+            for (number, result) in self.collect()? {
+                tick(&result);
+                waiting.insert(number, result);
             }
-            while let Some(answer) = waiting.remove(&next) {
+            while let Some(result) = waiting.remove(&next) {
                 next += 1;
-                if take(answer).is_break() {
+                if take(result).is_break() {
                     return Ok(());
                 }
             }
@@ -174,19 +174,19 @@ where
         let pipes: Vec<_> = self
             .workers
             .iter()
-            .map(|worker| worker.answers.as_fd())
+            .map(|worker| worker.results.as_fd())
             .collect();
-        let ready = wait_readable(&pipes, Some(GLANCE))?;
-        let mut answers = Vec::new();
+        let ready = wait_readable(&pipes, Some(STOP_POLL_INTERVAL))?;
+        let mut results = Vec::new();
         for (worker, _) in self
             .workers
             .iter_mut()
             .zip(ready)
             .filter(|(_, ready)| *ready)
         {
-            answers.extend(worker.take()?);
+            results.extend(worker.receive_result()?);
         }
-        Ok(answers)
+        Ok(results)
     }
 }
 
@@ -199,7 +199,7 @@ impl<J, T> Drop for Pool<J, T> {
 }
 
 impl Worker {
-    fn give(&mut self, number: u64, job: &impl Serialize) -> Result<(), PoolError> {
+    fn send_job(&mut self, number: u64, job: &impl Serialize) -> Result<(), PoolError> {
         let written = write_frame(&mut self.jobs, &postcard::to_stdvec(job)?);
         self.outstanding.push_back(number);
         match written {
@@ -212,8 +212,8 @@ impl Worker {
         }
     }
 
-    fn take<T: DeserializeOwned>(&mut self) -> Result<Option<(u64, T)>, PoolError> {
-        let frame = match self.reader.read(&mut self.answers) {
+    fn receive_result<T: DeserializeOwned>(&mut self) -> Result<Option<(u64, T)>, PoolError> {
+        let frame = match self.reader.read(&mut self.results) {
             Ok(None) => return Ok(None),
             Ok(Some(frame)) => frame,
             Err(FrameError::Io(error)) => return Err(error.into()),
@@ -225,10 +225,10 @@ impl Worker {
                 });
             }
         };
-        let answer: Result<T, String> = postcard::from_bytes(&frame)?;
+        let result: Result<T, String> = postcard::from_bytes(&frame)?;
         let number = self.outstanding.pop_front();
-        match (number, answer) {
-            (Some(number), Ok(answer)) => Ok(Some((number, answer))),
+        match (number, result) {
+            (Some(number), Ok(result)) => Ok(Some((number, result))),
             (_, Err(reason)) => Err(PoolError::Failed { reason }),
             (None, Ok(_)) => Err(PoolError::WorkerEnded {
                 end: "it sent a result without a job".to_owned(),
@@ -242,18 +242,18 @@ impl Worker {
 /// thread-local state.
 fn serve<J: DeserializeOwned, T: Serialize>(
     mut jobs: PipeReader,
-    mut answers: PipeWriter,
+    mut results: PipeWriter,
     mut work: impl FnMut(J) -> Result<T, String>,
 ) {
     while let Ok(frame) = read_frame(&mut jobs, None) {
-        let answer = match postcard::from_bytes(&frame) {
+        let result = match postcard::from_bytes(&frame) {
             Ok(job) => work(job),
             Err(error) => Err(error.to_string()),
         };
-        let Ok(bytes) = postcard::to_stdvec(&answer) else {
+        let Ok(bytes) = postcard::to_stdvec(&result) else {
             return;
         };
-        if write_frame(&mut answers, &bytes).is_err() {
+        if write_frame(&mut results, &bytes).is_err() {
             return;
         }
     }

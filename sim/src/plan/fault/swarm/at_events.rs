@@ -1,7 +1,7 @@
 //! Swarm episodes that are triggered by events and target the node where the event occurs.
 
 use super::fault_kind::FaultKind;
-use super::generator::{Draw, extra_indexes, one_of};
+use super::generator::{Generator, extra_indexes, one_of};
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::key::Key;
 
@@ -16,15 +16,15 @@ const KINDS_MAX: u64 = 3;
 
 /// Generates event-triggered episodes, independently of the mix of kinds so that they do
 /// not change it.
-pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
-    let all = draw.part("events");
-    let kinds = kinds_at_events(draw, all);
-    let events = &draw.swarm.events;
-    if events.is_empty() || kinds.is_empty() || draw.nodes.is_empty() {
+pub(super) fn at_events(generator: &Generator<'_>) -> Vec<Episode> {
+    let all = generator.part("events");
+    let kinds = kinds_at_events(generator, all);
+    let events = &generator.swarm.events;
+    if events.is_empty() || kinds.is_empty() || generator.nodes.is_empty() {
         return Vec::new();
     }
 
-    let episodes = extra_indexes(all, draw.swarm.at_events).map(|index| {
+    let episodes = extra_indexes(all, generator.swarm.at_events).map(|index| {
         let key = all.with(index);
         let kind = *one_of(key.with_text("kind"), &kinds);
         let event = one_of(key.with_text("event"), events);
@@ -38,7 +38,7 @@ pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
             COUNT_MAX
         };
         let occurrence = most.powf(key.with_text("count").unit());
-        let (fault, target) = strike(draw, key, kind);
+        let (fault, target) = fault_and_target(generator, key, kind);
         Episode {
             fault,
             target,
@@ -48,7 +48,7 @@ pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
             },
             // An episode triggered by the first event of a run must not last for the whole
             // run.
-            duration: Some(draw.length(key)),
+            duration: Some(generator.length(key)),
         }
     });
     episodes.collect()
@@ -56,8 +56,8 @@ pub(super) fn at_events(draw: &Draw<'_>) -> Vec<Episode> {
 
 /// Selects a per-seed subset of the allowed kinds, favoring those that take effect
 /// immediately. Clock faults are excluded, because their exact start time does not matter.
-fn kinds_at_events(draw: &Draw<'_>, key: Key) -> Vec<FaultKind> {
-    let allowed = draw.swarm.kinds.iter().copied();
+fn kinds_at_events(generator: &Generator<'_>, key: Key) -> Vec<FaultKind> {
+    let allowed = generator.swarm.kinds.iter().copied();
     let allowed = allowed.filter(|(kind, _)| !FaultKind::CLOCKS.contains(kind));
     let ranked = allowed.map(|(kind, weight)| {
         let is_immediate = matches!(
@@ -76,18 +76,18 @@ fn kinds_at_events(draw: &Draw<'_>, key: Key) -> Vec<FaultKind> {
 
 /// Samples a fault and its target, which is usually the event's node, its links or its
 /// disk.
-fn strike(draw: &Draw<'_>, key: Key, kind: FaultKind) -> (Fault, Target) {
-    let fault = draw.fault(key.with_text("strength"), kind);
-    let place = key.with_text("target");
-    if !draw.swarm.nodes.is_empty() {
+fn fault_and_target(generator: &Generator<'_>, key: Key, kind: FaultKind) -> (Fault, Target) {
+    let fault = generator.fault(key.with_text("strength"), kind);
+    let target_key = key.with_text("target");
+    if !generator.swarm.nodes.is_empty() {
         // Only the configured nodes may be targeted, wherever the event occurs.
-        return (fault, draw.target(place, kind));
+        return (fault, generator.target(target_key, kind));
     }
-    if draw.swarm.slow_disks > 0.0 && place.with(1).chance(0.2) {
+    if generator.swarm.slow_disks > 0.0 && target_key.with(1).chance(0.2) {
         return (Fault::Hold, Target::disk(Target::EVENT_NODE));
     }
     let (node, peer) = (Target::EVENT_NODE, Target::EVENT_PEER);
-    let target = match place.below(8) {
+    let target = match target_key.below(8) {
         0..=3 => Target::Node(node),
         4 => Target::Node(peer),
         _ if !kind.is_on_links() => Target::Node(node),

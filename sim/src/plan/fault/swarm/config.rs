@@ -5,7 +5,7 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::fault_kind::FaultKind;
-use super::generator::Draw;
+use super::generator::Generator;
 use crate::fault::{Episode, ExtendedFaultKind, Trigger};
 use crate::plan::topology::Topology;
 
@@ -266,6 +266,6 @@ impl Swarm {
     /// episodes come last.
     #[must_use]
     pub fn draw(&self, seed: u64, topology: &Topology) -> Vec<Episode> {
-        Draw::new(self, seed, topology).episodes()
+        Generator::new(self, seed, topology).episodes()
     }
 }

@@ -1,7 +1,7 @@
 //! Extended faults in a swarm.
 
 use super::fault_kind::FaultKind;
-use super::generator::{Draw, extra_indexes, one_of};
+use super::generator::{Generator, extra_indexes, one_of};
 use crate::fault::{Corruption, Episode, ExtendedFault, ExtendedFaultKind, Fault, Start, Target};
 use crate::plan::key::Key;
 
@@ -12,23 +12,26 @@ const RATE_MIN: f64 = 1e5;
 const RATE_SPAN: f64 = 1e3;
 
 /// Generates the episodes of extended faults, independently of all other episodes.
-pub(super) fn extended(draw: &Draw<'_>) -> Vec<Episode> {
-    let all = draw.part("extended");
+pub(super) fn extended(generator: &Generator<'_>) -> Vec<Episode> {
+    let all = generator.part("extended");
 
-    if draw.swarm.extended_kinds.is_empty() || draw.nodes.is_empty() {
+    if generator.swarm.extended_kinds.is_empty() || generator.nodes.is_empty() {
         return Vec::new();
     }
-    let indexes = extra_indexes(all, draw.swarm.extended);
-    let episodes = indexes.flat_map(|index| episodes(draw, all.with(index)));
+    let indexes = extra_indexes(all, generator.swarm.extended);
+    let episodes = indexes.flat_map(|index| episodes(generator, all.with(index)));
     episodes.collect()
 }
 
 /// Generates one episode, possibly preceded by a crash.
-fn episodes(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
-    let swarm = draw.swarm;
+fn episodes(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
+    let swarm = generator.swarm;
     let kind = *one_of(key.with_text("kind"), &swarm.extended_kinds);
     let fault = fault(key.with_text("strength"), kind).to_fault();
-    let (target, mut start) = (key.with_text("target"), draw.start(key.with_text("start")));
+    let (target, mut start) = (
+        key.with_text("target"),
+        generator.start(key.with_text("start")),
+    );
     let event = key.with_text("event");
     let is_at_event = !swarm.events.is_empty() && swarm.nodes.is_empty() && event.chance(0.3);
     let target = if is_at_event {
@@ -38,15 +41,15 @@ fn episodes(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
         };
         Target::Node(Target::EVENT_NODE)
     } else if fault.is_on_links() {
-        draw.links(target)
+        generator.links(target)
     } else {
-        Target::Node(*one_of(target, &draw.nodes))
+        Target::Node(*one_of(target, &generator.nodes))
     };
     let episode = Episode {
         fault,
         target,
         start,
-        duration: draw.duration(key),
+        duration: generator.duration(key),
     };
     // Most programs read their files only when they start.
     let may_crash = swarm.kinds.iter().any(|it| it.0 == FaultKind::Crash);

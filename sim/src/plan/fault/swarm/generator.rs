@@ -16,7 +16,7 @@ use crate::plan::topology::Topology;
 
 /// The generator for one seed. Every value is a keyed hash of the seed, the episode and the
 /// value's purpose.
-pub(super) struct Draw<'a> {
+pub(super) struct Generator<'a> {
     pub(super) swarm: &'a Swarm,
     key: Key,
     pub(super) nodes: Vec<NodeId>,
@@ -24,7 +24,7 @@ pub(super) struct Draw<'a> {
     delay_max: Duration,
 }
 
-impl<'a> Draw<'a> {
+impl<'a> Generator<'a> {
     pub(super) fn new(swarm: &'a Swarm, seed: u64, topology: &Topology) -> Self {
         let allowed = |node: &NodeId| swarm.nodes.is_empty() || swarm.nodes.contains(node);
         Self {
@@ -115,8 +115,9 @@ impl<'a> Draw<'a> {
 
     fn episode(&self, key: Key, kind: FaultKind, last: Option<&Episode>) -> Episode {
         let fault = self.fault(key.with_text("strength"), kind);
-        let along = key.with_text("along").chance(self.swarm.correlated);
-        let follows = last.filter(|last| along && last.fault.is_on_links() == kind.is_on_links());
+        let is_correlated = key.with_text("along").chance(self.swarm.correlated);
+        let follows =
+            last.filter(|last| is_correlated && last.fault.is_on_links() == kind.is_on_links());
         if let Some(last) = follows {
             return Episode {
                 fault,
@@ -139,7 +140,7 @@ impl<'a> Draw<'a> {
 
     pub(super) fn length(&self, key: Key) -> Duration {
         let (shortest, longest) = (self.swarm.shortest, self.swarm.longest);
-        logarithmic(key.with_text("length"), shortest, longest)
+        log_uniform(key.with_text("length"), shortest, longest)
     }
 
     pub(super) fn start(&self, key: Key) -> Start {
@@ -204,15 +205,15 @@ impl<'a> Draw<'a> {
     fn halves(&self, key: Key) -> (Vec<NodeId>, Vec<NodeId>) {
         let mut left = self.nodes.clone();
         left.sort_by_key(|node| key.with(u64::from(node.0)).bits());
-        let most = left.len().saturating_sub(1) as u64;
-        let size = 1 + key.with_text("size").below(most) as usize;
+        let upper = left.len().saturating_sub(1) as u64;
+        let size = 1 + key.with_text("size").below(upper) as usize;
         let right = left.split_off(size.min(left.len()));
         (left, right)
     }
 
     pub(super) fn fault(&self, key: Key, kind: FaultKind) -> Fault {
-        let probability = |least: f64, most: f64| least * (most / least).powf(key.unit());
-        let times = |most: u32| logarithmic(key.with(1), self.delay_max, self.delay_max * most);
+        let probability = |lower: f64, upper: f64| lower * (upper / lower).powf(key.unit());
+        let times = |upper: u32| log_uniform(key.with(1), self.delay_max, self.delay_max * upper);
         match kind {
             FaultKind::Drop => Fault::Drop {
                 probability: probability(0.005, 0.7),
@@ -274,24 +275,24 @@ fn choose_weighted(key: Key, kinds: &[(FaultKind, u32)]) -> FaultKind {
     unreachable!("the number is below the sum of all weights")
 }
 
-fn uniform(key: Key, least: Duration, most: Duration) -> Duration {
-    let span = most.saturating_sub(least);
-    least + span.mul_f64(key.unit())
+fn uniform(key: Key, lower: Duration, upper: Duration) -> Duration {
+    let span = upper.saturating_sub(lower);
+    lower + span.mul_f64(key.unit())
 }
 
 /// Samples a log-uniform duration.
-pub(super) fn logarithmic(key: Key, least: Duration, most: Duration) -> Duration {
-    let least = least.max(Duration::from_nanos(1));
-    if most <= least {
-        return least;
+pub(super) fn log_uniform(key: Key, lower: Duration, upper: Duration) -> Duration {
+    let lower = lower.max(Duration::from_nanos(1));
+    if upper <= lower {
+        return lower;
     }
-    let ratio = most.as_secs_f64() / least.as_secs_f64();
-    least.mul_f64(ratio.powf(key.unit())).min(most)
+    let ratio = upper.as_secs_f64() / lower.as_secs_f64();
+    lower.mul_f64(ratio.powf(key.unit())).min(upper)
 }
 
 /// Samples a number with a random sign and a log-uniform magnitude.
-fn signed(key: Key, least: u32, most: u32) -> i64 {
-    let size = f64::from(least) * (f64::from(most) / f64::from(least)).powf(key.unit());
+fn signed(key: Key, lower: u32, upper: u32) -> i64 {
+    let size = f64::from(lower) * (f64::from(upper) / f64::from(lower)).powf(key.unit());
     let size = size as i64;
     if key.with(1).chance(0.5) { size } else { -size }
 }

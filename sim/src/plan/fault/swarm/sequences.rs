@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use super::fault_kind::FaultKind;
-use super::generator::{Draw, extra_indexes, logarithmic, one_of};
+use super::generator::{Generator, extra_indexes, log_uniform, one_of};
 use crate::fault::{Episode, Target};
 use crate::plan::key::Key;
 
@@ -19,42 +19,42 @@ enum Pattern {
 }
 
 /// Generates sequences of episodes, independently of the mix of kinds.
-pub(super) fn sequences(draw: &Draw<'_>) -> Vec<Episode> {
-    let all = draw.part("sequences");
+pub(super) fn sequences(generator: &Generator<'_>) -> Vec<Episode> {
+    let all = generator.part("sequences");
 
-    if draw.swarm.kinds.is_empty() || draw.nodes.is_empty() {
+    if generator.swarm.kinds.is_empty() || generator.nodes.is_empty() {
         return Vec::new();
     }
-    let sequences =
-        extra_indexes(all, draw.swarm.sequences).flat_map(|index| sequence(draw, all.with(index)));
+    let sequences = extra_indexes(all, generator.swarm.sequences)
+        .flat_map(|index| sequence(generator, all.with(index)));
     sequences.collect()
 }
 
-fn sequence(draw: &Draw<'_>, key: Key) -> Vec<Episode> {
+fn sequence(generator: &Generator<'_>, key: Key) -> Vec<Episode> {
     let patterns = [Pattern::Across, Pattern::Succession, Pattern::Flapping];
     let pattern = patterns[key.with_text("pattern").below(3) as usize];
-    let any_kind = |key: Key| one_of(key.with_text("kind"), &draw.swarm.kinds).0;
+    let any_kind = |key: Key| one_of(key.with_text("kind"), &generator.swarm.kinds).0;
     let first = any_kind(key);
-    let longest = draw.swarm.longest.max(draw.swarm.shortest);
-    let step = logarithmic(key.with_text("step"), draw.swarm.shortest, longest / 2);
-    let begin = draw.time(key.with_text("start"));
+    let longest = generator.swarm.longest.max(generator.swarm.shortest);
+    let step = log_uniform(key.with_text("step"), generator.swarm.shortest, longest / 2);
+    let begin = generator.time(key.with_text("start"));
     let of = |index: u64, kind: FaultKind, target: Target, start: Duration, end: Duration| {
         // Faults of the same kind have the same strength throughout a sequence.
         let strength = key.with_text("strength").with(kind as u64);
         let end = end.max(start + Duration::from_nanos(1 + index));
-        Episode::during(draw.fault(strength, kind), target, start..end)
+        Episode::during(generator.fault(strength, kind), target, start..end)
     };
-    let target = |kind| draw.target(key.with_text("target"), kind);
+    let target = |kind| generator.target(key.with_text("target"), kind);
     match pattern {
         Pattern::Across => {
-            let mut nodes = draw.nodes.clone();
+            let mut nodes = generator.nodes.clone();
             nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
             nodes.truncate(4);
             let count = nodes.len() as u32;
             let mut order: Vec<u32> = (1..=count).collect();
-            order.sort_by_key(|place| key.with_text("end").with(u64::from(*place)).bits());
-            let episodes = (0..).zip(nodes).zip(order).map(|((index, node), place)| {
-                let end = begin + step * (count + place);
+            order.sort_by_key(|rank| key.with_text("end").with(u64::from(*rank)).bits());
+            let episodes = (0..).zip(nodes).zip(order).map(|((index, node), rank)| {
+                let end = begin + step * (count + rank);
                 let start = begin + step * index;
                 of(u64::from(index), first, Target::Node(node), start, end)
             });

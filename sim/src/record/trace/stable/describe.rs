@@ -211,12 +211,12 @@ impl<'a> Describer<'a> {
             return self.process(process, node);
         }
         let typed = match name {
-            "candidate" | "peer" => shown::<NodeId>(value),
-            "failure" => shown::<FailureId>(value),
-            "key" => shown::<RegistryKey>(value).map(|key| format!("\"{key}\"")),
-            "member" => shown::<Member>(value),
-            "metadata" => shown::<Metadata>(value),
-            "reason" => shown::<ExitReason>(value),
+            "candidate" | "peer" => display_as::<NodeId>(value),
+            "failure" => display_as::<FailureId>(value),
+            "key" => display_as::<RegistryKey>(value).map(|key| format!("\"{key}\"")),
+            "member" => display_as::<Member>(value),
+            "metadata" => display_as::<Metadata>(value),
+            "reason" => display_as::<ExitReason>(value),
             _ => None,
         };
         let is_variant = |text: &str| {
@@ -277,7 +277,7 @@ impl<'a> Describer<'a> {
     }
 }
 
-fn shown<'de, T: Deserialize<'de> + fmt::Display>(value: &'de Value) -> Option<String> {
+fn display_as<'de, T: Deserialize<'de> + fmt::Display>(value: &'de Value) -> Option<String> {
     T::deserialize(value).ok().map(|typed| typed.to_string())
 }
 

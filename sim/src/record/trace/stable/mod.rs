@@ -179,11 +179,12 @@ fn hold(lines: &[Line], records: &[Record]) -> Option<Range<usize>> {
 fn relations(token: u64, holds: &BTreeMap<u64, Range<usize>>) -> String {
     let own = &holds[&token];
     let others = holds.iter().filter(|(other, _)| **other != token);
-    let relation = |(other, theirs): (&u64, &Range<usize>)| {
-        if theirs.start < own.end && own.start < theirs.end {
+    let relation = |(other, other_hold): (&u64, &Range<usize>)| {
+        if other_hold.start < own.end && own.start < other_hold.end {
             Some(format!("; overlaps token {other}"))
         } else {
-            (*other > token && theirs.start < own.start).then(|| format!("; after token {other}"))
+            (*other > token && other_hold.start < own.start)
+                .then(|| format!("; after token {other}"))
         }
     };
     others.filter_map(relation).collect()

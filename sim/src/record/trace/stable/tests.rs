@@ -1,4 +1,4 @@
-//! Ordering and renumbering, on records that are written by hand.
+//! Ordering and renumbering, on synthetic records.
 
 use std::time::Duration;
 

@@ -20,7 +20,7 @@ type Gettimeofday = unsafe extern "C" fn(*mut timeval, *mut c_void) -> c_int;
 
 /// mold discards functions that only a linker script refers to.
 #[used]
-static KEPT: (ClockGettime, Gettimeofday) = (steadfast_clock_gettime, steadfast_gettimeofday);
+static RETAINED: (ClockGettime, Gettimeofday) = (steadfast_clock_gettime, steadfast_gettimeofday);
 
 /// # Safety
 ///

@@ -32,7 +32,7 @@ pub(crate) struct NodeClock {
     /// The slowdown factor, in thousandths.
     slow: u64,
     offset_ms: i64,
-    plain: bool,
+    is_undisturbed: bool,
 }
 
 impl NodeClock {
@@ -46,13 +46,13 @@ impl NodeClock {
             rate: RATE_HEALTHY,
             slow: SLOW_HEALTHY,
             offset_ms: 0,
-            plain: true,
+            is_undisturbed: true,
         }
     }
 
     /// Returns the monotonic clock reading, in nanoseconds.
     pub(crate) fn read(&self, now: u64) -> u64 {
-        if self.plain {
+        if self.is_undisturbed {
             return self.epoch.saturating_add(now.saturating_sub(self.started));
         }
         u64::try_from(self.clock_at(now) / SCALE).unwrap_or(u64::MAX)
@@ -61,7 +61,8 @@ impl NodeClock {
     /// Returns the wrapping offset of the monotonic clock from simulated time, or `None`
     /// once its rate has changed.
     pub(crate) fn ahead(&self) -> Option<u64> {
-        self.plain.then(|| self.epoch.wrapping_sub(self.started))
+        self.is_undisturbed
+            .then(|| self.epoch.wrapping_sub(self.started))
     }
 
     /// Returns the monotonic clock reading, rebased to equal simulated time at the start of
@@ -85,7 +86,7 @@ impl NodeClock {
     /// Returns the timer progress at which a timer set now for `deadline` may fire.
     pub(crate) fn goal(&self, now: u64, deadline: u64) -> u128 {
         let deadline = u128::from(deadline) * SCALE;
-        if self.plain {
+        if self.is_undisturbed {
             return deadline;
         }
         self.progress_at(now) + deadline.saturating_sub(self.clock_at(now))
@@ -94,7 +95,7 @@ impl NodeClock {
     /// Returns the simulated time at which a timer fires: when timer progress has reached
     /// `goal` and the monotonic clock has reached `deadline`. `u64::MAX` means never.
     pub(crate) fn due(&self, deadline: u64, goal: u128) -> u64 {
-        if self.plain {
+        if self.is_undisturbed {
             return match deadline.checked_sub(self.epoch) {
                 Some(ahead) => self.started.saturating_add(ahead),
                 None => self.started,
@@ -120,7 +121,7 @@ impl NodeClock {
         (self.clock, self.progress) = (self.clock_at(now), self.progress_at(now));
         self.anchor = now;
         (self.rate, self.slow) = (rate, slow);
-        self.plain = false;
+        self.is_undisturbed = false;
         true
     }
 

@@ -16,7 +16,7 @@ impl Clock for SimRuntime {
     fn now(&self) -> Timestamp {
         let instance = &self.0;
         let now = instance.shared.now();
-        if let Some(reading) = instance.plain_clock(now) {
+        if let Some(reading) = instance.fast_clock(now) {
             return Timestamp(reading);
         }
         if let Some(real) = instance.shared.real() {
@@ -75,9 +75,9 @@ struct NodeSleep {
 impl NodeSleep {
     /// Returns `true` if the deadline has passed and that can be determined without the
     /// lock.
-    fn is_plainly_over(&self) -> bool {
+    fn is_elapsed_fast(&self) -> bool {
         let now = self.instance.shared.now();
-        let reading = self.instance.plain_clock(now);
+        let reading = self.instance.fast_clock(now);
         reading.is_some_and(|reading| reading >= self.deadline)
     }
 }
@@ -91,7 +91,7 @@ impl Future for NodeSleep {
             return real.poll(context);
         }
         let instance = &this.instance;
-        if instance.is_alive() && this.is_plainly_over() {
+        if instance.is_alive() && this.is_elapsed_fast() {
             return Poll::Ready(());
         }
         let now = instance.shared.now();
@@ -100,7 +100,7 @@ impl Future for NodeSleep {
             return Poll::Pending;
         }
         if let Some(timer) = this.timer {
-            if state.event_queue.keep_timer(timer, context.waker()) {
+            if state.event_queue.refresh_timer(timer, context.waker()) {
                 return Poll::Pending;
             }
             this.timer = None;
@@ -124,9 +124,9 @@ impl Drop for NodeSleep {
     fn drop(&mut self) {
         // A timer whose deadline has passed has fired, or will fire on the next tick.
         if let Some(timer) = self.timer
-            && !self.is_plainly_over()
+            && !self.is_elapsed_fast()
         {
-            withdraw(&self.instance.shared, timer);
+            cancel(&self.instance.shared, timer);
         }
     }
 }
@@ -168,7 +168,7 @@ impl Future for WorldSleep {
         }
         let mut state = this.shared.lock();
         if let Some(timer) = this.timer
-            && state.event_queue.keep_timer(timer, context.waker())
+            && state.event_queue.refresh_timer(timer, context.waker())
         {
             return Poll::Pending;
         }
@@ -185,13 +185,13 @@ impl Future for WorldSleep {
 impl Drop for WorldSleep {
     fn drop(&mut self) {
         if let Some(timer) = self.timer {
-            withdraw(&self.shared, timer);
+            cancel(&self.shared, timer);
         }
     }
 }
 
-fn withdraw(shared: &Shared, timer: TimerId) {
+fn cancel(shared: &Shared, timer: TimerId) {
     // Drop the waker outside the lock, because it may be the last reference to a task.
-    let waker = shared.lock().event_queue.withdraw_timer(timer);
+    let waker = shared.lock().event_queue.cancel_timer(timer);
     drop(waker);
 }

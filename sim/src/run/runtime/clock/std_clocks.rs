@@ -50,7 +50,7 @@ pub(super) fn read(clock: StdClock) -> Option<Duration> {
 fn read_on_node(clock: StdClock) -> Option<Duration> {
     let instance = current()?.0;
     let now = instance.shared.now();
-    if clock == StdClock::Monotonic && instance.plain_clock(now).is_some() {
+    if clock == StdClock::Monotonic && instance.fast_clock(now).is_some() {
         return Some(Duration::from_nanos(now));
     }
     // Code under test never runs under the lock, so a locked world is reading the time itself.
@@ -60,10 +60,10 @@ fn read_on_node(clock: StdClock) -> Option<Duration> {
     }
     let node = &state.nodes[instance.node.0 as usize - 1];
     let (reading, offsets) = match clock {
-        StdClock::Wall => (node.clock.wall(now), &node.condition.offset[..]),
+        StdClock::Wall => (node.clock.wall(now), &node.faults.offset[..]),
         StdClock::Monotonic => (Duration::from_nanos(node.clock.run_time(now)), &[][..]),
     };
-    for episode in node.condition.drift.iter().chain(offsets) {
+    for episode in node.faults.drift.iter().chain(offsets) {
         state.injector.mark_effective_untraced(*episode);
     }
     Some(reading)
@@ -77,10 +77,10 @@ pub(crate) fn check_std_clocks(plans: impl Iterator<Item = Plan>) -> Result<(), 
     if is_waived || IS_LINKED.load(Ordering::Relaxed) {
         return Ok(());
     }
-    refuse_clock_faults(plans)
+    reject_clock_faults(plans)
 }
 
-fn refuse_clock_faults(mut plans: impl Iterator<Item = Plan>) -> Result<(), String> {
+fn reject_clock_faults(mut plans: impl Iterator<Item = Plan>) -> Result<(), String> {
     let has_clock_fault = |plan: &Plan| {
         let mut faults = plan.episodes.iter().map(|episode| episode.fault);
         faults.any(|fault| matches!(fault, Fault::ClockOffset { .. } | Fault::ClockDrift { .. }))
@@ -178,8 +178,8 @@ mod tests {
     fn clock_faults_are_refused_only_without_the_linker_script() {
         let plans = || [plan(&[Fault::Pause]), plan(&[DRIFT])].into_iter();
         assert_eq!(check_std_clocks(plans()).is_ok(), cfg!(target_os = "linux"));
-        assert_eq!(refuse_clock_faults(plans().take(1)), Ok(()));
-        let error = refuse_clock_faults(plans()).unwrap_err();
+        assert_eq!(reject_clock_faults(plans().take(1)), Ok(()));
+        let error = reject_clock_faults(plans()).unwrap_err();
         assert!(error.contains("STEADFAST_STD_CLOCKS=off"), "{error}");
     }
 }

@@ -47,7 +47,7 @@ impl Change {
 
 /// The durability state of a change.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Hope {
+enum Durability {
     /// The next sync makes it durable.
     Unsynced,
     /// A sync that covered it failed, so no later sync makes it durable.
@@ -66,9 +66,9 @@ pub(super) struct FileContent {
     /// The contents that survive a crash.
     durable: Option<Vec<u8>>,
     /// The changes since `durable`, in order.
-    changes: Vec<(Change, Hope)>,
+    changes: Vec<(Change, Durability)>,
     /// The number of changes that are no longer pending.
-    settled: u64,
+    retired: u64,
     pub(super) syncs: SyncHistory,
 }
 
@@ -79,7 +79,7 @@ impl FileContent {
             content: Some(Vec::new()),
             durable: Some(Vec::new()),
             changes: Vec::new(),
-            settled: 0,
+            retired: 0,
             syncs: SyncHistory::new(),
         }
     }
@@ -105,7 +105,7 @@ impl FileContent {
 
     /// Returns whether there are unsynced changes and all of them are appends.
     pub(super) fn has_only_appends(&self) -> bool {
-        let is_append = |(change, _): &(Change, Hope)| matches!(change, Change::Append(_));
+        let is_append = |(change, _): &(Change, Durability)| matches!(change, Change::Append(_));
         !self.changes.is_empty() && self.changes.iter().all(is_append)
     }
 
@@ -115,7 +115,7 @@ impl FileContent {
         let result = damage(&mut self.durable);
         self.content.clone_from(&self.durable);
         for (change, _) in &self.changes {
-            settle(&mut self.content, change.clone(), Hope::Unsynced);
+            make_durable(&mut self.content, change.clone(), Durability::Unsynced);
         }
         result
     }
@@ -154,29 +154,30 @@ impl FileContent {
 
     /// Starts a sync that covers all changes so far.
     pub(super) const fn begin_sync(&self) -> SyncPoint {
-        SyncPoint(self.settled + self.changes.len() as u64)
+        SyncPoint(self.retired + self.changes.len() as u64)
     }
 
     /// Completes a sync, making the changes that it covers durable, except those of an
     /// earlier failed sync. Returns the number of bytes made durable.
     pub(super) fn finish_sync(&mut self, point: SyncPoint) -> u64 {
         let count = self.covered(point);
-        self.settled += count as u64;
+        self.retired += count as u64;
         let mut len = 0;
         let mut synced: Option<Range<usize>> = None;
-        for (change, hope) in self.changes.drain(..count) {
+        for (change, durability) in self.changes.drain(..count) {
             if let Some(next) = change.written(self.durable.as_ref().map_or(0, Vec::len)) {
                 let all = synced.get_or_insert(next.clone());
                 *all = all.start.min(next.start)..all.end.max(next.end);
             }
-            len += match (hope, &change) {
+            len += match (durability, &change) {
                 (
-                    Hope::Unsynced,
+                    Durability::Unsynced,
                     Change::Append(data) | Change::Replace(data) | Change::Write { data, .. },
                 ) => data.len() as u64,
-                (Hope::Unsynced, Change::Remove | Change::Resize(_)) | (Hope::Lost, _) => 0,
+                (Durability::Unsynced, Change::Remove | Change::Resize(_))
+                | (Durability::Lost, _) => 0,
             };
-            settle(&mut self.durable, change, hope);
+            make_durable(&mut self.durable, change, durability);
         }
         if let Some(synced) = synced {
             self.syncs.record(synced);
@@ -188,8 +189,8 @@ impl FileContent {
     /// rewritten.
     pub(super) fn fail_sync(&mut self, point: SyncPoint) {
         let count = self.covered(point);
-        for (_, hope) in self.changes.iter_mut().take(count) {
-            *hope = Hope::Lost;
+        for (_, durability) in self.changes.iter_mut().take(count) {
+            *durability = Durability::Lost;
         }
     }
 
@@ -204,7 +205,7 @@ impl FileContent {
             Survivors::Prefix(key) => self.tear(key) > 0,
             Survivors::Subset(key) => self.write_back(key),
         };
-        self.settled += self.changes.len() as u64;
+        self.retired += self.changes.len() as u64;
         self.changes.clear();
         let before = self.content.take().unwrap_or_default();
         self.content.clone_from(&self.durable);
@@ -214,18 +215,18 @@ impl FileContent {
 
     /// Deletes the file, synced or not. Returns whether it existed.
     pub(super) fn wipe(&mut self) -> bool {
-        self.settled += self.changes.len() as u64;
+        self.retired += self.changes.len() as u64;
         self.changes.clear();
         let (content, durable) = (self.content.take(), self.durable.take());
         content.is_some() || durable.is_some()
     }
 
     fn change(&mut self, change: Change) {
-        self.changes.push((change, Hope::Unsynced));
+        self.changes.push((change, Durability::Unsynced));
     }
 
     fn covered(&self, point: SyncPoint) -> usize {
-        let count = point.0.saturating_sub(self.settled) as usize;
+        let count = point.0.saturating_sub(self.retired) as usize;
         count.min(self.changes.len())
     }
 
@@ -237,9 +238,9 @@ impl FileContent {
         let mut changes = self
             .changes
             .iter()
-            .filter(|(_, hope)| *hope == Hope::Unsynced);
-        for (change, hope) in changes.by_ref().take(whole) {
-            settle(&mut self.durable, change.clone(), *hope);
+            .filter(|(_, durability)| *durability == Durability::Unsynced);
+        for (change, durability) in changes.by_ref().take(whole) {
+            make_durable(&mut self.durable, change.clone(), *durability);
             survivors += 1;
         }
         // Only appends and writes can be torn; other changes are atomic.
@@ -255,7 +256,7 @@ impl FileContent {
                 Some(at) => Change::Write { at, data },
                 None => Change::Append(data),
             };
-            settle(&mut self.durable, part, Hope::Unsynced);
+            make_durable(&mut self.durable, part, Durability::Unsynced);
             survivors += 1;
         }
         survivors
@@ -274,7 +275,7 @@ impl FileContent {
         let length_point = point(key.with_text("length"));
         let durable = self.durable.get_or_insert_default();
         let (before, mut len) = (durable.clone(), durable.len());
-        for (index, (change, hope)) in (0..).zip(&self.changes) {
+        for (index, (change, durability)) in (0..).zip(&self.changes) {
             let (at, data) = match change {
                 Change::Append(data) => (len, data),
                 Change::Write { at, data } => (*at, data),
@@ -293,7 +294,10 @@ impl FileContent {
             let end = durable.len().min(at + data.len());
             for page in at / PAGE..end.div_ceil(PAGE) {
                 let (from, to) = (at.max(page * PAGE), end.min((page + 1) * PAGE));
-                if from < to && *hope == Hope::Unsynced && index < point(key.with(page as u64)) {
+                if from < to
+                    && *durability == Durability::Unsynced
+                    && index < point(key.with(page as u64))
+                {
                     durable[from..to].copy_from_slice(&data[from - at..to - at]);
                 }
             }
@@ -318,26 +322,30 @@ fn write(content: &mut Vec<u8>, at: usize, data: &[u8]) {
 }
 
 /// Makes one change durable.
-fn settle(durable: &mut Option<Vec<u8>>, change: Change, hope: Hope) {
-    match (change, hope) {
-        (Change::Append(data), Hope::Unsynced) => durable.get_or_insert_default().extend(data),
+fn make_durable(durable: &mut Option<Vec<u8>>, change: Change, durability: Durability) {
+    match (change, durability) {
+        (Change::Append(data), Durability::Unsynced) => {
+            durable.get_or_insert_default().extend(data)
+        }
         // The file length reached the disk, but the data did not.
-        (Change::Append(data), Hope::Lost) => {
+        (Change::Append(data), Durability::Lost) => {
             let content = durable.get_or_insert_default();
             content.resize(content.len() + data.len(), 0);
         }
-        (Change::Write { at, data }, Hope::Unsynced) => {
+        (Change::Write { at, data }, Durability::Unsynced) => {
             write(durable.get_or_insert_default(), at, &data);
         }
-        (Change::Write { at, data }, Hope::Lost) => {
+        (Change::Write { at, data }, Durability::Lost) => {
             let content = durable.get_or_insert_default();
             let end = at + data.len();
             content.resize(content.len().max(end), 0);
         }
-        (Change::Resize(len), Hope::Unsynced) => durable.get_or_insert_default().resize(len, 0),
-        (Change::Replace(data), Hope::Unsynced) => *durable = Some(data),
-        (Change::Remove, Hope::Unsynced) => *durable = None,
-        (Change::Replace(_) | Change::Remove | Change::Resize(_), Hope::Lost) => {}
+        (Change::Resize(len), Durability::Unsynced) => {
+            durable.get_or_insert_default().resize(len, 0)
+        }
+        (Change::Replace(data), Durability::Unsynced) => *durable = Some(data),
+        (Change::Remove, Durability::Unsynced) => *durable = None,
+        (Change::Replace(_) | Change::Remove | Change::Resize(_), Durability::Lost) => {}
     }
 }
 

@@ -255,20 +255,20 @@ impl SimFiles {
     /// latency.
     async fn perform<T>(
         &self,
-        what: StorageOperation,
+        kind: StorageOperation,
         path: &Path,
         work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
     ) -> io::Result<T> {
         let text = path.to_string_lossy();
         let mut len = 0;
-        let answer = self
+        let result = self
             .0
-            .on_tree(what, &text, |tree| work(tree).inspect(|done| len = done.0));
-        self.0.disk_takes(OPERATION_TIME, &text, None).await;
-        if matches!(what, StorageOperation::Read | StorageOperation::Append) {
-            self.0.disk_transfers(len).await;
+            .on_tree(kind, &text, |tree| work(tree).inspect(|done| len = done.0));
+        self.0.wait_for_latency(OPERATION_TIME, &text, None).await;
+        if matches!(kind, StorageOperation::Read | StorageOperation::Append) {
+            self.0.wait_for_transfer(len).await;
         }
-        answer.map_err(io::Error::from)
+        result.map_err(io::Error::from)
     }
 }
 
@@ -303,8 +303,8 @@ impl SimFile {
             let end = start.saturating_add(len).min(bytes.len());
             Ok(((end - start) as u64, bytes[start..end].to_vec()))
         };
-        let what = StorageOperation::Read;
-        self.files.perform(what, &self.path, read).await
+        let kind = StorageOperation::Read;
+        self.files.perform(kind, &self.path, read).await
     }
 
     /// Writes at offset `at`, or at the end if the file was opened for appending. Returns
@@ -345,8 +345,8 @@ impl SimFile {
             }
             Ok((data.len() as u64, (start + data.len()) as u64))
         };
-        let what = StorageOperation::Append;
-        let written = self.files.perform(what, &self.path, write).await;
+        let kind = StorageOperation::Append;
+        let written = self.files.perform(kind, &self.path, write).await;
         runtime.with_tree(|tree| tree.background.complete(self.handle));
         written
     }
@@ -370,8 +370,8 @@ impl SimFile {
             content.resize(len);
             Ok((0, ()))
         };
-        let what = StorageOperation::Replace;
-        self.files.perform(what, &self.path, resize).await
+        let kind = StorageOperation::Replace;
+        self.files.perform(kind, &self.path, resize).await
     }
 
     /// Makes the contents of a file, or the entries of a directory, durable. The name of the
@@ -389,9 +389,9 @@ impl SimFile {
             tree.begin_sync(&self.path, &self.entry)
         });
         let len = self.entry.content().map_or(0, |it| it.unsynced_len());
-        runtime.disk_transfers(len).await;
+        runtime.wait_for_transfer(len).await;
         // The sync takes effect when it completes, as in `Storage::sync`.
-        runtime.disk_takes(SYNC_TIME, &text, None).await;
+        runtime.wait_for_latency(SYNC_TIME, &text, None).await;
         let finish = |tree: &mut FileTree| Ok((tree.finish_sync(&self.entry, point), ()));
         let finished = runtime.on_tree(StorageOperation::Sync, &text, finish);
         if finished.is_err() {

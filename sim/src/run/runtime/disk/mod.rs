@@ -72,7 +72,7 @@ impl Disk {
     }
 
     /// Returns the ordinal of the next listing of a prefix, starting at 1.
-    pub(crate) fn next_list(&mut self, prefix: &str) -> u64 {
+    pub(crate) fn next_listing(&mut self, prefix: &str) -> u64 {
         let lists = self.lists.entry(prefix.to_owned()).or_default();
         *lists += 1;
         *lists
@@ -144,7 +144,7 @@ impl Disk {
         }
         self.files
             .get_mut(name)
-            .expect("the file was inserted just now")
+            .expect("the file was inserted above")
     }
 }
 

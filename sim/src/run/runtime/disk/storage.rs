@@ -14,7 +14,7 @@ use super::Disk;
 use super::file_content::SyncPoint;
 use super::file_tree::FileTree;
 use crate::plan::Key;
-use crate::run::runtime::faults::is_stalled;
+use crate::run::runtime::faults::is_disk_stalled;
 use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
 use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
 use crate::trace::{DiskEvent, TraceEvent};
@@ -36,8 +36,8 @@ impl Storage for SimRuntime {
             let len = |content: &Vec<u8>| content.len() as u64;
             return real.perform(self, operation, file, work, len).await;
         }
-        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
-            match disk.sabotage() {
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            match disk.injected_error() {
                 Some(error) => Err(error),
                 None => {
                     let content = disk.disk().read(file);
@@ -47,11 +47,11 @@ impl Storage for SimRuntime {
                 }
             }
         });
-        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
             .await;
-        self.disk_transfers(answer.as_ref().map_or(0, |content| content.len() as u64))
+        self.wait_for_transfer(result.as_ref().map_or(0, |content| content.len() as u64))
             .await;
-        answer
+        result
     }
 
     async fn append(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
@@ -61,8 +61,8 @@ impl Storage for SimRuntime {
             return real.perform(self, operation, file, work, |()| len).await;
         }
         self.note_write(file.as_str(), data);
-        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
-            let error = disk.sabotage().or_else(|| disk.full());
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            let error = disk.injected_error().or_else(|| disk.full_error());
             let taken = match error {
                 // A prefix may have been written.
                 Some(_) => disk.key.with(1).below(data.len() as u64 + 1) as usize,
@@ -73,10 +73,10 @@ impl Storage for SimRuntime {
             }
             error.map_or(Ok((data.len() as u64, ())), Err)
         });
-        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
             .await;
-        self.disk_transfers(data.len() as u64).await;
-        answer
+        self.wait_for_transfer(data.len() as u64).await;
+        result
     }
 
     async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
@@ -86,17 +86,17 @@ impl Storage for SimRuntime {
             return real.perform(self, operation, file, work, |()| len).await;
         }
         self.note_write(file.as_str(), data);
-        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
-            if let Some(error) = disk.sabotage().or_else(|| disk.full()) {
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            if let Some(error) = disk.injected_error().or_else(|| disk.full_error()) {
                 return Err(error);
             }
             disk.disk().content(file).replace(data);
             Ok((data.len() as u64, ()))
         });
-        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
             .await;
-        self.disk_transfers(data.len() as u64).await;
-        answer
+        self.wait_for_transfer(data.len() as u64).await;
+        result
     }
 
     async fn append_synced(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
@@ -117,11 +117,12 @@ impl Storage for SimRuntime {
         let (point, len) = self.begin_sync(file)?;
         // The sync takes effect when it completes, so a crash in the meantime may lose all
         // of the data.
-        self.disk_transfers(len).await;
-        self.disk_takes(SYNC_TIME, file.as_str(), Some(file)).await;
+        self.wait_for_transfer(len).await;
+        self.wait_for_latency(SYNC_TIME, file.as_str(), Some(file))
+            .await;
         let operation = StorageOperation::Sync;
         self.with_disk(operation, file.as_str(), Some(file), |disk| {
-            let error = disk.sabotage();
+            let error = disk.injected_error();
             let files = disk.disk();
             match error {
                 Some(error) => {
@@ -141,9 +142,9 @@ impl Storage for SimRuntime {
                 .perform_at(self, operation, prefix, None, work, len)
                 .await;
         }
-        let answer = self.list_now(prefix);
-        self.disk_takes(OPERATION_TIME, prefix, None).await;
-        answer
+        let result = self.list_now(prefix);
+        self.wait_for_latency(OPERATION_TIME, prefix, None).await;
+        result
     }
 
     async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
@@ -152,17 +153,17 @@ impl Storage for SimRuntime {
             let work = real.runtime.remove(file);
             return real.perform(self, operation, file, work, |()| 0).await;
         }
-        let answer = self.with_disk(operation, file.as_str(), Some(file), |disk| {
-            let error = disk.sabotage();
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            let error = disk.injected_error();
             // After an error, the file may or may not have been removed.
             if error.is_none() || disk.key.with(1).chance(0.5) {
                 disk.disk().content(file).remove();
             }
             error.map_or(Ok((0, ())), Err)
         });
-        self.disk_takes(OPERATION_TIME, file.as_str(), Some(file))
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
             .await;
-        answer
+        result
     }
 }
 
@@ -179,7 +180,7 @@ struct Operation<'a> {
     now: u64,
     /// The key for fault decisions about this operation.
     key: Key,
-    what: StorageOperation,
+    kind: StorageOperation,
     file: &'a str,
     name: Option<&'a FileName>,
 }
@@ -190,8 +191,8 @@ impl Operation<'_> {
     }
 
     /// Returns an I/O error if a disk fault fails this operation.
-    fn sabotage(&mut self) -> Option<StorageError> {
-        let errors = self.state.node(self.node).condition.disk_error.clone();
+    fn injected_error(&mut self) -> Option<StorageError> {
+        let errors = self.state.node(self.node).faults.disk_error.clone();
         let mut failed = false;
         for fault in errors {
             if self.key.with(fault.key).chance(fault.probability) {
@@ -199,7 +200,7 @@ impl Operation<'_> {
                 self.state.mark_effective(self.now, fault.episode);
             }
         }
-        failed.then(|| self.io("the disk failed"))
+        failed.then(|| self.io_error("the disk failed"))
     }
 
     /// Returns whether the disk is full.
@@ -209,32 +210,35 @@ impl Operation<'_> {
     }
 
     /// Returns an error if the disk is full.
-    fn full(&mut self) -> Option<StorageError> {
+    fn full_error(&mut self) -> Option<StorageError> {
         let file = self.name?.clone();
-        let operation = self.what;
+        let operation = self.kind;
         self.is_full()
             .then_some(StorageError::Full { operation, file })
     }
 
-    fn io(&self, reason: &str) -> StorageError {
+    fn io_error(&self, reason: &str) -> StorageError {
         StorageError::Io {
-            operation: self.what,
+            operation: self.kind,
             file: self.file.to_owned(),
             reason: reason.to_owned(),
         }
     }
 
     /// Records the result of the operation.
-    fn account<T>(&mut self, answer: Result<(u64, T), StorageError>) -> Result<T, StorageError> {
-        let (operation, file) = (self.what, Label::from(self.file));
-        let (event, answer) = match answer {
-            Ok((len, answer)) => {
+    fn record_result<T>(
+        &mut self,
+        result: Result<(u64, T), StorageError>,
+    ) -> Result<T, StorageError> {
+        let (operation, file) = (self.kind, Label::from(self.file));
+        let (event, result) = match result {
+            Ok((len, result)) => {
                 let event = DiskEvent::Done {
                     operation,
                     file,
                     len,
                 };
-                (event, Ok(answer))
+                (event, Ok(result))
             }
             Err(error) => {
                 let reason = error.to_string().into();
@@ -248,20 +252,26 @@ impl Operation<'_> {
         };
         self.state
             .record(self.now, Some(self.node), TraceEvent::Disk(event));
-        answer
+        result
     }
 }
 
 impl SimRuntime {
     /// Waits for the latency of an operation that takes `usual` on a healthy disk.
-    pub(super) async fn disk_takes(&self, usual: Duration, file: &str, name: Option<&FileName>) {
+    pub(super) async fn wait_for_latency(
+        &self,
+        usual: Duration,
+        file: &str,
+        name: Option<&FileName>,
+    ) {
         self.sleep(usual + self.disk_delay(file, name)).await;
         let instance = &self.0;
         std::future::poll_fn(|task| {
             let now = instance.shared.now();
             let mut state = instance.shared.lock();
             // An operation of a dead incarnation never completes.
-            if !instance.is_alive() || is_stalled(&mut state, now, instance.node, task.waker()) {
+            if !instance.is_alive() || is_disk_stalled(&mut state, now, instance.node, task.waker())
+            {
                 return Poll::Pending;
             }
             Poll::Ready(())
@@ -271,8 +281,8 @@ impl SimRuntime {
 
     /// Waits until the disk has transferred `len` bytes. Completes immediately while its
     /// throughput is unlimited.
-    pub(super) async fn disk_transfers(&self, mut len: u64) {
-        while let Some((transferred, time)) = take_turn(&self.0, len) {
+    pub(super) async fn wait_for_transfer(&self, mut len: u64) {
+        while let Some((transferred, time)) = reserve_turn(&self.0, len) {
             len -= transferred;
             self.sleep(time).await;
         }
@@ -284,7 +294,7 @@ impl SimRuntime {
         let instance = &self.0;
         let now = instance.shared.now();
         let mut state = instance.shared.lock();
-        let delays = state.node(instance.node).condition.disk_delay.clone();
+        let delays = state.node(instance.node).faults.disk_delay.clone();
         if delays.is_empty() || !instance.is_alive() {
             return Duration::ZERO;
         }
@@ -306,7 +316,7 @@ impl SimRuntime {
 
     fn list_now(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
         self.with_disk(StorageOperation::List, prefix, None, |disk| {
-            if let Some(error) = disk.sabotage() {
+            if let Some(error) = disk.injected_error() {
                 return Err(error);
             }
             let files = disk.disk().list(prefix);
@@ -319,7 +329,7 @@ impl SimRuntime {
         let instance = &self.0;
         let mut state = instance.shared.lock();
         if !instance.is_alive() {
-            return Err(self.dead(StorageOperation::Sync, file.as_str()));
+            return Err(self.dead_error(StorageOperation::Sync, file.as_str()));
         }
         let disk = &mut state.node_mut(instance.node).disk;
         let content = disk.content(file);
@@ -329,30 +339,30 @@ impl SimRuntime {
     /// Performs and records an operation on the path-based file system.
     pub(super) fn on_tree<T>(
         &self,
-        what: StorageOperation,
+        kind: StorageOperation,
         path: &str,
         work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
     ) -> Result<T, Errno> {
-        let needs_room = matches!(what, StorageOperation::Append | StorageOperation::Replace);
-        let mut problem = Errno::EIO;
-        let answer = self.with_disk(what, path, None, |disk| {
-            if let Some(error) = disk.sabotage() {
+        let needs_space = matches!(kind, StorageOperation::Append | StorageOperation::Replace);
+        let mut errno = Errno::EIO;
+        let result = self.with_disk(kind, path, None, |disk| {
+            if let Some(error) = disk.injected_error() {
                 return Err(error);
             }
-            let is_full = needs_room && disk.is_full();
+            let is_full = needs_space && disk.is_full();
             let tree = tree_at(disk.state, self.0.node, disk.now);
-            let answer = if is_full {
+            let result = if is_full {
                 Err(Errno::ENOSPC)
             } else {
                 work(tree)
             };
-            let is_undone = matches!(answer, Err(Errno::ENOENT)) && tree.is_undone(Path::new(path));
-            answer.map_err(|error| {
-                problem = error;
-                disk.io(if is_undone { UNDONE } else { error.desc() })
+            let is_undone = matches!(result, Err(Errno::ENOENT)) && tree.is_undone(Path::new(path));
+            result.map_err(|error| {
+                errno = error;
+                disk.io_error(if is_undone { UNDONE } else { error.desc() })
             })
         });
-        answer.map_err(|_| problem)
+        result.map_err(|_| errno)
     }
 
     /// Records the hash of written data during a determinism check. Disk events hold only
@@ -372,7 +382,7 @@ impl SimRuntime {
 
     fn with_disk<T>(
         &self,
-        what: StorageOperation,
+        kind: StorageOperation,
         file: &str,
         name: Option<&FileName>,
         work: impl FnOnce(&mut Operation<'_>) -> Result<(u64, T), StorageError>,
@@ -381,12 +391,12 @@ impl SimRuntime {
         let now = instance.shared.now();
         let mut state = instance.shared.lock();
         if !instance.is_alive() {
-            return Err(self.dead(what, file));
+            return Err(self.dead_error(kind, file));
         }
         let disk = &mut state.node_mut(instance.node).disk;
         let ordinal = match name {
             Some(name) => disk.next_operation(name),
-            None => disk.next_list(file),
+            None => disk.next_listing(file),
         };
         let key = Key::new(state.seed, "disk")
             .with(u64::from(instance.node.0))
@@ -397,15 +407,15 @@ impl SimRuntime {
             state: &mut state,
             now,
             key,
-            what,
+            kind,
             file,
             name,
         };
-        let answer = work(&mut operation);
-        operation.account(answer)
+        let result = work(&mut operation);
+        operation.record_result(result)
     }
 
-    fn dead(&self, operation: StorageOperation, file: &str) -> StorageError {
+    fn dead_error(&self, operation: StorageOperation, file: &str) -> StorageError {
         StorageError::Io {
             operation,
             file: file.to_owned(),
@@ -420,14 +430,14 @@ const TURNS_PER_SECOND: u64 = 250;
 
 /// Reserves the disk's next turn for up to `len` bytes. Returns their number and the
 /// time until the turn ends, or `None` if there is nothing to wait for.
-fn take_turn(instance: &NodeInstance, len: u64) -> Option<(u64, Duration)> {
+fn reserve_turn(instance: &NodeInstance, len: u64) -> Option<(u64, Duration)> {
     if len == 0 || !instance.is_alive() {
         return None;
     }
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
     let node = state.node_mut(instance.node);
-    let limit = node.condition.disk_throughput?;
+    let limit = node.faults.disk_throughput?;
     let len = len.min(limit.bytes_per_second.div_ceil(TURNS_PER_SECOND));
     let end = now.max(node.disk.busy_until) + transfer_time(len, limit.bytes_per_second);
     node.disk.busy_until = end;

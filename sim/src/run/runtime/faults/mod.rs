@@ -3,7 +3,7 @@
 //! A plan's [`Episode`] becomes an entry of the event queue when it is armed or triggered. When
 //! that entry is due, the injector marks the episode as active, and [`update_nodes`] brings each
 //! node in line with its active faults. Anything that needs a call into madsim, such as killing
-//! the tasks of a crashed node, is returned to the director as an [`Act`].
+//! the tasks of a crashed node, is returned to the director as a [`NodeCommand`].
 
 #[cfg(test)]
 mod tests;
@@ -14,23 +14,24 @@ use std::time::Duration;
 use steadfast::runtime::NodeId;
 
 use super::disk::corrupt;
-use super::event_queue::Due;
+use super::event_queue::QueuedEvent;
 use super::network::release_throttled;
 use super::node::Program;
 use super::sockets::Kernel;
-use super::state::{Remains, State, nanoseconds};
+use super::state::{DeadIncarnation, State, nanoseconds};
 use crate::fault::{Episode, ExtendedFault, Fault};
 use crate::plan::Key;
 use crate::trace::{DiskEvent, FaultEvent, NodeEvent, RunEvent, TraceEvent};
 
-/// A call to make into madsim after the world's lock is released. Calls are made in order.
-pub(crate) enum Act {
+/// A call that the director makes into madsim after the world's lock is released. Commands are
+/// executed in order.
+pub(crate) enum NodeCommand {
     /// Kills the tasks of a dead incarnation.
     Kill {
         /// The node.
         node: NodeId,
         /// Dropped after the kill.
-        remains: Box<Remains>,
+        dead: Box<DeadIncarnation>,
     },
     /// Starts the node's next incarnation.
     Start(NodeId),
@@ -46,13 +47,20 @@ pub(crate) fn arm_episodes(state: &mut State, now: u64) {
         record_fault(state, now, FaultEvent::Armed { episode });
         if let Some(start) = start {
             let due = nanoseconds(start);
-            state.event_queue.push(now, due, Due::EpisodeStart(episode));
+            state
+                .event_queue
+                .push(now, due, QueuedEvent::EpisodeStart(episode));
         }
     }
 }
 
 /// Starts an episode.
-pub(crate) fn begin_episode(state: &mut State, now: u64, index: u32, acts: &mut Vec<Act>) {
+pub(crate) fn begin_episode(
+    state: &mut State,
+    now: u64,
+    index: u32,
+    commands: &mut Vec<NodeCommand>,
+) {
     let Some(episode) = state.injector.begin(now, index) else {
         return;
     };
@@ -64,7 +72,9 @@ pub(crate) fn begin_episode(state: &mut State, now: u64, index: u32, acts: &mut 
     record_fault(state, now, fired);
     if let Some(duration) = episode.duration {
         let due = now.saturating_add(nanoseconds(duration));
-        state.event_queue.push(now, due, Due::EpisodeEnd(index));
+        state
+            .event_queue
+            .push(now, due, QueuedEvent::EpisodeEnd(index));
     }
     if episode.is_on_links() {
         if episode.fault == (Fault::Cut { in_flight: true }) {
@@ -78,20 +88,26 @@ pub(crate) fn begin_episode(state: &mut State, now: u64, index: u32, acts: &mut 
             corrupt(state, now, index, node, how);
         }
     } else {
-        crash_targets(state, now, index, &episode, acts);
-        update_nodes(state, now, acts);
+        crash_targets(state, now, index, &episode, commands);
+        update_nodes(state, now, commands);
     }
 }
 
-fn crash_targets(state: &mut State, now: u64, index: u32, episode: &Episode, acts: &mut Vec<Act>) {
+fn crash_targets(
+    state: &mut State,
+    now: u64,
+    index: u32,
+    episode: &Episode,
+    commands: &mut Vec<NodeCommand>,
+) {
     let Fault::Crash { wipe_disk } = episode.fault else {
         return;
     };
     for node in state.ids().filter(|node| episode.target.covers_node(*node)) {
         let wiped = match crash(state, now, node, wipe_disk) {
-            Some(remains) => {
-                let remains = Box::new(remains);
-                acts.push(Act::Kill { node, remains });
+            Some(dead) => {
+                let dead = Box::new(dead);
+                commands.push(NodeCommand::Kill { node, dead });
                 true
             }
             None => wipe_disk && state.node_mut(node).disk.wipe(),
@@ -104,18 +120,23 @@ fn crash_targets(state: &mut State, now: u64, index: u32, episode: &Episode, act
 
 /// Crashes a node, discarding its memory and unsynced data. Returns `None` if it was
 /// down.
-pub(crate) fn crash(state: &mut State, now: u64, node: NodeId, wiped: bool) -> Option<Remains> {
-    let (incarnation, mut remains) = state.forget(node)?;
+pub(crate) fn crash(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+    wiped: bool,
+) -> Option<DeadIncarnation> {
+    let (incarnation, mut dead) = state.take_incarnation(node)?;
     let (seed, model) = (state.seed, state.model);
-    let host = state.node_mut(node);
-    let torn = !host.condition.torn_tail.is_empty();
+    let node_state = state.node_mut(node);
+    let torn = !node_state.faults.torn_tail.is_empty();
     let key = Key::new(seed, "crash")
         .with(u64::from(node.0))
         .with(u64::from(incarnation.0));
-    let losses = host.disk.crash(torn.then_some(key), model);
-    let tails = losses.iter().any(|loss| loss.torn);
+    let losses = node_state.disk.crash(torn.then_some(key), model);
+    let is_torn = losses.iter().any(|loss| loss.torn);
     if wiped {
-        host.disk.wipe();
+        node_state.disk.wipe();
     }
     for loss in losses {
         let event = TraceEvent::Disk(DiskEvent::Lost {
@@ -125,69 +146,84 @@ pub(crate) fn crash(state: &mut State, now: u64, node: NodeId, wiped: bool) -> O
         });
         state.record(now, Some(node), event);
     }
-    if tails {
+    if is_torn {
         state.mark_effective_on(now, node, |faults| &faults.torn_tail);
     }
     let event = TraceEvent::Node(NodeEvent::Crashed { incarnation, wiped });
     state.record(now, Some(node), event);
-    Kernel::new(state, now, &mut remains.wakers).crash(node);
-    Some(remains)
+    Kernel::new(state, now, &mut dead.wakers).crash(node);
+    Some(dead)
 }
 
 /// Ends an episode that has expired or whose end trigger fired.
-pub(crate) fn end_episode(state: &mut State, now: u64, index: u32, acts: &mut Vec<Act>) {
+pub(crate) fn end_episode(
+    state: &mut State,
+    now: u64,
+    index: u32,
+    commands: &mut Vec<NodeCommand>,
+) {
     if let Some(after) = state.injector.end(now, index) {
-        over(state, now, &[(index, after)], acts);
+        on_healed(state, now, &[(index, after)], commands);
     }
 }
 
 /// Heals a quorum of nodes; see
 /// [`Injector::heal_core`](crate::run::injector::Injector::heal_core).
-pub(crate) fn heal_core(state: &mut State, now: u64, core: Vec<NodeId>, acts: &mut Vec<Act>) {
+pub(crate) fn heal_core(
+    state: &mut State,
+    now: u64,
+    core: Vec<NodeId>,
+    commands: &mut Vec<NodeCommand>,
+) {
     let healed = state.injector.heal_core(now, &core);
     state.record(now, None, TraceEvent::Run(RunEvent::CoreHealed { core }));
-    over(state, now, &healed, acts);
+    on_healed(state, now, &healed, commands);
 }
 
 /// Heals the remaining faults, except that crashed nodes stay down.
-pub(crate) fn heal_rest(state: &mut State, now: u64, acts: &mut Vec<Act>) {
+pub(crate) fn heal_rest(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
     let healed = state.injector.heal_rest(now);
-    over(state, now, &healed, acts);
+    on_healed(state, now, &healed, commands);
 }
 
 /// Heals the remaining faults, including crashes, and makes the pending restarts due.
-pub(crate) fn heal_all(state: &mut State, now: u64, acts: &mut Vec<Act>) {
+pub(crate) fn heal_all(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
     let healed = state.injector.heal_all(now);
-    over(state, now, &healed, acts);
+    on_healed(state, now, &healed, commands);
     for node in state.ids() {
         if let Some(due) = &mut state.node_mut(node).program.restart_at {
             *due = now;
         }
-        restart_if_due(state, now, node, acts);
+        restart_if_due(state, now, node, commands);
     }
 }
 
 /// Records that episodes have healed and lifts the effects that no other episode
 /// sustains.
-fn over(state: &mut State, now: u64, episodes: &[(u32, Duration)], acts: &mut Vec<Act>) {
+fn on_healed(
+    state: &mut State,
+    now: u64,
+    episodes: &[(u32, Duration)],
+    commands: &mut Vec<NodeCommand>,
+) {
     for &(episode, after) in episodes {
         record_fault(state, now, FaultEvent::Healed { episode, after });
     }
     release_throttled(state, now);
     state.release_held(now);
-    update_nodes(state, now, acts);
+    update_nodes(state, now, commands);
 }
 
-/// Transitions every node to the condition given by the active episodes.
-fn update_nodes(state: &mut State, now: u64, acts: &mut Vec<Act>) {
+/// Transitions every node to the faults of the active episodes.
+fn update_nodes(state: &mut State, now: u64, commands: &mut Vec<NodeCommand>) {
     for node in state.ids() {
-        let next = state.injector.condition(node);
-        if state.node(node).condition == next {
+        let next = state.injector.node_faults(node);
+        if state.node(node).faults == next {
             continue;
         }
-        let last = std::mem::replace(&mut state.node_mut(node).condition, next);
+        let last = std::mem::replace(&mut state.node_mut(node).faults, next);
         state.node_mut(node).program.undisturbed_since = now;
-        let next = &state.node(node).condition;
+        let next = &state.node(node).faults;
         let starts = !last.crash.is_empty() && next.crash.is_empty();
         let (was_paused, is_paused) = (!last.pause.is_empty(), !next.pause.is_empty());
         let disk_recovers = !last.disk_stall.is_empty() && next.disk_stall.is_empty();
@@ -197,43 +233,48 @@ fn update_nodes(state: &mut State, now: u64, acts: &mut Vec<Act>) {
             state.event_queue.wake_pump();
         }
         if state.node(node).instance.is_some() {
-            apply_clock_condition(state, now, node);
+            apply_clock_faults(state, now, node);
             match (was_paused, is_paused) {
                 (false, true) => {
-                    acts.push(Act::Pause(node));
+                    commands.push(NodeCommand::Pause(node));
                     state.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
                 }
                 (true, false) => {
                     state.node_mut(node).program.was_blocked = true;
-                    acts.push(Act::Resume(node));
+                    commands.push(NodeCommand::Resume(node));
                     state.record(now, Some(node), TraceEvent::Node(NodeEvent::Resumed));
                 }
                 (false, false) | (true, true) => {}
             }
         } else if starts {
             state.node_mut(node).program = Program::default();
-            acts.push(Act::Start(node));
+            commands.push(NodeCommand::Start(node));
         } else {
-            restart_if_due(state, now, node, acts);
+            restart_if_due(state, now, node, commands);
         }
     }
 }
 
 /// Starts a program whose restart is due, unless a crash or a stalled disk prevents it.
-pub(super) fn restart_if_due(state: &mut State, now: u64, id: NodeId, acts: &mut Vec<Act>) {
+pub(super) fn restart_if_due(
+    state: &mut State,
+    now: u64,
+    id: NodeId,
+    commands: &mut Vec<NodeCommand>,
+) {
     let is_stopping = state.is_stopping;
     let node = state.node_mut(id);
-    let is_blocked = !node.condition.crash.is_empty() || !node.condition.disk_stall.is_empty();
+    let is_blocked = !node.faults.crash.is_empty() || !node.faults.disk_stall.is_empty();
     let can_start = node.instance.is_none() && !is_blocked && !is_stopping;
     if can_start && node.program.restart_at.take_if(|due| *due <= now).is_some() {
-        acts.push(Act::Start(id));
+        commands.push(NodeCommand::Start(id));
     }
 }
 
 /// Returns whether the node must be paused as soon as it starts, and records the pause
 /// if so.
 pub(crate) fn pauses_at_start(state: &mut State, now: u64, node: NodeId) -> bool {
-    let paused = !state.node(node).condition.pause.is_empty();
+    let paused = !state.node(node).faults.pause.is_empty();
     if paused {
         state.record(now, Some(node), TraceEvent::Node(NodeEvent::Paused));
     }
@@ -241,22 +282,22 @@ pub(crate) fn pauses_at_start(state: &mut State, now: u64, node: NodeId) -> bool
 }
 
 /// Applies the active clock faults to a node's clock.
-pub(crate) fn apply_clock_condition(state: &mut State, now: u64, node: NodeId) {
-    let host = &mut state.nodes[node.0 as usize - 1];
-    host.clock.set_offset(host.condition.offset_ms);
-    let (rate, slow) = (host.condition.rate, host.condition.slow_factor);
-    let changed = host.clock.set_rates(now, rate, slow);
-    if let Some(instance) = &host.instance {
-        instance.set_plain(host.clock.ahead());
+pub(crate) fn apply_clock_faults(state: &mut State, now: u64, node: NodeId) {
+    let node_state = &mut state.nodes[node.0 as usize - 1];
+    node_state.clock.set_offset(node_state.faults.offset_ms);
+    let (rate, slow) = (node_state.faults.rate, node_state.faults.slow_factor);
+    let changed = node_state.clock.set_rates(now, rate, slow);
+    if let Some(instance) = &node_state.instance {
+        instance.set_clock_offset(node_state.clock.ahead());
     }
-    if changed && state.event_queue.reschedule(now, node, &host.clock) > 0 {
+    if changed && state.event_queue.reschedule(now, node, &node_state.clock) > 0 {
         state.note_timer_set(now, node);
     }
 }
 
 /// Returns whether the node's disk is stalled. If so, `waker` is woken when the stall
 /// may have ended.
-pub(crate) fn is_stalled(state: &mut State, now: u64, node: NodeId, waker: &Waker) -> bool {
+pub(crate) fn is_disk_stalled(state: &mut State, now: u64, node: NodeId, waker: &Waker) -> bool {
     if !state.mark_effective_on(now, node, |faults| &faults.disk_stall) {
         return false;
     }

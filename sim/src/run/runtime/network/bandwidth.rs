@@ -6,7 +6,7 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::ExtendedFault;
 use crate::run::injector::LinkFault;
-use crate::run::runtime::{Due, State};
+use crate::run::runtime::{QueuedEvent, State};
 use crate::trace::MessageId;
 
 /// Identifies a queue by its episode, its sender and, unless it is an uplink, its receiver.
@@ -62,8 +62,8 @@ pub(crate) fn release_throttled(state: &mut State, now: u64) {
     for (id, slot) in state.links.select(|message| message.is_throttled) {
         if limits(state, id).is_empty() {
             state.bandwidth.last_arrival.remove(&(id.from, id.to));
-            let sequence = state.event_queue.push(now, now, Due::Message(slot));
-            state.links.arrives(slot, sequence, false);
+            let sequence = state.event_queue.push(now, now, QueuedEvent::Message(slot));
+            state.links.set_arrival(slot, sequence, false);
         }
     }
 }

@@ -28,13 +28,13 @@ impl Link {
     fn refresh(&mut self, from: NodeId, to: NodeId, injector: &Injector) {
         if self.generation != injector.generation() {
             self.generation = injector.generation();
-            self.faults = injector.on_link(from, to);
+            self.faults = injector.link_faults(from, to);
         }
     }
 }
 
 /// A submitted message and the state of its link.
-pub(crate) struct Passage<'a> {
+pub(crate) struct Submission<'a> {
     pub(crate) id: MessageId,
     /// Whether the link is at capacity.
     pub(crate) is_full: bool,
@@ -93,7 +93,7 @@ impl InFlight {
 /// All links. A node's row is allocated when it first sends.
 pub(crate) struct Links {
     rows: Vec<Vec<Link>>,
-    under_way: Slab<InFlight>,
+    messages: Slab<InFlight>,
     delay_key: Key,
     delay_min: u64,
     /// The number of distinct fault-free delays.
@@ -115,7 +115,7 @@ impl Links {
         Self {
             // The last row belongs to the workload's host.
             rows: vec![Vec::new(); plan.topology.nodes as usize + 1],
-            under_way: Slab::new(),
+            messages: Slab::new(),
             delay_key: Key::new(plan.seed, "delay"),
             delay_min: nanoseconds(min),
             delay_span: nanoseconds(max.saturating_sub(min)) + 1,
@@ -136,13 +136,13 @@ impl Links {
 
     /// Assigns the next message id on a link and returns the link's state. Both nodes must
     /// exist.
-    pub(crate) fn next(&mut self, from: NodeId, to: NodeId, injector: &Injector) -> Passage<'_> {
+    pub(crate) fn next(&mut self, from: NodeId, to: NodeId, injector: &Injector) -> Submission<'_> {
         let (delay_min, delay_span) = (self.delay_min, self.delay_span);
         let link = self.link(from, to);
         link.ordinal += 1;
         let ordinal = link.ordinal;
         link.refresh(from, to, injector);
-        Passage {
+        Submission {
             id: MessageId { from, to, ordinal },
             is_full: link.in_flight >= Self::IN_FLIGHT_MAX,
             delay: delay_min + link.delay.with(ordinal).below(delay_span),
@@ -164,15 +164,15 @@ impl Links {
 
     /// Puts a message in flight and returns its slot. Unless the message is held, the
     /// caller must add an event queue entry and register it with
-    /// [`arrives`](Self::arrives).
+    /// [`set_arrival`](Self::set_arrival).
     pub(crate) fn put(&mut self, message: InFlight) -> u32 {
         self.link(message.id.from, message.id.to).in_flight += 1;
-        self.under_way.insert(message)
+        self.messages.insert(message)
     }
 
     /// Associates the message in this slot with its arrival entry in the event queue.
-    pub(crate) fn arrives(&mut self, slot: u32, sequence: u64, is_throttled: bool) {
-        if let Some(message) = self.under_way.get_mut(slot) {
+    pub(crate) fn set_arrival(&mut self, slot: u32, sequence: u64, is_throttled: bool) {
+        if let Some(message) = self.messages.get_mut(slot) {
             message.sequence = sequence;
             message.held = None;
             message.is_throttled = is_throttled;
@@ -181,20 +181,20 @@ impl Links {
 
     /// Returns the payload length of the message in this slot.
     pub(crate) fn payload_len(&self, slot: u32) -> u64 {
-        let message = self.under_way.get(slot);
+        let message = self.messages.get(slot);
         message.map_or(0, |message| message.packet.payload_len())
     }
 
     /// Marks the message in this slot as held by `episode`.
     pub(crate) fn hold(&mut self, slot: u32, episode: u32) {
-        if let Some(message) = self.under_way.get_mut(slot) {
+        if let Some(message) = self.messages.get_mut(slot) {
             message.held = Some(episode);
         }
     }
 
     /// Removes and returns the message for this arrival entry, or `None` if it is gone.
     pub(crate) fn take_arrival(&mut self, slot: u32, sequence: u64) -> Option<InFlight> {
-        if self.under_way.get(slot)?.sequence != sequence {
+        if self.messages.get(slot)?.sequence != sequence {
             return None;
         }
         self.take(slot)
@@ -202,17 +202,14 @@ impl Links {
 
     /// Removes a message from its link.
     pub(crate) fn take(&mut self, slot: u32) -> Option<InFlight> {
-        let message = self.under_way.remove(slot)?;
+        let message = self.messages.remove(slot)?;
         self.link(message.id.from, message.id.to).in_flight -= 1;
         Some(message)
     }
 
     /// Returns the slots of matching messages, sorted by link and send order.
     pub(crate) fn select(&self, matches: impl Fn(&InFlight) -> bool) -> Vec<(MessageId, u32)> {
-        let matching = self
-            .under_way
-            .iter()
-            .filter(|(_, message)| matches(message));
+        let matching = self.messages.iter().filter(|(_, message)| matches(message));
         let mut found: Vec<_> = matching
             .map(|(slot, message)| (message.id, message.copy, slot))
             .collect();

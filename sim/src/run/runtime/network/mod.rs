@@ -18,7 +18,7 @@ use xxhash_rust::xxh3::xxh3_64;
 use self::bandwidth::throttle;
 use self::links::{InFlight, Packet};
 use self::message_faults::{MessageEffect, decide};
-use super::event_queue::Due;
+use super::event_queue::QueuedEvent;
 use super::node::SimRuntime;
 use super::sockets::{Kernel, SocketPacket};
 use super::state::State;
@@ -105,25 +105,25 @@ impl State {
         };
         let is_down = receiver.instance.is_none();
         let copy_delay_max = self.links.copy_delay_max();
-        let passage = self.links.next(from, to, &self.injector);
-        let (id, is_full, delay) = (passage.id, passage.is_full, passage.delay);
-        let effect = (!passage.faults.is_empty())
-            .then(|| decide(self.seed, id, passage.faults, copy_delay_max));
+        let submission = self.links.next(from, to, &self.injector);
+        let (id, is_full, delay) = (submission.id, submission.is_full, submission.delay);
+        let effect = (!submission.faults.is_empty())
+            .then(|| decide(self.seed, id, submission.faults, copy_delay_max));
         let len_max = Links::PAYLOAD_LEN_MAX;
         if payload.len() > len_max {
-            self.refuse(now, id);
+            self.record_refused(now, id);
             let len = payload.len();
             return Err(SendError::TooLong { len, len_max });
         }
         if is_full {
-            self.refuse(now, id);
+            self.record_refused(now, id);
             return Err(SendError::QueueFull { peer: to });
         }
         let is_cut = effect
             .as_ref()
             .is_some_and(|effect| effect.lost == Some(DropCause::Cut));
         if is_down && !is_cut {
-            self.refuse(now, id);
+            self.record_refused(now, id);
             return Err(SendError::Unreachable { peer: to });
         }
         let event = NetEvent::Sent {
@@ -151,21 +151,21 @@ impl State {
         /// The loopback latency, in nanoseconds.
         const LOOPBACK_DELAY: u64 = 20_000;
         let copy_delay_max = self.links.copy_delay_max();
-        let passage = self.links.next(from, to, &self.injector);
-        let (id, is_full, delay) = (passage.id, passage.is_full, passage.delay);
+        let submission = self.links.next(from, to, &self.injector);
+        let (id, is_full, delay) = (submission.id, submission.is_full, submission.delay);
         let (delay, effect) = if from == to {
             (LOOPBACK_DELAY, None)
         } else {
-            let is_healthy = passage.faults.is_empty();
+            let is_healthy = submission.faults.is_empty();
             let effect =
-                (!is_healthy).then(|| decide(self.seed, id, passage.faults, copy_delay_max));
+                (!is_healthy).then(|| decide(self.seed, id, submission.faults, copy_delay_max));
             (delay, effect)
         };
         if is_full {
             // Drop the packet, like a router with a full queue.
             return not_before;
         }
-        if let Some((port, bytes)) = self.shown_content(id, &packet) {
+        if let Some((port, bytes)) = self.traced_content(id, &packet) {
             let event = NetEvent::Sent {
                 message: id,
                 port: Port(port),
@@ -224,7 +224,7 @@ impl State {
             self.mark_effective(now, *episode);
         }
         if let Some(cause) = effect.lost {
-            self.lose(now, id.from, id, &packet, cause);
+            self.record_lost(now, id.from, id, &packet, cause);
             return;
         }
         // A held message is queued when it is released.
@@ -243,14 +243,14 @@ impl State {
 
     /// Returns the port and payload of a packet if it is traced. Loopback traffic and
     /// traffic of the workload's host are not.
-    fn shown_content<'a>(
+    fn traced_content<'a>(
         &self,
         id: MessageId,
         packet: &'a SocketPacket,
     ) -> Option<(u16, &'a [u8])> {
         let workload = self.workload_host();
-        let is_shown = id.from != id.to && id.from != workload && id.to != workload;
-        packet.content().filter(|_| is_shown)
+        let is_traced = id.from != id.to && id.from != workload && id.to != workload;
+        packet.content().filter(|_| is_traced)
     }
 
     /// Delivers the message of a due entry.
@@ -262,12 +262,12 @@ impl State {
             id, copy, packet, ..
         } = message;
         let receiver = self.node(id.to);
-        let is_crashed = !receiver.condition.crash.is_empty();
-        let answers = || {
+        let is_crashed = !receiver.faults.crash.is_empty();
+        let os_responds = || {
             matches!(packet, Packet::Socket(_)) && self.sockets.outlive_program(id.to, is_crashed)
         };
-        if receiver.instance.is_none() && !answers() {
-            self.lose(now, id.to, id, &packet, DropCause::NodeDown);
+        if receiver.instance.is_none() && !os_responds() {
+            self.record_lost(now, id.to, id, &packet, DropCause::NodeDown);
             return;
         }
         let (port, payload) = match packet {
@@ -292,7 +292,7 @@ impl State {
                 self.links.delivered += 1;
                 let event = NetEvent::Delivered { message: id, copy };
                 self.record_message(now, id.to, event);
-                self.note_wanted(now, id.to);
+                self.note_runnable(now, id.to);
             }
             Offer::Full => self.drop_message(now, id.to, id, DropCause::InboxFull),
             Offer::Closed => self.drop_message(now, id.to, id, DropCause::PortClosed),
@@ -308,7 +308,7 @@ impl State {
         wakers: &mut Vec<Waker>,
     ) {
         let MessageId { from, to, .. } = message;
-        let is_shown = self.shown_content(message, &packet).is_some();
+        let is_traced = self.traced_content(message, &packet).is_some();
         // Traffic between the workload's clients and the nodes is counted too.
         let is_counted = from != to && packet.content().is_some();
         let delivered = NetEvent::Delivered { message, copy };
@@ -316,7 +316,7 @@ impl State {
         match packet {
             SocketPacket::Tcp(segment) => {
                 self.links.delivered += u64::from(is_counted);
-                if is_shown {
+                if is_traced {
                     self.record_message(now, to, delivered);
                 }
                 Kernel::new(self, now, wakers).receive(from, to, &segment);
@@ -325,7 +325,7 @@ impl State {
                 let taken = Kernel::new(self, now, wakers).receive_datagram(from, to, datagram);
                 self.links.delivered += u64::from(is_counted && taken.is_ok());
                 match taken {
-                    _ if !is_shown => {}
+                    _ if !is_traced => {}
                     Ok(()) => self.record_message(now, to, delivered),
                     Err(cause) => self.drop_message(now, to, message, cause),
                 }
@@ -335,7 +335,7 @@ impl State {
             }
         }
         if wakers.len() > woken {
-            self.note_wanted(now, to);
+            self.note_runnable(now, to);
         }
     }
 
@@ -351,7 +351,7 @@ impl State {
             .select(|message| covers(message.id.from, message.id.to));
         for (id, slot) in &lost {
             if let Some(message) = self.links.take(*slot) {
-                self.lose(now, id.to, *id, &message.packet, DropCause::CutInFlight);
+                self.record_lost(now, id.to, *id, &message.packet, DropCause::CutInFlight);
             }
         }
         !lost.is_empty()
@@ -374,8 +374,8 @@ impl State {
                     let len = self.links.payload_len(slot);
                     let throttled = throttle(self, now, now, id, len);
                     let due = throttled.unwrap_or(now);
-                    let sequence = self.event_queue.push(now, due, Due::Message(slot));
-                    self.links.arrives(slot, sequence, throttled.is_some());
+                    let sequence = self.event_queue.push(now, due, QueuedEvent::Message(slot));
+                    self.links.set_arrival(slot, sequence, throttled.is_some());
                 }
             }
         }
@@ -385,18 +385,18 @@ impl State {
         let is_held = message.held.is_some();
         let slot = self.links.put(message);
         if !is_held {
-            let sequence = self.event_queue.push(now, due, Due::Message(slot));
-            self.links.arrives(slot, sequence, is_throttled);
+            let sequence = self.event_queue.push(now, due, QueuedEvent::Message(slot));
+            self.links.set_arrival(slot, sequence, is_throttled);
         }
     }
 
-    fn refuse(&mut self, now: u64, message: MessageId) {
+    fn record_refused(&mut self, now: u64, message: MessageId) {
         self.record_message(now, message.from, NetEvent::Refused { message });
     }
 
     /// Records a lost message on the node that could have observed it, if the message is
     /// traced.
-    fn lose(
+    fn record_lost(
         &mut self,
         now: u64,
         node: NodeId,
@@ -404,11 +404,11 @@ impl State {
         packet: &Packet,
         cause: DropCause,
     ) {
-        let is_shown = match packet {
+        let is_traced = match packet {
             Packet::Message { .. } => true,
-            Packet::Socket(packet) => self.shown_content(message, packet).is_some(),
+            Packet::Socket(packet) => self.traced_content(message, packet).is_some(),
         };
-        if is_shown {
+        if is_traced {
             self.drop_message(now, node, message, cause);
         }
     }

@@ -32,11 +32,11 @@ pub(crate) struct NodeInstance {
     pub(crate) tokio: OnceLock<Arc<TokioRuntime>>,
     alive: AtomicBool,
     /// The wrapping offset of the monotonic clock from simulated time, in nanoseconds.
-    /// Valid while `plain` is set.
-    ahead: AtomicU64,
+    /// Valid while `has_clock_offset` is set.
+    clock_offset: AtomicU64,
     /// Whether the clock rate has never changed, so that the clock can be read without the
     /// lock.
-    plain: AtomicBool,
+    has_clock_offset: AtomicBool,
 }
 
 impl NodeInstance {
@@ -54,21 +54,23 @@ impl NodeInstance {
             polled: AtomicU64::new(0),
             tokio: OnceLock::new(),
             alive: AtomicBool::new(true),
-            ahead: AtomicU64::new(0),
-            plain: AtomicBool::new(false),
+            clock_offset: AtomicU64::new(0),
+            has_clock_offset: AtomicBool::new(false),
         }
     }
 
     /// Returns the monotonic clock reading, or `None` if reading it requires the lock.
-    pub(crate) fn plain_clock(&self, now: u64) -> Option<u64> {
-        let plain = self.plain.load(Ordering::Relaxed);
-        plain.then(|| now.wrapping_add(self.ahead.load(Ordering::Relaxed)))
+    pub(crate) fn fast_clock(&self, now: u64) -> Option<u64> {
+        let has_clock_offset = self.has_clock_offset.load(Ordering::Relaxed);
+        has_clock_offset.then(|| now.wrapping_add(self.clock_offset.load(Ordering::Relaxed)))
     }
 
     /// Sets the clock's constant offset from simulated time, or `None` if it has none.
-    pub(crate) fn set_plain(&self, ahead: Option<u64>) {
-        self.ahead.store(ahead.unwrap_or(0), Ordering::Relaxed);
-        self.plain.store(ahead.is_some(), Ordering::Relaxed);
+    pub(crate) fn set_clock_offset(&self, clock_offset: Option<u64>) {
+        self.clock_offset
+            .store(clock_offset.unwrap_or(0), Ordering::Relaxed);
+        self.has_clock_offset
+            .store(clock_offset.is_some(), Ordering::Relaxed);
     }
 
     pub(crate) const fn task_id(&self, ordinal: u64) -> TaskId {
@@ -120,7 +122,7 @@ impl SimRuntime {
     /// code under test must not rely on it.
     #[must_use]
     pub fn shared_state<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
-        self.0.shared.board.get()
+        self.0.shared.shared_state.get()
     }
 
     /// Renamed to [`shared_state`](Self::shared_state).
@@ -166,7 +168,7 @@ impl SimRuntime {
         let instance = &self.0;
         let simulated = instance.shared.instant();
         let now = instance.shared.now();
-        if instance.plain_clock(now).is_some() || instance.shared.real().is_some() {
+        if instance.fast_clock(now).is_some() || instance.shared.real().is_some() {
             return simulated;
         }
         let mut state = instance.shared.lock();
@@ -215,9 +217,9 @@ impl Observer for SimRuntime {
 
     fn unseen_panic(&self, process: ProcessId, path: &str, text: &str) {
         if self.0.is_alive() {
-            let whose =
+            let description =
                 format!("{process} ({path}), a process that is neither supervised nor awaited");
-            self.0.shared.lock().end(unseen_panic(text, &whose));
+            self.0.shared.lock().end(unseen_panic(text, &description));
         }
     }
 
@@ -262,5 +264,5 @@ pub fn violate(runtime: &SimRuntime, invariant: &str, detail: String) {
     let now = shared.now();
     let mut state = shared.lock();
     state.journal.violate(now, "host", invariant, detail);
-    state.call_attention();
+    state.wake_director();
 }

@@ -12,9 +12,9 @@ use steadfast::runtime::NodeId;
 use super::instance::{NodeInstance, SimRuntime};
 use super::service::{Probe, Service, restart_or_fail};
 use crate::run::panic::catch;
-use crate::run::runtime::state::Remains;
+use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn};
-use crate::run::runtime::{Due, State, WorldSleep, nanoseconds};
+use crate::run::runtime::{QueuedEvent, State, WorldSleep, nanoseconds};
 use crate::sockets::Kernel;
 use crate::trace::{NodeEvent, RunEvent, TaskEvent, TraceEvent};
 
@@ -25,9 +25,9 @@ const POLL_INTERVAL: u64 = 1_000_000;
 #[derive(Default)]
 pub(crate) struct Program {
     /// Whether it has received the termination signal.
-    is_asked: bool,
+    is_signalled: bool,
     /// The tasks waiting for the termination signal.
-    listening: Vec<Waker>,
+    signal_waiters: Vec<Waker>,
     /// Whether it was paused or blocked on a stalled disk.
     pub(crate) was_blocked: bool,
     /// The time at which it is to be started again.
@@ -79,7 +79,7 @@ pub(crate) fn run_program(
     let program = async move {
         let ended = poll_fn(|context| match catch(|| main.as_mut().poll(context)) {
             Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(answer)) => Poll::Ready(Ok(answer)),
+            Ok(Poll::Ready(result)) => Poll::Ready(Ok(result)),
             Err(caught) => Poll::Ready(Err(caught)),
         });
         let ended = ended.await;
@@ -89,9 +89,9 @@ pub(crate) fn run_program(
         let now = instance.shared.now();
         let mut state = instance.shared.lock();
         match ended {
-            Ok(answer) => {
-                let fails = instance.shared.plan.episodes.is_empty();
-                program_ended(&mut state, now, instance.node, &name, answer, fails);
+            Ok(result) => {
+                let is_fatal = instance.shared.plan.episodes.is_empty();
+                program_ended(&mut state, now, instance.node, &name, result, is_fatal);
             }
             Err(caught) => state.end(caught.into()),
         }
@@ -117,12 +117,16 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
             return Poll::Pending;
         }
         let program = &mut state.node_mut(instance.node).program;
-        if program.is_asked {
+        if program.is_signalled {
             return Poll::Ready(());
         }
         let waker = context.waker();
-        if !program.listening.iter().any(|known| known.will_wake(waker)) {
-            program.listening.push(waker.clone());
+        if !program
+            .signal_waiters
+            .iter()
+            .any(|known| known.will_wake(waker))
+        {
+            program.signal_waiters.push(waker.clone());
         }
         Poll::Pending
     })
@@ -130,18 +134,18 @@ pub fn asked_to_end(runtime: &SimRuntime) -> impl Future<Output = ()> + Send + u
 
 /// Sends the termination signal to a node's program and waits up to `limit` for it to exit.
 /// Returns `true` if it exited or was not listening for the signal.
-pub(crate) async fn end_program(instance: &Arc<NodeInstance>, limit: Duration) -> bool {
+pub(crate) async fn request_exit(instance: &Arc<NodeInstance>, limit: Duration) -> bool {
     let shared = &instance.shared;
-    let listening = {
+    let signal_waiters = {
         let mut state = shared.lock();
         let program = &mut state.node_mut(instance.node).program;
-        program.is_asked = true;
-        std::mem::take(&mut program.listening)
+        program.is_signalled = true;
+        std::mem::take(&mut program.signal_waiters)
     };
-    if listening.is_empty() {
+    if signal_waiters.is_empty() {
         return true;
     }
-    listening.into_iter().for_each(Waker::wake);
+    signal_waiters.into_iter().for_each(Waker::wake);
     let limit = nanoseconds(limit);
     let deadline = shared.now().saturating_add(limit);
     while instance.is_alive() && shared.now() < deadline {
@@ -150,22 +154,22 @@ pub(crate) async fn end_program(instance: &Arc<NodeInstance>, limit: Duration) -
     !instance.is_alive()
 }
 
-/// Handles the return of a program's main function. If `fails` is set, because no fault can
+/// Handles the return of a program's main function. If `is_fatal` is set, because no fault can
 /// have caused an error, a program that stays down fails the run at once.
 fn program_ended(
     state: &mut State,
     now: u64,
     node: NodeId,
     name: &Label,
-    answer: Result<(), String>,
-    fails: bool,
+    result: Result<(), String>,
+    is_fatal: bool,
 ) {
-    let error = answer.as_ref().err().map(String::as_str);
+    let error = result.as_ref().err().map(String::as_str);
     record_exit(state, now, node, name, error);
-    if let Err(error) = answer
+    if let Err(error) = result
         && !state.is_stopping
         && restart_or_fail(state, now, node, &error)
-        && fails
+        && is_fatal
     {
         let detail = format!("{name} on {node}: {error}");
         let invariant = "without faults no program ends with an error";
@@ -187,7 +191,9 @@ fn record_exit(state: &mut State, now: u64, node: NodeId, name: &str, error: Opt
     };
     let event = TraceEvent::Run(RunEvent::Note { text: text.into() });
     state.record(now, Some(node), event);
-    state.event_queue.push(now, now, Due::ProgramEnd(node));
+    state
+        .event_queue
+        .push(now, now, QueuedEvent::ProgramExit(node));
     state.event_queue.wake_pump();
 }
 
@@ -210,7 +216,11 @@ pub(crate) fn boot_failed(state: &mut State, now: u64, instance: &NodeInstance, 
 
 /// Terminates a node's program, discarding its memory but keeping its written data. Returns
 /// `None` if the node was down.
-pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Option<Remains> {
+pub(crate) fn terminate_program(
+    state: &mut State,
+    now: u64,
+    node: NodeId,
+) -> Option<DeadIncarnation> {
     let incarnation = state.node(node).instance.as_ref()?.incarnation;
     let processes = state.node(node).processes.as_ref();
     // Remaining processes are not stopped gracefully, so for them this is a crash.
@@ -220,7 +230,7 @@ pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Optio
         state.record(now, Some(node), event);
         end_detached(state, now, node);
     }
-    let (_, mut remains) = state.forget(node)?;
+    let (_, mut dead) = state.take_incarnation(node)?;
     let event = if crashes {
         let wiped = false;
         NodeEvent::Crashed { incarnation, wiped }
@@ -232,8 +242,8 @@ pub(crate) fn end_of_program(state: &mut State, now: u64, node: NodeId) -> Optio
         }
     };
     state.record(now, Some(node), TraceEvent::Node(event));
-    Kernel::new(state, now, &mut remains.wakers).exit(node, crashes);
-    Some(remains)
+    Kernel::new(state, now, &mut dead.wakers).exit(node, crashes);
+    Some(dead)
 }
 
 /// Records the end of a node's detached tasks. Returns whether there were any.

@@ -7,9 +7,9 @@ use std::time::Duration;
 use steadfast::Label;
 use steadfast::runtime::NodeId;
 
-use crate::run::injector::Condition;
+use crate::run::injector::NodeFaults;
 use crate::run::runtime::state::NodeState;
-use crate::run::runtime::{Due, State, nanoseconds};
+use crate::run::runtime::{QueuedEvent, State, nanoseconds};
 
 /// The time that a restarted program must run without faults to count as recovered.
 const PROBATION: Duration = Duration::from_secs(2);
@@ -66,7 +66,7 @@ pub(super) fn restart_or_fail(state: &mut State, now: u64, node: NodeId, error: 
     let due = now.saturating_add(nanoseconds(policy.delay));
     program.restarts += 1;
     program.restart_at = Some(due);
-    state.event_queue.push(now, due, Due::Attention);
+    state.event_queue.push(now, due, QueuedEvent::PollPhases);
     false
 }
 
@@ -80,10 +80,10 @@ fn is_recovering(node: &NodeState, now: u64) -> bool {
     let Some(service) = program.service.as_ref().filter(|service| !service.may_fail) else {
         return false;
     };
-    let will_start = !node.condition.crash.is_empty() || program.restart_at.is_some();
+    let will_start = !node.faults.crash.is_empty() || program.restart_at.is_some();
     let was_restarted =
         node.instance.is_some() && (node.incarnation > 1 || program.last_error.is_some());
-    let on_probation = node.condition != Condition::default()
+    let on_probation = node.faults != NodeFaults::default()
         || now < program.undisturbed_since + nanoseconds(PROBATION);
     let is_unproven = match service.recovered {
         Recovered::Immediately => return false,
@@ -98,7 +98,7 @@ fn is_recovering(node: &NodeState, now: u64) -> bool {
 pub(crate) fn failed(state: &State) -> Option<NodeId> {
     state.ids().find(|id| {
         let node = state.node(*id);
-        node.program.has_failed && node.condition.crash.is_empty()
+        node.program.has_failed && node.faults.crash.is_empty()
     })
 }
 

@@ -11,7 +11,7 @@ use crate::run::runtime::{SimRuntime, delay_time};
 use crate::trace::{DiskEvent, TraceEvent};
 
 /// The polling interval while the disk is stalled.
-const LOOK: Duration = Duration::from_millis(10);
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
 
 /// The operating system's message for exceeding the file size limit, which emulates a full
 /// disk.
@@ -42,8 +42,8 @@ impl RealNode {
         work: impl Future<Output = Result<T, StorageError>> + Send,
         len: impl FnOnce(&T) -> u64 + Send,
     ) -> Result<T, StorageError> {
-        let answer = if fails(self) {
-            self.announcer.tell(&Report::DiskStruck(DiskFault::Error));
+        let result = if fails(self) {
+            self.reporter.send(&Report::DiskFaultHit(DiskFault::Error));
             Err(StorageError::Io {
                 operation,
                 file: file.to_owned(),
@@ -54,11 +54,11 @@ impl RealNode {
         };
         wait(self).await;
         let file = file.into();
-        let event = match &answer {
-            Ok(answer) => DiskEvent::Done {
+        let event = match &result {
+            Ok(result) => DiskEvent::Done {
                 operation,
                 file,
-                len: len(answer),
+                len: len(result),
             },
             Err(error) => DiskEvent::Failed {
                 operation,
@@ -67,7 +67,7 @@ impl RealNode {
             },
         };
         runtime.record(TraceEvent::Disk(event));
-        answer
+        result
     }
 }
 
@@ -84,14 +84,14 @@ async fn wait(real: &RealNode) {
     let delay = delays.map(|delay| delay_time(Key::new(machine_time(), "disk delay"), delay));
     let delay = Duration::from_nanos(delay.fold(0, u64::saturating_add));
     if !delay.is_zero() {
-        real.announcer.tell(&Report::DiskStruck(DiskFault::Delay));
+        real.reporter.send(&Report::DiskFaultHit(DiskFault::Delay));
         real.runtime.sleep(delay).await;
     }
     if real.disk().stalled {
-        real.announcer.tell(&Report::DiskStruck(DiskFault::Stall));
+        real.reporter.send(&Report::DiskFaultHit(DiskFault::Stall));
     }
     while real.disk().stalled {
-        real.runtime.sleep(LOOK).await;
+        real.runtime.sleep(POLL_INTERVAL).await;
     }
 }
 
@@ -104,7 +104,7 @@ fn full(real: &RealNode, error: StorageError, name: Option<&FileName>) -> Storag
             },
             Some(file),
         ) if real.disk().full && reason.contains(TOO_LARGE) => {
-            real.announcer.tell(&Report::DiskStruck(DiskFault::Full));
+            real.reporter.send(&Report::DiskFaultHit(DiskFault::Full));
             let file = file.clone();
             StorageError::Full { operation, file }
         }

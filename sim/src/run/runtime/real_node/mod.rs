@@ -17,7 +17,7 @@ use super::state::nanoseconds;
 use crate::fault::Delay;
 use crate::sync::Mutex;
 
-pub(crate) use reporter::{Announcer, DiskFault, Forwarding, Report};
+pub(crate) use reporter::{DiskFault, ForwardingChecker, Report, Reporter};
 pub(crate) use task::spawn;
 
 /// The backend that replaces the simulation with the operating system. A world has at most
@@ -27,24 +27,24 @@ pub(crate) struct RealNode {
     pub(crate) runtime: TokioRuntime,
     /// The directory shared by all nodes.
     pub(crate) shared: PathBuf,
-    pub(crate) announcer: Arc<Announcer>,
+    pub(crate) reporter: Arc<Reporter>,
     /// The machine time at the start of the run.
     start: u64,
-    disk: Mutex<DiskCondition>,
+    disk: Mutex<DiskFaults>,
 }
 
 impl RealNode {
     pub(crate) const fn new(
         runtime: TokioRuntime,
         shared: PathBuf,
-        announcer: Arc<Announcer>,
+        reporter: Arc<Reporter>,
         start: u64,
-        disk: DiskCondition,
+        disk: DiskFaults,
     ) -> Self {
         Self {
             runtime,
             shared,
-            announcer,
+            reporter,
             start,
             disk: Mutex::new(disk),
         }
@@ -56,14 +56,14 @@ impl RealNode {
     }
 
     /// Locks and returns the active disk faults.
-    pub(crate) fn disk(&self) -> MutexGuard<'_, DiskCondition> {
+    pub(crate) fn disk(&self) -> MutexGuard<'_, DiskFaults> {
         self.disk.lock()
     }
 }
 
 /// The active faults of a node's disk.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-pub(crate) struct DiskCondition {
+pub(crate) struct DiskFaults {
     pub(crate) full: bool,
     pub(crate) stalled: bool,
     /// The probability that an operation fails, from 0 to 1.

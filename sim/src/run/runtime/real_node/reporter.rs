@@ -26,7 +26,7 @@ pub(crate) enum Report {
         event: Box<TraceEvent>,
     },
     /// A heartbeat: all events before this time have been reported.
-    Alive { time: u64 },
+    Heartbeat { time: u64 },
     /// The process tree has started.
     Booted,
     /// The workload has completed.
@@ -34,7 +34,7 @@ pub(crate) enum Report {
     /// The node has converged.
     Settled(Result<(), String>),
     /// A disk fault has affected an operation.
-    DiskStruck(DiskFault),
+    DiskFaultHit(DiskFault),
     /// The run has ended.
     Ended(Outcome),
 }
@@ -50,12 +50,12 @@ pub(crate) enum DiskFault {
 
 /// Writes reports to standard output, which carries nothing else. Written reports are not
 /// lost if the process is killed.
-pub(crate) struct Announcer {
+pub(crate) struct Reporter {
     output: Mutex<File>,
     start: u64,
 }
 
-impl Announcer {
+impl Reporter {
     pub(crate) fn open(start: u64) -> io::Result<Arc<Self>> {
         let output = io::stdout().as_fd().try_clone_to_owned()?;
         Ok(Arc::new(Self {
@@ -64,13 +64,13 @@ impl Announcer {
         }))
     }
 
-    pub(crate) fn tell(&self, report: &Report) {
+    pub(crate) fn send(&self, report: &Report) {
         self.write(|_| report.clone());
     }
 
     /// Sends a heartbeat. All later reports have later timestamps.
-    pub(crate) fn tell_time(&self) {
-        self.write(|time| Report::Alive { time });
+    pub(crate) fn send_heartbeat(&self) {
+        self.write(|time| Report::Heartbeat { time });
     }
 
     /// Writes a report stamped with the current time. The time is read under the lock, so
@@ -89,9 +89,9 @@ impl Announcer {
 }
 
 /// A checker that forwards every record to the controller, where the real checkers run.
-pub(crate) struct Forwarding(pub(crate) Arc<Announcer>);
+pub(crate) struct ForwardingChecker(pub(crate) Arc<Reporter>);
 
-impl Checker for Forwarding {
+impl Checker for ForwardingChecker {
     fn name(&self) -> &'static str {
         "forwarding"
     }

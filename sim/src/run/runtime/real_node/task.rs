@@ -11,7 +11,7 @@ use steadfast::Label;
 use steadfast::runtime::{BoxFuture, Spawner as _, TaskHandle};
 
 use super::RealNode;
-use crate::run::runtime::task::{announce as announce_task, announce_end};
+use crate::run::runtime::task::{record_task_end, register_task as announce_task};
 use crate::run::runtime::{NodeInstance, run_on};
 
 // The owner of a new task can only be determined from the spawning thread.
@@ -72,7 +72,7 @@ impl RealTask {
         if let Some(task) = self.task.take() {
             let _polled = Polled::now(self.ordinal);
             run_on(&self.instance, || drop(task));
-            announce_end(&self.instance, self.ordinal, end.into());
+            record_task_end(&self.instance, self.ordinal, end.into());
         }
     }
 }

@@ -8,7 +8,7 @@ use std::collections::{BTreeMap, VecDeque};
 use nix::errno::Errno;
 
 use super::readiness::Readiness;
-use super::variation::Variation;
+use super::variation::TcpVariation;
 
 /// A TCP segment. Offsets count the bytes of a stream from 0, and the end of the stream
 /// counts as one extra byte.
@@ -104,7 +104,7 @@ const MILLISECOND: u64 = 1_000_000;
 #[derive(Debug)]
 pub(crate) struct Connection {
     status: Status,
-    variation: Variation,
+    variation: TcpVariation,
     /// If keepalive is on, the time of the next probe and the number of unanswered ones.
     keepalive: Option<(u64, u32)>,
     /// The error that aborted the connection, until it is reported to the program.
@@ -147,11 +147,11 @@ pub(crate) struct Connection {
     /// The offset up to which a peek has returned data. Reads do not stop short of it.
     peeked: u64,
     /// Segments received out of order.
-    early: BTreeMap<u64, Vec<u8>>,
+    out_of_order: BTreeMap<u64, Vec<u8>>,
     /// The end offset of the peer's stream, once known.
     end: Option<u64>,
     /// The most recently advertised end of the receive window.
-    announced: u64,
+    advertised: u64,
     acknowledge_at: Option<u64>,
     /// The number of bytes received since the last acknowledgement.
     arrived: usize,
@@ -159,7 +159,7 @@ pub(crate) struct Connection {
 }
 
 impl Connection {
-    fn new(now: u64, status: Status, variation: Variation) -> Self {
+    fn new(now: u64, status: Status, variation: TcpVariation) -> Self {
         Self {
             status,
             variation,
@@ -186,9 +186,9 @@ impl Connection {
             unread: VecDeque::new(),
             received: 0,
             peeked: 0,
-            early: BTreeMap::new(),
+            out_of_order: BTreeMap::new(),
             end: None,
-            announced: 0,
+            advertised: 0,
             acknowledge_at: None,
             arrived: 0,
             echo: 0,
@@ -196,12 +196,12 @@ impl Connection {
     }
 
     /// Creates the endpoint that initiates a connection.
-    pub(crate) fn connecting(now: u64, variation: Variation) -> Self {
+    pub(crate) fn connecting(now: u64, variation: TcpVariation) -> Self {
         Self::new(now, Status::Connecting, variation)
     }
 
     /// Creates the endpoint that responds to `syn`.
-    pub(crate) fn accepting(now: u64, syn: &Segment, variation: Variation) -> Self {
+    pub(crate) fn accepting(now: u64, syn: &Segment, variation: TcpVariation) -> Self {
         let mut connection = Self::new(now, Status::Accepting, variation);
         connection.window_end = syn.window_end;
         connection.echo = syn.time;
@@ -326,8 +326,8 @@ impl Connection {
         let len = first.len() + second.len();
         if !keep {
             self.unread.drain(..len);
-            let is_blocked = self.announced < self.received + Self::SEGMENT_MAX as u64;
-            let opened = self.own_window_end().saturating_sub(self.announced);
+            let is_blocked = self.advertised < self.received + Self::SEGMENT_MAX as u64;
+            let opened = self.own_window_end().saturating_sub(self.advertised);
             if is_blocked && opened >= Self::UNREAD_MAX as u64 / 2 && self.is_open() {
                 self.acknowledge_at = Some(now);
             }
@@ -372,7 +372,7 @@ impl Connection {
     /// `at_once` is set, which reset the connection.
     pub(crate) fn release(&mut self, now: u64, at_once: bool) {
         self.released = true;
-        self.expect_little(now);
+        self.start_close_timer(now);
         match self.status {
             Status::Open if at_once || !self.unread.is_empty() => self.reset(),
             Status::Open => self.write_ended = true,
@@ -383,12 +383,12 @@ impl Connection {
 
     /// Aborts the connection and sends a reset to the peer.
     pub(crate) fn reset(&mut self) {
-        self.break_off(Errno::ECONNRESET);
+        self.abort(Errno::ECONNRESET);
         self.owes_reset = true;
     }
 
     /// Returns whether the endpoint can be discarded.
-    pub(crate) fn is_over(&self, now: u64) -> bool {
+    pub(crate) fn is_finished(&self, now: u64) -> bool {
         let has_closed = self.is_acknowledged_to_the_end() && self.has_ended();
         self.released
             && match self.status {
@@ -407,7 +407,7 @@ impl Connection {
                 return;
             }
             (status, SegmentKind::Reset) => {
-                self.break_off(match status {
+                self.abort(match status {
                     Status::Connecting => Errno::ECONNREFUSED,
                     _ if self.has_ended() => Errno::EPIPE,
                     Status::Accepting | Status::Open | Status::Broken => Errno::ECONNRESET,
@@ -431,19 +431,19 @@ impl Connection {
             self.status = Status::Open;
             (self.resend, self.attempts, self.retransmit_at) = (false, 0, None);
             self.progress_at = now;
-            self.measure(now, segment.echo);
+            self.update_round_trip(now, segment.echo);
         }
         self.echo = segment.time;
         self.set_keepalive(now, self.keepalive.is_some());
-        self.hear(now, segment);
+        self.receive_ack(now, segment);
         if !segment.bytes.is_empty() || segment.ends || segment.kind == SegmentKind::Probe {
-            self.take_in(now, segment);
+            self.receive_data(now, segment);
         }
-        self.expect_little(now);
+        self.start_close_timer(now);
     }
 
     /// Starts the expiry timer once the connection is closed.
-    fn expect_little(&mut self, now: u64) {
+    fn start_close_timer(&mut self, now: u64) {
         let is_closed = self.released && self.is_acknowledged_to_the_end();
         if is_closed && self.forget_at.is_none() {
             self.forget_at = Some(now + Self::CLOSED_MAX);
@@ -454,7 +454,7 @@ impl Connection {
     pub(crate) fn tick(&mut self, now: u64) {
         if let Some((_, probes)) = self.keepalive.filter(|(at, _)| *at <= now) {
             if probes == Self::KEEPALIVE_PROBES {
-                self.break_off(Errno::ETIMEDOUT);
+                self.abort(Errno::ETIMEDOUT);
                 return;
             }
             self.keepalive = Some((now + Self::KEEPALIVE_INTERVAL, probes + 1));
@@ -471,7 +471,7 @@ impl Connection {
             Status::Open => Self::SILENCE_MAX,
         };
         if silence >= silence_max {
-            self.break_off(Errno::ETIMEDOUT);
+            self.abort(Errno::ETIMEDOUT);
             return;
         }
         self.attempts += 1;
@@ -518,8 +518,8 @@ impl Connection {
             return Some(self.data(now, self.acknowledged, self.sent.min(self.written)));
         }
         let until = self.written.min(self.window_end);
-        let has_end_to_tell = self.write_ended && self.sent == self.written;
-        if self.sent < until || has_end_to_tell {
+        let must_send_fin = self.write_ended && self.sent == self.written;
+        if self.sent < until || must_send_fin {
             let until = until.clamp(self.sent, self.sent + self.variation.segment_max as u64);
             return Some(self.data(now, self.sent, until));
         }
@@ -569,21 +569,21 @@ impl Connection {
     /// Builds an empty segment that acknowledges the data received.
     fn segment(&mut self, now: u64, kind: SegmentKind) -> Segment {
         (self.acknowledge_at, self.arrived) = (None, 0);
-        self.announced = self.own_window_end();
+        self.advertised = self.own_window_end();
         Segment {
             kind,
             offset: self.sent,
             bytes: Vec::new(),
             ends: false,
             acknowledged: self.received + u64::from(self.has_ended()),
-            window_end: self.announced,
+            window_end: self.advertised,
             time: now,
             echo: self.echo,
         }
     }
 
     /// Processes the acknowledgement and window of a segment.
-    fn hear(&mut self, now: u64, segment: &Segment) {
+    fn receive_ack(&mut self, now: u64, segment: &Segment) {
         let opens = segment.window_end > self.window_end;
         self.window_end = self.window_end.max(segment.window_end);
         if segment.acknowledged > self.acknowledged && segment.acknowledged <= self.sent {
@@ -592,7 +592,7 @@ impl Connection {
             self.acknowledged = segment.acknowledged;
             (self.attempts, self.duplicates) = (0, 0);
             self.progress_at = now;
-            self.measure(now, segment.echo);
+            self.update_round_trip(now, segment.echo);
             // A partial acknowledgement means that the next segment was lost too.
             self.resend = self.acknowledged < self.recover;
             let waits = self.acknowledged < self.sent;
@@ -617,7 +617,7 @@ impl Connection {
     }
 
     /// Processes the data of a segment.
-    fn take_in(&mut self, now: u64, segment: &Segment) {
+    fn receive_data(&mut self, now: u64, segment: &Segment) {
         let end = segment.offset + segment.bytes.len() as u64;
         let is_new = end > self.received;
         if is_new && self.released && !segment.bytes.is_empty() {
@@ -634,14 +634,14 @@ impl Connection {
         let is_next = segment.offset <= self.received;
         if is_new && is_next {
             self.append(segment.offset, &segment.bytes);
-            while let Some(early) = self.early.first_entry()
-                && *early.key() <= self.received
+            while let Some(out_of_order) = self.out_of_order.first_entry()
+                && *out_of_order.key() <= self.received
             {
-                let (offset, bytes) = early.remove_entry();
+                let (offset, bytes) = out_of_order.remove_entry();
                 self.append(offset, &bytes);
             }
         } else if is_new {
-            let known = self.early.entry(segment.offset).or_default();
+            let known = self.out_of_order.entry(segment.offset).or_default();
             if known.len() < segment.bytes.len() {
                 known.clone_from(&segment.bytes);
             }
@@ -650,7 +650,7 @@ impl Connection {
         let is_urgent = !is_new
             || !is_next
             || segment.ends
-            || !self.early.is_empty()
+            || !self.out_of_order.is_empty()
             || self.arrived >= 2 * Self::SEGMENT_MAX;
         let by = now
             + if is_urgent {
@@ -670,7 +670,7 @@ impl Connection {
     }
 
     /// Updates the round-trip time estimate as specified in RFC 6298.
-    fn measure(&mut self, now: u64, echo: u64) {
+    fn update_round_trip(&mut self, now: u64, echo: u64) {
         let trip = now.saturating_sub(echo);
         self.round_trip = Some(match self.round_trip {
             None => (trip, trip / 2),
@@ -704,11 +704,11 @@ impl Connection {
         self.acknowledged > self.written
     }
 
-    fn break_off(&mut self, error: Errno) {
+    fn abort(&mut self, error: Errno) {
         self.status = Status::Broken;
         self.error = Some(error);
         self.unacknowledged = VecDeque::new();
-        self.early.clear();
+        self.out_of_order.clear();
         self.keepalive = None;
         (self.retransmit_at, self.acknowledge_at) = (None, None);
     }

@@ -15,13 +15,13 @@ use steadfast::runtime::NodeId;
 use super::address::{address_of, host_at};
 use super::binding::{Bound, bound_at, has_port, is_in_use, overlap, reported};
 use super::connection::{Connection, Segment, SegmentKind};
-use super::packet::{Destination, EndId, SocketPacket, TcpPacket};
+use super::packet::{Destination, EndpointId, SocketPacket, TcpPacket};
 use super::readiness::{Readiness, Waiters};
 use super::udp::BoundUdp;
-use super::variation::Variation;
+use super::variation::TcpVariation;
 use crate::plan::{Key, SimulationModel};
 use crate::run::runtime::slab::Slab;
-use crate::run::runtime::{Due, SimRuntime, State};
+use crate::run::runtime::{QueuedEvent, SimRuntime, State};
 use crate::trace::{RunEvent, TraceEvent};
 
 /// The sockets of all hosts.
@@ -29,9 +29,9 @@ pub(crate) struct Sockets {
     /// Hosts by registered name.
     pub(super) names: BTreeMap<String, NodeId>,
     pub(super) hosts: Vec<HostSockets>,
-    ends: Slab<End>,
+    ends: Slab<Endpoint>,
     /// The number of sockets created, used to assign unique numbers.
-    made: u64,
+    created: u64,
 }
 
 /// The sockets bound on one host.
@@ -59,19 +59,19 @@ struct Listener {
     /// The number of handshakes in progress.
     opening: usize,
     /// Established connections waiting to be accepted.
-    ready: VecDeque<EndId>,
+    ready: VecDeque<EndpointId>,
     /// The number of connections that have been established.
     arrivals: u64,
     waiting: Waiters,
 }
 
 /// One endpoint of a connection, with its addresses and waiters.
-pub(super) struct End {
+pub(super) struct Endpoint {
     number: u64,
     host: NodeId,
     peer_host: NodeId,
     /// The peer endpoint, once known.
-    peer: Option<EndId>,
+    peer: Option<EndpointId>,
     pub(super) local: SocketAddr,
     pub(super) remote: SocketAddr,
     pub(super) connection: Connection,
@@ -105,7 +105,7 @@ impl Sockets {
                 .take(hosts)
                 .collect(),
             ends: Slab::new(),
-            made: 0,
+            created: 0,
         }
     }
 
@@ -121,7 +121,7 @@ impl Sockets {
     }
 
     /// Returns the endpoint, if it still exists.
-    pub(super) fn end(&mut self, id: EndId) -> Option<&mut End> {
+    pub(super) fn end(&mut self, id: EndpointId) -> Option<&mut Endpoint> {
         let end = self.ends.get_mut(id.slot);
         end.filter(|end| end.number == id.number)
     }
@@ -157,8 +157,8 @@ impl Sockets {
     }
 
     pub(super) fn next_number(&mut self) -> u64 {
-        self.made += 1;
-        self.made
+        self.created += 1;
+        self.created
     }
 
     /// Returns the binding of the listener that accepts connections to `to`.
@@ -221,12 +221,12 @@ pub(super) fn with_kernel<T>(runtime: &SimRuntime, work: impl FnOnce(&mut Kernel
     let shared = &runtime.0.shared;
     let now = shared.now();
     let mut wakers = Vec::new();
-    let answer = {
+    let result = {
         let mut state = shared.lock();
         work(&mut Kernel::new(&mut state, now, &mut wakers))
     };
     wakers.into_iter().for_each(Waker::wake);
-    answer
+    result
 }
 
 /// Returns the error for a socket whose host has crashed.
@@ -262,7 +262,7 @@ impl<'a> Kernel<'a> {
         let port = sockets.tcp_port(model, (address.port(), ip), reuses)?;
         if model >= SimulationModel::V2 {
             // This includes closed connections in `TIME_WAIT`.
-            let holds_port = |end: &End| {
+            let holds_port = |end: &Endpoint| {
                 let local = (end.local.port(), end.local.ip().to_canonical());
                 end.host == host && overlap(model, local, (address.port(), ip))
             };
@@ -304,7 +304,7 @@ impl<'a> Kernel<'a> {
         bound: Bound,
         number: u64,
         waker: &Waker,
-    ) -> Option<io::Result<(EndId, SocketAddr)>> {
+    ) -> Option<io::Result<(EndpointId, SocketAddr)>> {
         loop {
             let listeners = &mut self.state.sockets.host(host).listeners;
             let listener = listeners.get_mut(&bound);
@@ -356,7 +356,7 @@ impl<'a> Kernel<'a> {
             listener.waiting.wake(self.wakers);
         }
         let key = Some((bound, number));
-        self.let_go(true, |end| end.listener == key);
+        self.release_matching(true, |end| end.listener == key);
     }
 
     /// Starts connecting.
@@ -365,7 +365,7 @@ impl<'a> Kernel<'a> {
         host: NodeId,
         from: Option<SocketAddr>,
         to: SocketAddr,
-    ) -> io::Result<EndId> {
+    ) -> io::Result<EndpointId> {
         let sockets = &self.state.sockets;
         let listens = |node| sockets.listener_at(self.state.model, node, to).is_some();
         let peer_host = host_at(self.state, host, to, listens)?;
@@ -383,7 +383,7 @@ impl<'a> Kernel<'a> {
             0 => sockets.free_port(HostSockets::is_tcp_port_taken)?,
             port if sockets.is_reserved(port) => {
                 // The port may be shared, but not by two open connections to one peer.
-                let is_same = |end: &End| {
+                let is_same = |end: &Endpoint| {
                     (end.host, end.local.port(), end.remote) == (host, port, to)
                         && !end.connection.is_released()
                 };
@@ -397,7 +397,7 @@ impl<'a> Kernel<'a> {
         };
         self.state.sockets.host(host).ports.insert(port);
         let variation = self.variation((host, port), (peer_host, to.port()));
-        let id = self.insert(End {
+        let id = self.insert(Endpoint {
             task: self.state.polled_task(host),
             owns_port: true,
             resets_on_close: false,
@@ -420,29 +420,29 @@ impl<'a> Kernel<'a> {
     }
 
     /// Chooses the behavior of an endpoint from the hosts and ports of its connection.
-    fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> Variation {
+    fn variation(&self, local: (NodeId, u16), remote: (NodeId, u16)) -> TcpVariation {
         if self.state.model == SimulationModel::V1 || local.0 == remote.0 {
-            return Variation::NONE;
+            return TcpVariation::NONE;
         }
         let coordinates = [local.0.0, local.1.into(), remote.0.0, remote.1.into()];
         let coordinates = coordinates.into_iter().map(u64::from);
-        Variation::choose(coordinates.fold(Key::new(self.state.seed, "tcp"), Key::with))
+        TcpVariation::choose(coordinates.fold(Key::new(self.state.seed, "tcp"), Key::with))
     }
 
-    fn insert(&mut self, end: End) -> EndId {
+    fn insert(&mut self, end: Endpoint) -> EndpointId {
         let number = end.number;
         let slot = self.state.sockets.ends.insert(end);
-        EndId { slot, number }
+        EndpointId { slot, number }
     }
 
     /// Sends the endpoint's pending segments and schedules its next timer.
-    pub(super) fn flush(&mut self, id: EndId) {
+    pub(super) fn flush(&mut self, id: EndpointId) {
         let now = self.now;
         while let Some(end) = self.state.sockets.end(id)
             && let Some(segment) = end.connection.next_segment(now)
         {
             let to = match end.peer {
-                Some(peer) => Destination::End(peer),
+                Some(peer) => Destination::Endpoint(peer),
                 None => Destination::Port {
                     from: end.local,
                     to: end.remote,
@@ -464,8 +464,8 @@ impl<'a> Kernel<'a> {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };
-        if end.connection.is_over(now) {
-            self.forget(id);
+        if end.connection.is_finished(now) {
+            self.remove_endpoint(id);
             return;
         }
         let Some(deadline) = end.connection.deadline() else {
@@ -473,7 +473,7 @@ impl<'a> Kernel<'a> {
         };
         // Keep an earlier entry: a spurious tick is cheaper than one entry per deadline.
         if end.timer.is_none_or(|(due, _)| deadline < due) {
-            let due = Due::Socket(id.slot);
+            let due = QueuedEvent::Socket(id.slot);
             let sequence = self.state.event_queue.push(now, deadline, due);
             if let Some(end) = self.state.sockets.end(id) {
                 end.timer = Some((deadline, sequence));
@@ -481,8 +481,8 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    fn forget(&mut self, id: EndId) {
-        let is_same = |end: &mut End| end.number == id.number;
+    fn remove_endpoint(&mut self, id: EndpointId) {
+        let is_same = |end: &mut Endpoint| end.number == id.number;
         let Some(mut end) = self.state.sockets.ends.remove_if(id.slot, is_same) else {
             return;
         };
@@ -504,7 +504,7 @@ impl<'a> Kernel<'a> {
             return;
         }
         end.timer = None;
-        let id = EndId {
+        let id = EndpointId {
             slot,
             number: end.number,
         };
@@ -515,7 +515,7 @@ impl<'a> Kernel<'a> {
     pub(crate) fn receive(&mut self, from: NodeId, to: NodeId, packet: &TcpPacket) {
         let segment = &packet.segment;
         let id = match packet.to {
-            Destination::End(id) => id,
+            Destination::Endpoint(id) => id,
             Destination::Port {
                 from: remote,
                 to: local,
@@ -528,7 +528,7 @@ impl<'a> Kernel<'a> {
         let end = end.filter(|end| end.peer.is_none_or(|peer| peer == packet.from));
         let Some(end) = end else {
             if segment.kind != SegmentKind::Reset {
-                self.refuse(to, from, id, packet.from);
+                self.send_reset(to, from, id, packet.from);
             }
             return;
         };
@@ -540,7 +540,7 @@ impl<'a> Kernel<'a> {
 
     /// Applies `change` to a connection, then wakes waiters and sends the resulting
     /// segments.
-    fn change(&mut self, id: EndId, change: impl FnOnce(&mut Connection, u64)) {
+    fn change(&mut self, id: EndpointId, change: impl FnOnce(&mut Connection, u64)) {
         let now = self.now;
         let Some(end) = self.state.sockets.end(id) else {
             return;
@@ -557,11 +557,11 @@ impl<'a> Kernel<'a> {
         let breaks = !was_broken && end.connection.is_broken();
         let listener = end.listener;
         if breaks && (was_open || listener.is_none()) {
-            self.note_end(id);
+            self.note_abort(id);
         }
         match listener {
             Some((bound, number)) if opens || breaks && !was_open => {
-                self.has_opened(id, bound, number, opens);
+                self.on_handshake_end(id, bound, number, opens);
             }
             Some(_) | None => {}
         }
@@ -569,7 +569,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Updates the listener after a handshake has completed or failed.
-    fn has_opened(&mut self, id: EndId, bound: Bound, number: u64, opens: bool) {
+    fn on_handshake_end(&mut self, id: EndpointId, bound: Bound, number: u64, opens: bool) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };
@@ -594,17 +594,17 @@ impl<'a> Kernel<'a> {
         &mut self,
         from: NodeId,
         host: NodeId,
-        peer: EndId,
+        peer: EndpointId,
         (remote, local): (SocketAddr, SocketAddr),
         segment: &Segment,
     ) {
         let model = self.state.model;
         let Some(bound) = self.state.sockets.listener_at(model, host, local) else {
-            let nobody = EndId {
+            let no_endpoint = EndpointId {
                 slot: u32::MAX,
                 number: 0,
             };
-            self.refuse(host, from, nobody, peer);
+            self.send_reset(host, from, no_endpoint, peer);
             return;
         };
         let number = self.state.sockets.next_number();
@@ -619,7 +619,7 @@ impl<'a> Kernel<'a> {
         listener.opening += 1;
         let listener = Some((bound, listener.number));
         let variation = self.variation((host, local.port()), (from, remote.port()));
-        let id = self.insert(End {
+        let id = self.insert(Endpoint {
             task: Label::from(""),
             owns_port: false,
             resets_on_close: false,
@@ -641,10 +641,10 @@ impl<'a> Kernel<'a> {
     }
 
     /// Sends a reset for a connection that does not exist.
-    fn refuse(&mut self, host: NodeId, to_host: NodeId, from: EndId, to: EndId) {
+    fn send_reset(&mut self, host: NodeId, to_host: NodeId, from: EndpointId, to: EndpointId) {
         let packet = TcpPacket {
             from,
-            to: Destination::End(to),
+            to: Destination::Endpoint(to),
             port: 0,
             segment: Segment::reset(self.now),
         };
@@ -671,7 +671,7 @@ impl<'a> Kernel<'a> {
         let sockets = std::mem::take(self.state.sockets.host(host));
         self.state.sockets.host(host).last_port = sockets.last_port;
         let left = self.select(|end| end.host == host);
-        left.into_iter().for_each(|id| self.forget(id));
+        left.into_iter().for_each(|id| self.remove_endpoint(id));
     }
 
     /// Closes the sockets that a program left open when it exited or was killed.
@@ -683,9 +683,9 @@ impl<'a> Kernel<'a> {
             return;
         }
         // Reset the connections that were never accepted.
-        self.let_go(true, |end| end.host == host && end.listener.is_some());
+        self.release_matching(true, |end| end.host == host && end.listener.is_some());
         if self.state.model == SimulationModel::V1 {
-            self.let_go(is_killed, |end| end.host == host);
+            self.release_matching(is_killed, |end| end.host == host);
             return;
         }
         for id in self.select(|end| end.host == host && !end.connection.is_released()) {
@@ -710,8 +710,8 @@ impl<'a> Kernel<'a> {
     }
 
     /// Closes the matching connections on behalf of the program.
-    fn let_go(&mut self, at_once: bool, which: impl Fn(&End) -> bool) {
-        for id in self.select(which) {
+    fn release_matching(&mut self, at_once: bool, predicate: impl Fn(&Endpoint) -> bool) {
+        for id in self.select(predicate) {
             if let Some(end) = self.state.sockets.end(id) {
                 end.connection.release(self.now, at_once);
             }
@@ -719,17 +719,19 @@ impl<'a> Kernel<'a> {
         }
     }
 
-    fn select(&self, which: impl Fn(&End) -> bool) -> Vec<EndId> {
+    fn select(&self, predicate: impl Fn(&Endpoint) -> bool) -> Vec<EndpointId> {
         let ends = self.state.sockets.ends.iter();
-        let selected = ends.filter(|(_, end)| which(end)).map(|(slot, end)| EndId {
-            slot,
-            number: end.number,
-        });
+        let selected = ends
+            .filter(|(_, end)| predicate(end))
+            .map(|(slot, end)| EndpointId {
+                slot,
+                number: end.number,
+            });
         selected.collect()
     }
 
     /// Closes an endpoint at the program's request.
-    pub(super) fn close(&mut self, id: EndId) {
+    pub(super) fn close(&mut self, id: EndpointId) {
         // The simulator runs the destructors of a killed program, which must have no effect.
         let Some(end) = self.state.sockets.end(id).filter(|end| !end.is_orphan) else {
             return;
@@ -747,7 +749,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Records in the trace why a connection was aborted.
-    fn note_end(&mut self, id: EndId) {
+    fn note_abort(&mut self, id: EndpointId) {
         let end = self.state.sockets.end(id);
         let what = match end.and_then(|end| end.connection.error()) {
             Some(Errno::ECONNREFUSED) => "refused",
@@ -759,7 +761,7 @@ impl<'a> Kernel<'a> {
     }
 
     /// Records a connection event in the trace.
-    pub(super) fn note(&mut self, id: EndId, what: &str) {
+    pub(super) fn note(&mut self, id: EndpointId, what: &str) {
         let Some(end) = self.state.sockets.end(id) else {
             return;
         };

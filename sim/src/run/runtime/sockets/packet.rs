@@ -6,7 +6,7 @@ use super::connection::Segment;
 
 /// Identifies a connection endpoint during its lifetime.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct EndId {
+pub(crate) struct EndpointId {
     pub(super) slot: u32,
     /// Distinguishes the endpoint from earlier ones in the same slot.
     pub(super) number: u64,
@@ -45,7 +45,7 @@ impl SocketPacket {
 /// A segment with its addresses.
 #[derive(Debug, Clone)]
 pub(crate) struct TcpPacket {
-    pub(super) from: EndId,
+    pub(super) from: EndpointId,
     pub(super) to: Destination,
     pub(super) port: u16,
     pub(super) segment: Segment,
@@ -55,7 +55,7 @@ pub(crate) struct TcpPacket {
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Destination {
     /// The peer endpoint of a connection.
-    End(EndId),
+    Endpoint(EndpointId),
     /// The listener on a port.
     Port { from: SocketAddr, to: SocketAddr },
 }

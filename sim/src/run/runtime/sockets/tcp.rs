@@ -8,8 +8,8 @@ use nix::errno::Errno;
 use steadfast::runtime::Identity;
 
 use super::binding::Bound;
-use super::kernel::{End, crashed, with_kernel};
-use super::packet::EndId;
+use super::kernel::{Endpoint, crashed, with_kernel};
+use super::packet::EndpointId;
 use super::readiness::Readiness;
 use crate::plan::SimulationModel;
 use crate::run::runtime::SimRuntime;
@@ -150,11 +150,11 @@ impl fmt::Debug for TcpListener {
 /// still sent.
 pub struct TcpStream {
     runtime: SimRuntime,
-    end: EndId,
+    end: EndpointId,
 }
 
 impl TcpStream {
-    fn new(runtime: &SimRuntime, end: EndId) -> Self {
+    fn new(runtime: &SimRuntime, end: EndpointId) -> Self {
         Self {
             runtime: runtime.clone(),
             end,
@@ -318,7 +318,10 @@ impl TcpStream {
         })
     }
 
-    fn poll_ready(&self, is_ready: impl FnOnce(&mut Vec<Waker>, &mut End) -> bool) -> Poll<()> {
+    fn poll_ready(
+        &self,
+        is_ready: impl FnOnce(&mut Vec<Waker>, &mut Endpoint) -> bool,
+    ) -> Poll<()> {
         let is_ready = with_kernel(&self.runtime, |kernel| {
             let end = kernel.state.sockets.end(self.end);
             end.is_none_or(|end| is_ready(kernel.wakers, end))
@@ -404,8 +407,8 @@ impl TcpStream {
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
         with_kernel(&self.runtime, |kernel| {
             let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
-            let is_there = !end.connection.is_broken();
-            is_there
+            let is_connected = !end.connection.is_broken();
+            is_connected
                 .then_some(end.remote)
                 .ok_or_else(|| Errno::ENOTCONN.into())
         })

@@ -336,7 +336,7 @@ impl Kernel<'_> {
             self.state.transmit(self.now, host, from, packet, 0);
             return Err(DropCause::PortClosed);
         };
-        let shown_from = match socket.peer {
+        let reported_from = match socket.peer {
             None => reported(model, bound, datagram.from),
             Some((peer, address)) if (peer, address.port()) == (from, datagram.from.port()) => {
                 address
@@ -349,7 +349,7 @@ impl Kernel<'_> {
         }
         socket.len += len;
         socket.arrivals += 1;
-        socket.queue.push_back((shown_from, datagram.bytes));
+        socket.queue.push_back((reported_from, datagram.bytes));
         socket.readers.wake(self.wakers);
         Ok(())
     }

@@ -7,7 +7,7 @@ const SECOND: u64 = 1_000_000_000;
 
 /// The properties of one endpoint that depend on its network path and kernel settings.
 #[derive(Debug, Clone, Copy)]
-pub(crate) struct Variation {
+pub(crate) struct TcpVariation {
     /// The maximum size of a segment on its first transmission, in bytes. A retransmission
     /// may be larger, which stands in for the fast recovery of selective acknowledgements.
     pub(super) segment_max: usize,
@@ -17,7 +17,7 @@ pub(crate) struct Variation {
     short_reads: Option<Key>,
 }
 
-impl Variation {
+impl TcpVariation {
     /// The behavior of connections within a host, and of all connections under model V1.
     pub(crate) const NONE: Self = Self {
         segment_max: Connection::SEGMENT_MAX,

@@ -25,7 +25,7 @@ pub(crate) fn current() -> Option<SimRuntime> {
 
 /// Swaps the current runtime with `runtime`. A task calls this before and after each poll
 /// with the same variable, which avoids reference count updates.
-pub(crate) fn exchange(runtime: &mut Option<SimRuntime>) {
+pub(crate) fn swap_current(runtime: &mut Option<SimRuntime>) {
     // Tasks may be dropped during thread teardown, when the value is not needed.
     let exchanged = CURRENT.try_with(|current| *runtime = current.replace(runtime.take()));
     exchanged.unwrap_or_default();
@@ -34,8 +34,8 @@ pub(crate) fn exchange(runtime: &mut Option<SimRuntime>) {
 /// Runs `work` as code of an incarnation. `work` must not panic.
 pub(crate) fn run_on<T>(instance: &Arc<NodeInstance>, work: impl FnOnce() -> T) -> T {
     let mut runtime = Some(SimRuntime(instance.clone()));
-    exchange(&mut runtime);
-    let answer = within(instance, work);
-    exchange(&mut runtime);
-    answer
+    swap_current(&mut runtime);
+    let result = within(instance, work);
+    swap_current(&mut runtime);
+    result
 }

@@ -21,7 +21,7 @@ use steadfast::runtime::{
     BoxFuture, NodeId, Spawner, TaskEnd, TaskHandle, supervised_boxed_task, supervised_task,
 };
 
-use self::current::exchange;
+use self::current::swap_current;
 use self::tokio_runtime::{task_waker, within};
 use super::node::{NodeInstance, SimRuntime};
 use super::real_node;
@@ -94,9 +94,9 @@ where
         return handle;
     }
     let owner = instance.polled.load(Ordering::Relaxed);
-    let ordinal = announce(instance, (owner != 0).then_some(owner), name, place, false);
+    let ordinal = register_task(instance, (owner != 0).then_some(owner), name, place, false);
     run(instance, ordinal, task, handle.end_is_seen());
-    audited(handle, instance, ordinal)
+    with_drop_marker(handle, instance, ordinal)
 }
 
 /// Spawns a task with no owner. `is_seen` returns whether its result has been observed.
@@ -110,7 +110,7 @@ pub(crate) fn start_detached<F>(
     F: Future<Output = TaskEnd> + Send + Unpin + 'static,
 {
     if instance.is_alive() {
-        let ordinal = announce(instance, None, name, place, true);
+        let ordinal = register_task(instance, None, name, place, true);
         run(instance, ordinal, task, is_seen);
     }
 }
@@ -137,7 +137,7 @@ fn run<F>(
 }
 
 /// Registers a new task, emits its spawn event and returns its ordinal.
-pub(crate) fn announce(
+pub(crate) fn register_task(
     instance: &NodeInstance,
     owner: Option<u64>,
     name: Label,
@@ -146,7 +146,7 @@ pub(crate) fn announce(
 ) -> u64 {
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
-    let place = state.places.label(place);
+    let place = state.locations.label(place);
     let node = state.node_mut(instance.node);
     node.tasks_started += 1;
     let ordinal = node.tasks_started;
@@ -157,7 +157,7 @@ pub(crate) fn announce(
         waker: WakerId::default(),
     };
     node.tasks.insert(ordinal, live);
-    state.note_wanted(now, instance.node);
+    state.note_runnable(now, instance.node);
     let task = |ordinal| instance.task_id(ordinal);
     let event = TaskEvent::Spawned {
         task: task(ordinal),
@@ -171,7 +171,7 @@ pub(crate) fn announce(
 }
 
 /// Emits the exit event of a task on a node that runs as an operating-system process.
-pub(crate) fn announce_end(instance: &NodeInstance, ordinal: u64, end: Label) {
+pub(crate) fn record_task_end(instance: &NodeInstance, ordinal: u64, end: Label) {
     let now = instance.shared.now();
     let mut state = instance.shared.lock();
     state.node_mut(instance.node).tasks.remove(&ordinal);
@@ -238,14 +238,14 @@ where
         // Plain loads and stores suffice because a run is single-threaded.
         let outer = instance.polled.load(Ordering::Relaxed);
         instance.polled.store(this.ordinal, Ordering::Relaxed);
-        let outer_time = instance.shared.hold_time();
-        exchange(&mut this.runtime);
+        let outer_time = instance.shared.cache_time();
+        swap_current(&mut this.runtime);
         // A supervised task catches its panics, so the state below is always restored.
         let context =
             &mut Context::from_waker(task_waker(instance, &mut this.waker, context.waker()));
         let polled = within(instance, || Pin::new(task).poll(context));
-        exchange(&mut this.runtime);
-        instance.shared.release_time(outer_time);
+        swap_current(&mut this.runtime);
+        instance.shared.restore_time(outer_time);
         instance.polled.store(outer, Ordering::Relaxed);
         let Poll::Ready(end) = polled else {
             let waker = WakerId::of(context.waker());
@@ -274,9 +274,9 @@ impl<F, S: Fn() -> bool + Send + 'static> Drop for SimTask<F, S> {
 
 /// A cache of source locations as machine-independent labels.
 #[derive(Default)]
-pub(crate) struct Places(std::collections::BTreeMap<(&'static str, u32), Label>);
+pub(crate) struct LocationLabels(std::collections::BTreeMap<(&'static str, u32), Label>);
 
-impl Places {
+impl LocationLabels {
     pub(crate) fn label(&mut self, place: &'static Location<'static>) -> Label {
         let key = (place.file(), place.line());
         let text = || format!("{}:{}", portable_path(place.file()), place.line());
@@ -290,18 +290,18 @@ pub(crate) fn describe(node: NodeId, incarnation: u32, task: &LiveTask) -> Strin
 }
 
 /// Evidence that the handle of a raw task was dropped.
-struct Marker {
+struct HandleDropMarker {
     instance: Weak<NodeInstance>,
     ordinal: u64,
 }
 
 /// Makes the handle of the task `ordinal` notify the checkers when it is dropped.
-fn audited(handle: TaskHandle, instance: &Arc<NodeInstance>, ordinal: u64) -> TaskHandle {
+fn with_drop_marker(handle: TaskHandle, instance: &Arc<NodeInstance>, ordinal: u64) -> TaskHandle {
     let instance = Arc::downgrade(instance);
-    handle.with_marker(AssertUnwindSafe(Marker { instance, ordinal }))
+    handle.with_marker(AssertUnwindSafe(HandleDropMarker { instance, ordinal }))
 }
 
-impl Drop for Marker {
+impl Drop for HandleDropMarker {
     fn drop(&mut self) {
         let Some(instance) = self.instance.upgrade().filter(|it| it.is_alive()) else {
             return;

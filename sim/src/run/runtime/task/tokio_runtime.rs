@@ -20,23 +20,23 @@ use std::task::{Context, Poll, Wake, Waker};
 
 use tokio::runtime::{Builder, Handle, Runtime, RuntimeMetrics};
 
-use super::current::{current, exchange, run_on};
+use super::current::{current, run_on, swap_current};
 use crate::plan::SimulationModel;
-use crate::run::panic::{contained, unseen_panic};
+use crate::run::panic::{last_caught_panic, unseen_panic};
 use crate::run::runtime::{NodeInstance, SimRuntime, WorldSleep};
 use crate::sync::Mutex;
 
 /// The maximum timer lateness on a busy node, equal to tokio's own resolution.
-const LOOK_MIN: u64 = 1_000_000;
+const POLL_INTERVAL_MIN: u64 = 1_000_000;
 
 /// The maximum timer lateness on an idle node, and for a library's first timer.
-const LOOK_MAX: u64 = 10_000_000;
+const POLL_INTERVAL_MAX: u64 = 10_000_000;
 
 /// The time for which a runtime counts as in use after one of its timers woke a task.
-const USED: u64 = 1_000_000_000;
+const IN_USE_DURATION: u64 = 1_000_000_000;
 
 /// On a node that becomes idle, a timer is late by at most its duration divided by this.
-const LATE_PART: u64 = 16;
+const LATENESS_DIVISOR: u64 = 16;
 
 /// A shared handle to the tokio runtime of one incarnation.
 pub(crate) struct TokioRuntime {
@@ -46,9 +46,9 @@ pub(crate) struct TokioRuntime {
     /// The time at which code of the node last ran.
     active: AtomicU64,
     /// The time of the driver's next periodic poll.
-    next_look: AtomicU64,
+    next_poll: AtomicU64,
     /// The start time of the poll in progress, or 0 if there is none.
-    looking: AtomicU64,
+    poll_start: AtomicU64,
     /// The time until which the runtime counts as in use, even without tasks.
     used_until: AtomicU64,
     /// Whether [`start_tokio`] has been called.
@@ -59,7 +59,7 @@ impl TokioRuntime {
     /// Notes that code of the node ran, which may have woken a task or set a timer.
     fn node_ran(&self, now: u64) {
         self.active.store(now, Ordering::Relaxed);
-        if self.is_used(now) && self.next_look.load(Ordering::Relaxed) > now + LOOK_MIN {
+        if self.is_used(now) && self.next_poll.load(Ordering::Relaxed) > now + POLL_INTERVAL_MIN {
             self.wake_driver();
         } else {
             self.wakers_ran();
@@ -113,10 +113,10 @@ impl TokioRuntimes {
 
     fn remove(&self, runtime: &Arc<TokioRuntime>) {
         let mut runtimes = self.runtimes.lock();
-        let place = runtimes
+        let index = runtimes
             .iter()
             .position(|other| Arc::ptr_eq(other, runtime));
-        let removed = place.map(|place| runtimes.remove(place));
+        let removed = index.map(|index| runtimes.remove(index));
         drop(runtimes);
         drop(removed);
     }
@@ -154,35 +154,35 @@ fn create(instance: &Arc<NodeInstance>) {
     if instance.tokio.get().is_some() || !instance.is_alive() {
         return;
     }
-    let parked = Arc::new(Parked::default());
+    let parked = Arc::new(ParkSignal::default());
     let callback = parked.clone();
     let runtime = Builder::new_current_thread()
         .enable_time()
-        .on_thread_park(move || callback.now())
+        .on_thread_park(move || callback.on_park())
         .build();
     // Without threads and sockets, building needs no operating-system resources.
     let Ok(runtime) = runtime else { return };
-    let shown = Arc::new(TokioRuntime {
+    let tokio_runtime = Arc::new(TokioRuntime {
         handle: runtime.handle().clone(),
         metrics: runtime.metrics(),
         driver: Mutex::default(),
         active: AtomicU64::new(instance.shared.now()),
-        next_look: AtomicU64::new(0),
-        looking: AtomicU64::new(0),
+        next_poll: AtomicU64::new(0),
+        poll_start: AtomicU64::new(0),
         used_until: AtomicU64::new(0),
         is_requested: AtomicBool::new(false),
     });
-    if instance.tokio.set(shown.clone()).is_err() {
+    if instance.tokio.set(tokio_runtime.clone()).is_err() {
         return;
     }
-    instance.shared.tokio.add(shown.clone());
+    instance.shared.tokio.add(tokio_runtime.clone());
     let driver = Driver {
         instance: instance.clone(),
         current: Some(SimRuntime(instance.clone())),
-        shown,
+        tokio_runtime,
         runtime: Some(runtime),
         parked,
-        look: None,
+        poll_timer: None,
     };
     // Dropping madsim's handle detaches the task; it stops with the incarnation.
     drop(instance.handle.spawn(driver));
@@ -191,12 +191,12 @@ fn create(instance: &Arc<NodeInstance>) {
 /// Runs `work` inside the incarnation's tokio runtime context, if it has one.
 pub(super) fn within<T>(instance: &NodeInstance, work: impl FnOnce() -> T) -> T {
     let entered = instance.tokio.get().map(|tokio| tokio.handle.enter());
-    let answer = work();
+    let result = work();
     drop(entered);
     if let Some(tokio) = instance.tokio.get() {
         tokio.node_ran(instance.shared.now());
     }
-    answer
+    result
 }
 
 /// The waker of a task on a node with a tokio runtime. It detects when one of the runtime's
@@ -212,9 +212,11 @@ impl Wake for TaskWaker {
     }
 
     fn wake_by_ref(self: &Arc<Self>) {
-        let now = self.runtime.looking.load(Ordering::Relaxed);
+        let now = self.runtime.poll_start.load(Ordering::Relaxed);
         if now != 0 {
-            self.runtime.used_until.store(now + USED, Ordering::Relaxed);
+            self.runtime
+                .used_until
+                .store(now + IN_USE_DURATION, Ordering::Relaxed);
         }
         self.task.wake_by_ref();
     }
@@ -224,14 +226,14 @@ impl Wake for TaskWaker {
 /// the node has a tokio runtime.
 pub(super) fn task_waker<'a>(
     instance: &NodeInstance,
-    made: &'a mut Option<Waker>,
+    cached: &'a mut Option<Waker>,
     task: &'a Waker,
 ) -> &'a Waker {
     let Some(runtime) = instance.tokio.get() else {
         return task;
     };
     // madsim uses the same waker for the whole lifetime of a task.
-    made.get_or_insert_with(|| {
+    cached.get_or_insert_with(|| {
         let (task, runtime) = (task.clone(), runtime.clone());
         Arc::new(TaskWaker { task, runtime }).into()
     })
@@ -242,11 +244,11 @@ struct Driver {
     instance: Arc<NodeInstance>,
     /// The current runtime while tokio's tasks are polled.
     current: Option<SimRuntime>,
-    shown: Arc<TokioRuntime>,
+    tokio_runtime: Arc<TokioRuntime>,
     /// Taken when the driver is dropped.
     runtime: Option<Runtime>,
-    parked: Arc<Parked>,
-    look: Option<WorldSleep>,
+    parked: Arc<ParkSignal>,
+    poll_timer: Option<WorldSleep>,
 }
 
 impl Future for Driver {
@@ -254,41 +256,46 @@ impl Future for Driver {
 
     fn poll(mut self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<()> {
         let this = &mut *self;
-        let (instance, shown) = (&this.instance, &this.shown);
+        let (instance, tokio_runtime) = (&this.instance, &this.tokio_runtime);
         let Some(runtime) = this.runtime.as_ref().filter(|_| instance.is_alive()) else {
             return Poll::Pending;
         };
         let shared = &instance.shared;
-        *shown.driver.lock() = Some(context.waker().clone());
-        let outer_time = shared.hold_time();
+        *tokio_runtime.driver.lock() = Some(context.waker().clone());
+        let outer_time = shared.cache_time();
         let now = shared.now();
-        if shown.metrics.global_queue_depth() > 0 {
-            shown.active.store(now, Ordering::Relaxed);
+        if tokio_runtime.metrics.global_queue_depth() > 0 {
+            tokio_runtime.active.store(now, Ordering::Relaxed);
         }
         // `run_on` would mark the node as active, so it would never become idle.
-        exchange(&mut this.current);
-        shown.looking.store(now.max(1), Ordering::Relaxed);
-        let panic = contained(|| runtime.block_on(this.parked.idle(&shown.metrics)));
-        shown.looking.store(0, Ordering::Relaxed);
-        exchange(&mut this.current);
+        swap_current(&mut this.current);
+        tokio_runtime
+            .poll_start
+            .store(now.max(1), Ordering::Relaxed);
+        let panic =
+            last_caught_panic(|| runtime.block_on(this.parked.until_idle(&tokio_runtime.metrics)));
+        tokio_runtime.poll_start.store(0, Ordering::Relaxed);
+        swap_current(&mut this.current);
         if let Some(panic) = panic {
             let mut state = shared.lock();
             if !state.ignores_lost_panics {
-                let whose = format!("a task on {} that a library started", instance.node);
-                state.end(unseen_panic(&panic.text, &whose));
+                let description = format!("a task on {} that a library started", instance.node);
+                state.end(unseen_panic(&panic.text, &description));
             }
         }
-        shared.release_time(outer_time);
-        let idle = now.saturating_sub(shown.active.load(Ordering::Relaxed));
-        let next_look = now
-            + if shown.is_used(now) {
-                (idle / LATE_PART).clamp(LOOK_MIN, LOOK_MAX)
+        shared.restore_time(outer_time);
+        let idle = now.saturating_sub(tokio_runtime.active.load(Ordering::Relaxed));
+        let next_poll = now
+            + if tokio_runtime.is_used(now) {
+                (idle / LATENESS_DIVISOR).clamp(POLL_INTERVAL_MIN, POLL_INTERVAL_MAX)
             } else {
-                LOOK_MAX
+                POLL_INTERVAL_MAX
             };
-        shown.next_look.store(next_look, Ordering::Relaxed);
-        let look = this.look.insert(WorldSleep::new(shared.clone(), next_look));
-        if Pin::new(look).poll(context).is_ready() {
+        tokio_runtime.next_poll.store(next_poll, Ordering::Relaxed);
+        let poll_timer = this
+            .poll_timer
+            .insert(WorldSleep::new(shared.clone(), next_poll));
+        if Pin::new(poll_timer).poll(context).is_ready() {
             context.waker().wake_by_ref();
         }
         Poll::Pending
@@ -297,7 +304,7 @@ impl Future for Driver {
 
 impl Drop for Driver {
     fn drop(&mut self) {
-        self.instance.shared.tokio.remove(&self.shown);
+        self.instance.shared.tokio.remove(&self.tokio_runtime);
         // The destructors of its tasks run as code of the node.
         if let Some(runtime) = self.runtime.take() {
             run_on(&self.instance, || runtime.shutdown_background());
@@ -307,14 +314,14 @@ impl Drop for Driver {
 
 /// Detects when the runtime is idle.
 #[derive(Default)]
-struct Parked {
+struct ParkSignal {
     times: AtomicU32,
     waiting: Mutex<Option<Waker>>,
 }
 
-impl Parked {
+impl ParkSignal {
     /// Called when the runtime is about to park. The wake-up keeps it from blocking.
-    fn now(&self) {
+    fn on_park(&self) {
         self.times.fetch_add(1, Ordering::Relaxed);
         if let Some(waiting) = self.waiting.lock().take() {
             waiting.wake();
@@ -323,7 +330,7 @@ impl Parked {
 
     /// Waits until the runtime has become idle and then processed its timers. Tasks woken
     /// by those timers also run, until it is idle again.
-    fn idle<'a>(&'a self, metrics: &'a RuntimeMetrics) -> impl Future<Output = ()> + 'a {
+    fn until_idle<'a>(&'a self, metrics: &'a RuntimeMetrics) -> impl Future<Output = ()> + 'a {
         self.times.store(0, Ordering::Relaxed);
         std::future::poll_fn(|context| {
             let times = self.times.load(Ordering::Relaxed);

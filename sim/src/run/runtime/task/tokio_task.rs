@@ -24,7 +24,7 @@ use tokio::task::{Id, LocalSet};
 use super::start_detached;
 use super::tokio_runtime::start_for_program;
 use crate::plan::SimulationModel;
-use crate::run::panic::{text_of, unseen_panic};
+use crate::run::panic::{payload_text, unseen_panic};
 use crate::run::runtime::SimRuntime;
 
 thread_local! {
@@ -63,7 +63,7 @@ pub fn spawn<F: Future, H>(
     };
     let handle = spawn(&set, future);
     let id = id(&handle);
-    let task = SetOfOne(SendWrapper::new((set, shared)));
+    let task = SingleTaskSet(SendWrapper::new((set, shared)));
     let is_seen = move || SEEN_PANICS.with_borrow(|seen| seen.contains(&id));
     let name = Label::from("tokio task");
     start_detached(&runtime.0, name, Location::caller(), task, is_seen);
@@ -91,9 +91,9 @@ struct Shared {
 }
 
 /// A set with one task, run as a madsim task. It never leaves its thread.
-struct SetOfOne(SendWrapper<(LocalSet, Rc<Shared>)>);
+struct SingleTaskSet(SendWrapper<(LocalSet, Rc<Shared>)>);
 
-impl Future for SetOfOne {
+impl Future for SingleTaskSet {
     type Output = TaskEnd;
 
     fn poll(self: Pin<&mut Self>, context: &mut Context<'_>) -> Poll<TaskEnd> {
@@ -150,15 +150,15 @@ impl<F: Future> Future for SimulatedFuture<F> {
 
 /// Handles a task panic, and ends the run if no handle remains to observe it.
 fn panicked(payload: &(dyn Any + Send), interest: &Weak<()>) -> TaskEnd {
-    let text = text_of(payload);
+    let text = payload_text(payload);
     if interest.strong_count() == 0
         && let Some(runtime) = SimRuntime::current()
         && runtime.0.is_alive()
     {
         let mut state = runtime.0.shared.lock();
         if !state.ignores_lost_panics {
-            let whose = format!("a task of {} whose handle was dropped", runtime.0.node);
-            state.end(unseen_panic(&text, &whose));
+            let description = format!("a task of {} whose handle was dropped", runtime.0.node);
+            state.end(unseen_panic(&text, &description));
         }
     }
     TaskEnd::Panicked(text)

@@ -4,7 +4,7 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::scripted::{Deed, Scripted};
+use super::scripted::{Behavior, Scripted};
 use crate::isolation::{Separation, on_fresh_thread, relay};
 use crate::record::Outcome;
 use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
@@ -18,9 +18,9 @@ fn watchdog() -> Watchdog {
 }
 
 /// The results of a sweep in a process of its own.
-fn sweep(deed: Deed, workers: usize) -> Vec<SeedResult> {
+fn sweep(behavior: Behavior, workers: usize) -> Vec<SeedResult> {
     relay(|_| {
-        let scenarios: Vec<Arc<dyn Scenario>> = vec![Arc::new(Scripted(deed))];
+        let scenarios: Vec<Arc<dyn Scenario>> = vec![Arc::new(Scripted(behavior))];
         let sweep = Sweep::new(scenarios, workers, watchdog());
         let mut results = Vec::new();
         let take = |result| {
@@ -41,12 +41,13 @@ fn digests(results: &[SeedResult]) -> Vec<(u64, Digest)> {
 }
 
 /// The digest of each seed when it is the only one.
-fn alone(deed: Deed, separation: Separation) -> Vec<(u64, Digest)> {
+fn alone(behavior: Behavior, separation: Separation) -> Vec<(u64, Digest)> {
     relay(|_| {
         let watchdog = watchdog().with(separation);
         let run = |seed| {
             let source = Source::Seed(seed);
-            let planned = run_isolated(&Scripted(deed), source, Keep::Report, watchdog).unwrap();
+            let planned =
+                run_isolated(&Scripted(behavior), source, Keep::Report, watchdog).unwrap();
             (seed, planned.run.report.digest)
         };
         (0..SEEDS).map(run).collect()
@@ -56,37 +57,43 @@ fn alone(deed: Deed, separation: Separation) -> Vec<(u64, Digest)> {
 
 #[test]
 fn code_that_gambles_does_the_same_alone_and_in_any_batch() {
-    let expected = alone(Deed::Gamble, Separation::Process);
+    let expected = alone(Behavior::RecordGlobalState, Separation::Process);
     assert!(expected.windows(2).all(|pair| pair[0].1 != pair[1].1));
-    assert_eq!(alone(Deed::Gamble, Separation::Process), expected);
+    assert_eq!(
+        alone(Behavior::RecordGlobalState, Separation::Process),
+        expected
+    );
     for workers in [1, 2, 3] {
         assert_eq!(
-            digests(&sweep(Deed::Gamble, workers)),
+            digests(&sweep(Behavior::RecordGlobalState, workers)),
             expected,
             "{workers} workers"
         );
     }
     // A fresh thread does not reset process-global counters; if it did, this test could not
     // fail.
-    assert_ne!(alone(Deed::Gamble, Separation::Thread), expected);
+    assert_ne!(
+        alone(Behavior::RecordGlobalState, Separation::Thread),
+        expected
+    );
 }
 
 #[test]
 fn failing_seeds_bring_their_story_and_the_others_do_not() {
-    let results = sweep(Deed::FailSometimes, 2);
+    let results = sweep(Behavior::FailSometimes, 2);
     assert_eq!(results.len() as u64, SEEDS);
     for result in &results {
         let report = &result.planned.run.report;
         let fails = result.seed % 3 == 2;
         assert_eq!(matches!(report.outcome, Outcome::Violated(_)), fails);
-        let story = format!("seed {} begins", result.seed);
-        assert_eq!(report.tail.iter().any(|line| line.contains(&story)), fails);
+        let note = format!("seed {} begins", result.seed);
+        assert_eq!(report.tail.iter().any(|line| line.contains(&note)), fails);
     }
 }
 
 #[test]
 fn figures_add_up_and_their_digest_covers_every_run() {
-    let results = sweep(Deed::FailSometimes, 2);
+    let results = sweep(Behavior::FailSometimes, 2);
     let figures = |results: &[SeedResult]| {
         let mut figures = Figures::new(["scripted"]);
         results.iter().for_each(|result| figures.add(result));
@@ -98,7 +105,7 @@ fn figures_add_up_and_their_digest_covers_every_run() {
     assert_eq!((total.passed, total.violated), (27, 13));
     assert_eq!(
         all.digest(),
-        figures(&sweep(Deed::FailSometimes, 1)).digest()
+        figures(&sweep(Behavior::FailSometimes, 1)).digest()
     );
     let mut changed = results.clone();
     changed[7].planned.run.report.digest = Digest(1);
@@ -108,8 +115,8 @@ fn figures_add_up_and_their_digest_covers_every_run() {
 
 #[test]
 fn a_hung_and_a_crashed_seed_do_not_end_the_sweep() {
-    for deed in [Deed::Abort, Deed::Panic] {
-        let results = sweep(deed, 2);
+    for behavior in [Behavior::Abort, Behavior::Panic] {
+        let results = sweep(behavior, 2);
         assert_eq!(results.len() as u64, SEEDS);
         let panicked = |result: &SeedResult| {
             matches!(result.planned.run.report.outcome, Outcome::Panicked { .. })
@@ -122,8 +129,8 @@ fn a_hung_and_a_crashed_seed_do_not_end_the_sweep() {
 fn a_hunt_ends_at_the_first_seed_that_does_not_pass() {
     let hunted = relay(|_| {
         let scenarios: Vec<Arc<dyn Scenario>> = vec![
-            Arc::new(Scripted(Deed::FailSometimes)),
-            Arc::new(Scripted(Deed::Pass)),
+            Arc::new(Scripted(Behavior::FailSometimes)),
+            Arc::new(Scripted(Behavior::Pass)),
         ];
         let sweep = Sweep::new(scenarios, 2, watchdog());
         let hunts = [(0, 0), (0, 3), (0, 5), (1, 0)].map(|(scenario, first)| Hunt {

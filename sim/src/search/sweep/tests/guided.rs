@@ -4,14 +4,14 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
-use super::scripted::{Deed, Scripted};
+use super::scripted::{Behavior, Scripted};
 use crate::isolation::relay;
 use crate::record::Outcome;
 use crate::run::{Scenario, Watchdog};
 use crate::sweep::{CoveredResult, Exploration, Explored, Hunt, Seeds, Sweep};
 
-fn sweep(deed: Deed, workers: usize) -> Sweep {
-    let scenario: Arc<dyn Scenario> = Arc::new(Scripted(deed));
+fn sweep(behavior: Behavior, workers: usize) -> Sweep {
+    let scenario: Arc<dyn Scenario> = Arc::new(Scripted(behavior));
     Sweep::new(
         vec![scenario; 2],
         workers,
@@ -27,7 +27,7 @@ fn explore(exploration: Exploration, workers: usize) -> (Vec<CoveredResult>, Vec
             ControlFlow::Continue(())
         };
         let seeds = Seeds::new(5..85).unwrap();
-        let sweep = sweep(Deed::FailSometimes, workers);
+        let sweep = sweep(Behavior::FailSometimes, workers);
         let explored = sweep.explore(exploration, seeds, |_| (), take).unwrap();
         (results, explored)
     })
@@ -84,7 +84,7 @@ fn a_guided_hunt_ends_with_the_first_failure_and_tells_how_many_runs_it_took() {
             found = Some((result.run, result.result.seed));
             ControlFlow::Continue(())
         };
-        let sweep = sweep(Deed::FailSometimes, 1);
+        let sweep = sweep(Behavior::FailSometimes, 1);
         sweep.hunt_guided([hunt], |_| (), take).unwrap();
         found.unwrap()
     })

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::scripted::{Deed, Scripted};
+use super::scripted::{Behavior, Scripted};
 use crate::isolation::{Separation, relay};
 use crate::plan::Plan;
 use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
@@ -12,24 +12,24 @@ use crate::sweep::run_seed;
 const LIMIT: Duration = Duration::from_secs(60);
 
 /// Runs one seed in a separate process and returns the result.
-fn run(deed: Deed, keep: Keep, limit: Duration) -> PlannedRun {
+fn run(behavior: Behavior, keep: Keep, limit: Duration) -> PlannedRun {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);
         let source = Source::Seed(17);
-        run_isolated(&Scripted(deed), source, keep, Watchdog::new(limit)).unwrap()
+        run_isolated(&Scripted(behavior), source, keep, Watchdog::new(limit)).unwrap()
     })
     .unwrap()
 }
 
-fn outcome(deed: Deed) -> Outcome {
-    run(deed, Keep::Report, LIMIT).run.report.outcome
+fn outcome(behavior: Behavior) -> Outcome {
+    run(behavior, Keep::Report, LIMIT).run.report.outcome
 }
 
 #[test]
 fn a_run_that_passes_brings_what_is_kept() {
-    let report = run(Deed::Pass, Keep::Report, LIMIT);
-    let tail = run(Deed::Pass, Keep::Tail(3), LIMIT);
-    let trace = run(Deed::Pass, Keep::Trace, LIMIT);
+    let report = run(Behavior::Pass, Keep::Report, LIMIT);
+    let tail = run(Behavior::Pass, Keep::Tail(3), LIMIT);
+    let trace = run(Behavior::Pass, Keep::Trace, LIMIT);
     for planned in [&report, &tail, &trace] {
         assert_eq!(planned.run.report.outcome, Outcome::Passed);
         assert_eq!(planned.plan.seed, 17);
@@ -43,7 +43,7 @@ fn a_run_that_passes_brings_what_is_kept() {
 
 #[test]
 fn a_hung_run_is_stalled_by_the_wall_clock() {
-    let planned = run(Deed::Hang, Keep::Report, Duration::from_millis(300));
+    let planned = run(Behavior::Hang, Keep::Report, Duration::from_millis(300));
     let stalled = matches!(
         &planned.run.report.outcome,
         Outcome::Stalled { bound, .. } if bound == WALL_CLOCK
@@ -55,7 +55,7 @@ fn a_hung_run_is_stalled_by_the_wall_clock() {
 
 #[test]
 fn a_run_that_waits_for_ever_is_stalled_by_its_own_limit() {
-    let outcome = outcome(Deed::Wait);
+    let outcome = outcome(Behavior::Wait);
     let stalled = matches!(&outcome, Outcome::Stalled { bound, .. } if bound == "liveness");
     assert!(stalled, "{outcome:?}");
 }
@@ -68,9 +68,9 @@ fn a_crash_is_a_panic_that_names_the_signal_or_the_code() {
         };
         text
     };
-    assert!(text(outcome(Deed::Abort)).contains("SIGABRT"));
-    assert!(text(outcome(Deed::Exit)).contains("exit code 7"));
-    let twice = text(outcome(Deed::PanicTwice));
+    assert!(text(outcome(Behavior::Abort)).contains("SIGABRT"));
+    assert!(text(outcome(Behavior::Exit)).contains("exit code 7"));
+    let twice = text(outcome(Behavior::PanicTwice));
     for part in ["SIGABRT", "the first panic at ", "the second panic at "] {
         assert!(twice.contains(part), "{twice}");
     }
@@ -78,30 +78,35 @@ fn a_crash_is_a_panic_that_names_the_signal_or_the_code() {
 
 #[test]
 fn a_panic_tells_its_text_and_place() {
-    let outcome = outcome(Deed::Panic);
-    let told = matches!(
+    let outcome = outcome(Behavior::Panic);
+    let is_expected = matches!(
         &outcome,
         Outcome::Panicked { text, place: Some(place) }
             if text == "seed 17 by design" && place.contains("scripted.rs")
     );
-    assert!(told, "{outcome:?}");
+    assert!(is_expected, "{outcome:?}");
 }
 
 #[test]
 fn a_panic_in_the_plan_is_an_outcome_of_the_seed() {
-    let planned = run(Deed::PanicInPlan, Keep::Report, LIMIT);
-    let told = matches!(
+    let planned = run(Behavior::PanicInPlan, Keep::Report, LIMIT);
+    let is_expected = matches!(
         &planned.run.report.outcome,
         Outcome::Panicked { text, .. } if text == "no plan for seed 17"
     );
-    assert!(told, "{:?}", planned.run.report.outcome);
+    assert!(is_expected, "{:?}", planned.run.report.outcome);
     assert_eq!(planned.plan, Plan::new("scripted", 17, 1));
 }
 
 #[test]
 fn a_failing_seed_that_differs_from_itself_has_diverged() {
     let outcome = relay(|_| {
-        let planned = run_seed(&Scripted(Deed::TellProcess), 17, Watchdog::new(LIMIT)).unwrap();
+        let planned = run_seed(
+            &Scripted(Behavior::RecordProcessId),
+            17,
+            Watchdog::new(LIMIT),
+        )
+        .unwrap();
         planned.run.report.outcome
     });
     let outcome = outcome.unwrap();

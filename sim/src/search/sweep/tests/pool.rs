@@ -10,13 +10,13 @@ use crate::sweep::{Pool, PoolError};
 
 fn squares(workers: usize, jobs: u64) -> Vec<(u64, u64)> {
     let pool = Pool::fork(workers, |job: u64| Ok((job, job * job))).unwrap();
-    let mut answers = Vec::new();
-    let take = |answer| {
-        answers.push(answer);
+    let mut results = Vec::new();
+    let take = |result| {
+        results.push(result);
         ControlFlow::Continue(())
     };
     pool.run(0..jobs, |_| (), take).unwrap();
-    answers
+    results
 }
 
 #[test]
@@ -65,9 +65,9 @@ fn a_break_leaves_the_rest_undone() {
     let taken = relay(|_| {
         let pool = Pool::fork(2, |job: u64| Ok(job)).unwrap();
         let mut taken = Vec::new();
-        let take = |answer| {
-            taken.push(answer);
-            if answer == 4 {
+        let take = |result| {
+            taken.push(result);
+            if result == 4 {
                 ControlFlow::Break(())
             } else {
                 ControlFlow::Continue(())
@@ -81,11 +81,8 @@ fn a_break_leaves_the_rest_undone() {
 
 /// Returns the process state that a run can observe: its thread's ID and name, and whether
 /// its hash map keys were generated before it started.
-#[expect(
-    clippy::disallowed_types,
-    reason = "the keys that are drawn at random are what is looked at"
-)]
-fn surroundings() -> (String, u64) {
+#[expect(clippy::disallowed_types, reason = "the test observes the random keys")]
+fn thread_state() -> (String, u64) {
     let thread = thread::current();
     let name = thread.name().map(str::to_owned);
     let keys = std::hash::RandomState::new().hash_one(0_u8);
@@ -93,8 +90,8 @@ fn surroundings() -> (String, u64) {
 }
 
 /// Returns the state that an isolated run observes.
-fn look() -> Result<(String, u64), String> {
-    match isolate(Duration::from_secs(60), surroundings) {
+fn isolated_thread_state() -> Result<(String, u64), String> {
+    match isolate(Duration::from_secs(60), thread_state) {
         Ok(Ending::Returned(found)) => Ok(found),
         other => Err(format!("{other:?}")),
     }
@@ -109,9 +106,9 @@ fn a_run_from_a_worker_finds_what_a_run_alone_finds() {
             from_worker.push(found);
             ControlFlow::Continue(())
         };
-        let pool = Pool::fork(1, |_: u64| look()).unwrap();
+        let pool = Pool::fork(1, |_: u64| isolated_thread_state()).unwrap();
         pool.run(0..3, |_| (), take).unwrap();
-        (look().unwrap(), from_worker)
+        (isolated_thread_state().unwrap(), from_worker)
     })
     .unwrap();
     for (thread, _) in &from_worker {

@@ -2,7 +2,7 @@
 
 #![expect(
     clippy::disallowed_types,
-    reason = "code under test may do what we may not: isolation must make up for it"
+    reason = "isolation must make runs deterministic even if code under test uses these types"
 )]
 
 use std::collections::hash_map::RandomState;
@@ -20,15 +20,15 @@ use crate::run::{BoxFuture, Scenario, World};
 
 /// The action of a scenario in its safety phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Deed {
+pub(super) enum Behavior {
     /// Passes.
     Pass,
     /// Fails for every third seed.
     FailSometimes,
     /// Records process-global random values and counters.
-    Gamble,
+    RecordGlobalState,
     /// Records its OS process ID, then fails.
-    TellProcess,
+    RecordProcessId,
     /// Blocks the thread forever.
     Hang,
     /// Waits for ever in simulated time.
@@ -45,7 +45,7 @@ pub(super) enum Deed {
     PanicInPlan,
 }
 
-pub(super) struct Scripted(pub(super) Deed);
+pub(super) struct Scripted(pub(super) Behavior);
 
 /// A process-global counter, like those in dependencies.
 static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -60,7 +60,7 @@ impl Scenario for Scripted {
     }
 
     fn plan(&self, seed: u64) -> Plan {
-        assert!(self.0 != Deed::PanicInPlan, "no plan for seed {seed}");
+        assert!(self.0 != Behavior::PanicInPlan, "no plan for seed {seed}");
         let mut plan = Plan::new("scripted", seed, 2);
         plan.limits.safety = Duration::from_millis(100);
         plan
@@ -75,38 +75,38 @@ impl Scenario for Scripted {
     }
 
     fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let deed = self.0;
+        let behavior = self.0;
         Box::pin(async move {
             let seed = world.plan().seed;
             world.note(format!("seed {seed} begins"));
-            match deed {
-                Deed::FailSometimes if seed % 3 == 2 => Err("by design".to_owned()),
-                Deed::Pass | Deed::FailSometimes | Deed::PanicInPlan => Ok(()),
-                Deed::Gamble => {
-                    gamble(&world);
+            match behavior {
+                Behavior::FailSometimes if seed % 3 == 2 => Err("by design".to_owned()),
+                Behavior::Pass | Behavior::FailSometimes | Behavior::PanicInPlan => Ok(()),
+                Behavior::RecordGlobalState => {
+                    record_global_state(&world);
                     Ok(())
                 }
-                Deed::TellProcess => {
+                Behavior::RecordProcessId => {
                     world.note(format!("process {}", process::id()));
                     Err("by design".to_owned())
                 }
-                Deed::Hang => loop {
+                Behavior::Hang => loop {
                     std::hint::spin_loop();
                 },
-                Deed::Wait => std::future::pending().await,
-                Deed::Abort => process::abort(),
-                Deed::PanicTwice => {
+                Behavior::Wait => std::future::pending().await,
+                Behavior::Abort => process::abort(),
+                Behavior::PanicTwice => {
                     let _guard = PanicsWhenDropped;
                     panic!("the first panic");
                 }
-                Deed::Exit => process::exit(7),
-                Deed::Panic => panic!("seed {seed} by design"),
+                Behavior::Exit => process::exit(7),
+                Behavior::Panic => panic!("seed {seed} by design"),
             }
         })
     }
 
     fn settle(&self, _world: World) -> BoxFuture<'static, Result<(), String>> {
-        let waits = self.0 == Deed::Wait;
+        let waits = self.0 == Behavior::Wait;
         Box::pin(async move {
             if waits {
                 std::future::pending::<()>().await;
@@ -125,7 +125,7 @@ impl Drop for PanicsWhenDropped {
 }
 
 /// Samples every source that the seed does not control.
-fn gamble(world: &World) {
+fn record_global_state(world: &World) {
     world.note(format!("count {}", COUNTER.fetch_add(1, Ordering::SeqCst)));
     world.note(format!("hash {}", RandomState::new().hash_one(17)));
     world.note(format!("fast {}", fastrand::u64(..)));

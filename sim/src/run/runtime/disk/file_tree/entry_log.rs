@@ -11,10 +11,10 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ffi::OsString;
 use std::path::{Path, PathBuf};
 
-use super::{Entry, FolderId, Names, ROOT};
+use super::{DirectoryId, Entry, Names, ROOT};
 
 /// A name in a directory. Unlike a path, it is unaffected by renames of the directory.
-pub(super) type Link = (FolderId, OsString);
+pub(super) type Link = (DirectoryId, OsString);
 
 /// A creation, removal or rename.
 #[derive(Debug)]
@@ -27,7 +27,7 @@ pub(super) struct Change {
     /// For a move to another directory, the names that lead to that directory.
     pub(super) route: Vec<Link>,
     /// The empty directory that the change removes or replaces.
-    pub(super) emptied: Option<FolderId>,
+    pub(super) emptied: Option<DirectoryId>,
 }
 
 impl Change {
@@ -100,7 +100,7 @@ impl EntryLog {
     }
 
     /// Makes the changes to one directory before `end` durable, with their dependencies.
-    pub(super) fn sync_folder(&mut self, folder: FolderId, end: u64) {
+    pub(super) fn sync_folder(&mut self, folder: DirectoryId, end: u64) {
         let (mut folders, mut links) = (BTreeSet::from([folder]), BTreeSet::new());
         let mut covered = BTreeSet::new();
         for (position, change) in self.pending.range(..end).rev() {

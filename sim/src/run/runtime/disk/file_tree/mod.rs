@@ -27,14 +27,14 @@ pub(super) use self::background::Write;
 type Names = BTreeMap<PathBuf, Entry>;
 
 /// The identity of a directory, like an inode number.
-type FolderId = u64;
+type DirectoryId = u64;
 
-const ROOT: FolderId = 0;
+const ROOT: DirectoryId = 0;
 
 /// A file or directory. An open file keeps its contents even if it is renamed or removed.
 #[derive(Debug, Clone)]
 pub(super) enum Entry {
-    Folder(FolderId),
+    Folder(DirectoryId),
     /// The number of the file, in the order of creation, and its contents.
     File(u64, Arc<Mutex<FileContent>>),
 }
@@ -59,7 +59,7 @@ impl Entry {
         self.folder().is_some()
     }
 
-    const fn folder(&self) -> Option<FolderId> {
+    const fn folder(&self) -> Option<DirectoryId> {
         match self {
             Self::Folder(id) => Some(*id),
             Self::File(..) => None,
@@ -342,12 +342,12 @@ impl FileTree {
         self.undone.extend(paths);
         self.undone.retain(|path| !self.names.contains_key(path));
         // A new name that survives without its data also counts as torn.
-        let mut in_part = if reorders { created } else { BTreeSet::new() };
+        let mut torn_paths = if reorders { created } else { BTreeSet::new() };
         for (path, entry) in &self.names {
             let survivors = survivors(&path.to_string_lossy());
             let lost = entry.content().map(|mut content| content.crash(survivors));
             if matches!(lost, Ok(Some((_, true)))) {
-                in_part.insert(path.clone());
+                torn_paths.insert(path.clone());
             }
         }
         let after = self.bytes();
@@ -356,7 +356,7 @@ impl FileTree {
             let left = after.get(&path);
             let len = lost_bytes(&before, left.map_or(&[], Vec::as_slice));
             if len > 0 || left.is_none() {
-                let (file, torn) = (traced(&path), in_part.contains(&path));
+                let (file, torn) = (trace_name(&path), torn_paths.contains(&path));
                 losses.push(Loss { file, len, torn });
             }
         }
@@ -396,7 +396,7 @@ impl FileTree {
 
     /// Creates, removes or renames an entry. The caller has validated the paths.
     fn change(&mut self, entry: Entry, from: Option<&Path>, to: Option<&Path>) {
-        let place = |path: &Path| Some((self.link(path)?, path.to_owned()));
+        let link_and_path = |path: &Path| Some((self.link(path)?, path.to_owned()));
         let route = match (from.and_then(Path::parent), to.and_then(Path::parent)) {
             (Some(old), Some(new)) if old != new => {
                 new.ancestors().filter_map(|path| self.link(path)).collect()
@@ -406,8 +406,8 @@ impl FileTree {
         let removed = to.or(from).and_then(|path| self.names.get(path));
         let change = Change {
             entry: entry.clone(),
-            from: from.and_then(place),
-            to: to.and_then(place),
+            from: from.and_then(link_and_path),
+            to: to.and_then(link_and_path),
             route,
             emptied: removed.and_then(Entry::folder),
         };
@@ -471,7 +471,7 @@ fn below<'a>(names: &'a Names, folder: &'a Path) -> impl Iterator<Item = &'a Pat
 
 /// Converts a path to a file name for the trace, which allows only letters, digits, `.`,
 /// `_`, `-` and `/`.
-fn traced(path: &Path) -> FileName {
+fn trace_name(path: &Path) -> FileName {
     let plain = |c: char| {
         if c.is_ascii_alphanumeric() || "._-/".contains(c) {
             c

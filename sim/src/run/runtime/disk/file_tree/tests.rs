@@ -271,6 +271,6 @@ fn paths_are_made_plain() {
     for (path, plain) in cases {
         assert_eq!(absolute(Path::new(path)), Path::new(plain));
     }
-    assert_eq!(traced(Path::new("/ä b/c")).as_str(), "__b/c");
-    assert_eq!(traced(Path::new(&"/x".repeat(300))).as_str().len(), 199);
+    assert_eq!(trace_name(Path::new("/ä b/c")).as_str(), "__b/c");
+    assert_eq!(trace_name(Path::new(&"/x".repeat(300))).as_str().len(), 199);
 }

@@ -104,7 +104,7 @@ fn an_episode_on_the_core_alone_is_over_when_the_core_is_healed() {
 fn an_episode_reports_its_course_in_order() {
     let crash = Fault::Crash { wipe_disk: false };
     let run = chatter().run(&plan([episode(crash, node(1), 100, 350)]));
-    let course: Vec<_> = events!(run.trace.iter(), Fault)
+    let timeline: Vec<_> = events!(run.trace.iter(), Fault)
         .map(|(_, event)| event)
         .collect();
     let [
@@ -112,9 +112,9 @@ fn an_episode_reports_its_course_in_order() {
         FaultEvent::Fired { episode: 0, .. },
         FaultEvent::Effective { episode: 0 },
         FaultEvent::Healed { episode: 0, after },
-    ] = &course[..]
+    ] = &timeline[..]
     else {
-        panic!("{course:?}");
+        panic!("{timeline:?}");
     };
     assert_eq!(after.as_millis(), 250);
 }

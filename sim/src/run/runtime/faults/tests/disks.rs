@@ -27,15 +27,15 @@ fn disk(world: &World, id: u32) -> SimRuntime {
 /// Runs a test of disks, as the workload.
 fn run<F>(
     episodes: impl IntoIterator<Item = Episode>,
-    story: impl Fn(World) -> F + Send + Sync + 'static,
+    workload: impl Fn(World) -> F + Send + Sync + 'static,
 ) -> Run
 where
     F: Future<Output = Result<(), StorageError>> + Send + 'static,
 {
-    let story = Arc::new(story);
+    let workload = Arc::new(workload);
     let script = script().drive(move |world| {
-        let story = story.clone();
-        async move { Ok(story(world).await?) }
+        let workload = workload.clone();
+        async move { Ok(workload(world).await?) }
     });
     let run = script.run(&plan(episodes));
     assert_eq!(run.report.outcome, Outcome::Passed);
@@ -54,7 +54,7 @@ fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
     let script = script().drive(move |world| {
         let found = found.clone();
         async move {
-            let story = async {
+            let workload = async {
                 let log = file("log");
                 disk(&world, 1).append(&log, b"synced ").await?;
                 disk(&world, 1).sync(&log).await?;
@@ -67,7 +67,7 @@ fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
                 }
                 Ok::<(), StorageError>(())
             };
-            Ok(story.await?)
+            Ok(workload.await?)
         }
     });
     let mut plan = plan(episodes);
@@ -352,13 +352,13 @@ fn only_what_a_disk_can_do_is_put_on_it() {
 
 #[test]
 fn a_stalled_disk_is_told_as_such() {
-    let told = |target| describe_episode(&episode(Fault::Hold, target, 200, 300));
+    let describe = |target| describe_episode(&episode(Fault::Hold, target, 200, 300));
     assert_eq!(
-        told(Target::disk(NodeId(2))),
+        describe(Target::disk(NodeId(2))),
         "disk_stall on n2 at 200ms for 100ms"
     );
     assert_eq!(
-        told(Target::disk(Target::LEADER)),
+        describe(Target::disk(Target::LEADER)),
         "disk_stall on the leader at 200ms for 100ms"
     );
 }

@@ -20,7 +20,7 @@ fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
 }
 
 /// Returns an episode's target and its start and end times in milliseconds.
-fn course(run: &Run) -> (Option<Target>, Vec<u64>) {
+fn timeline(run: &Run) -> (Option<Target>, Vec<u64>) {
     let mut place = None;
     let mut times = Vec::new();
     for record in &run.trace {
@@ -58,7 +58,7 @@ fn a_crash_comes_between_a_write_and_its_sync() {
     let event = Trigger::event("disk.replace copy/");
     let run = writes(on(event, 2, crash, Target::Node(Target::EVENT_NODE)));
     assert_eq!(
-        course(&run),
+        timeline(&run),
         (Some(Target::Node(NodeId(2))), vec![300, 400])
     );
     let kinds = run.trace.iter().map(|record| EventKind::of(&record.event));
@@ -78,14 +78,14 @@ fn a_domain_stands_for_all_its_events() {
     // A replace and a sync for each file.
     let event = Trigger::event("disk.");
     let run = writes(on(event, 5, Fault::Pause, Target::Node(Target::EVENT_NODE)));
-    assert_eq!(course(&run).1, [300, 400]);
+    assert_eq!(timeline(&run).1, [300, 400]);
 }
 
 #[test]
 fn an_event_that_does_not_come_often_enough_begins_nothing() {
     let event = Trigger::event("disk.replace copy/");
     let run = writes(on(event, 3, Fault::Pause, Target::Node(Target::EVENT_NODE)));
-    assert_eq!(course(&run), (None, vec![]));
+    assert_eq!(timeline(&run), (None, vec![]));
     assert_eq!(run.report.outcome, Outcome::Passed);
 }
 
@@ -93,14 +93,14 @@ fn an_event_that_does_not_come_often_enough_begins_nothing() {
 fn an_event_ends_what_another_one_began() {
     let event = Trigger::between("disk.replace log", "disk.sync copy/1");
     let hold = on(event, 1, Fault::Pause, Target::Node(NodeId(3)));
-    let (_, times) = course(&writes(Episode {
+    let (_, times) = timeline(&writes(Episode {
         duration: None,
         ..hold.clone()
     }));
     assert_eq!(times, [100, 200]);
     // The episode's duration also applies.
     let short = Some(ms(30));
-    let (_, times) = course(&writes(Episode {
+    let (_, times) = timeline(&writes(Episode {
         duration: short,
         ..hold
     }));
@@ -123,12 +123,12 @@ fn the_peer_is_whom_the_event_names_or_any_other_node() {
         from: NodeId(3),
         to: NodeId(1),
     };
-    assert_eq!(course(&run).0, Some(expected));
+    assert_eq!(timeline(&run).0, Some(expected));
     let mut peers = std::collections::BTreeSet::new();
     for seed in 0..20 {
         let mut plan = plan([on(Trigger::NodeStarted(NodeId(2)), 1, cut, link.clone())]);
         plan.seed = seed;
-        let Some(Target::Link { from, to }) = course(&chatter().run(&plan)).0 else {
+        let Some(Target::Link { from, to }) = timeline(&chatter().run(&plan)).0 else {
             panic!("no link was cut");
         };
         assert_eq!(from, NodeId(2));

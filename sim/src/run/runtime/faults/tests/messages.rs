@@ -227,7 +227,7 @@ fn overlapping_holds_release_at_the_end_of_the_last() {
 }
 
 /// Cuts a link on which messages are in flight for 30 to 32 milliseconds.
-fn cut_under_way(in_flight: bool) -> (Run, Observed) {
+fn cut_with_messages_in_flight(in_flight: bool) -> (Run, Observed) {
     let slow = Delay::Uniform {
         min: ms(30),
         max: ms(30),
@@ -240,7 +240,7 @@ fn cut_under_way(in_flight: bool) -> (Run, Observed) {
 
 #[test]
 fn a_cut_loses_what_is_sent_while_it_holds_and_spares_what_is_under_way() {
-    let (run, observed) = cut_under_way(false);
+    let (run, observed) = cut_with_messages_in_flight(false);
     for (at, effects) in observed.link(1, 2) {
         let is_cut = (500..600).contains(&(at / MILLISECOND));
         match effects {
@@ -257,12 +257,12 @@ fn a_cut_loses_what_is_sent_while_it_holds_and_spares_what_is_under_way() {
 
 #[test]
 fn a_cut_in_flight_also_loses_what_is_under_way() {
-    let (_, observed) = cut_under_way(true);
-    let under_way = observed
+    let (_, observed) = cut_with_messages_in_flight(true);
+    let in_flight_messages = observed
         .link(1, 2)
         .filter(|(at, _)| (470..500).contains(&(at / MILLISECOND)));
     let mut lost = 0;
-    for (at, effects) in under_way {
+    for (at, effects) in in_flight_messages {
         let [Effect::Dropped(DropCause::CutInFlight, after)] = effects else {
             panic!("sent at {at}: {effects:?}");
         };

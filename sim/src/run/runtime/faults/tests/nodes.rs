@@ -108,12 +108,12 @@ fn a_message_to_a_node_that_is_down_is_refused_but_lost_if_the_link_is_cut() {
 }
 
 /// Attempts every operation available to a destructor and records the results.
-struct Last(SimRuntime, Arc<Mutex<Vec<Answers>>>);
+struct ProbeOnDrop(SimRuntime, Arc<Mutex<Vec<DropResults>>>);
 
 /// Whether it could send and bind, and how a task that it started ended.
-type Answers = (bool, bool, Option<TaskEnd>);
+type DropResults = (bool, bool, Option<TaskEnd>);
 
-impl Drop for Last {
+impl Drop for ProbeOnDrop {
     fn drop(&mut self) {
         let runtime = &self.0;
         let sent = runtime.send(NodeId(1), Port(1), vec![1]).is_ok();
@@ -125,10 +125,10 @@ impl Drop for Last {
 
 #[test]
 fn what_a_dead_incarnation_does_has_no_effect() {
-    let answers = Arc::new(Mutex::new(Vec::new()));
-    let kept = answers.clone();
+    let results = Arc::new(Mutex::new(Vec::new()));
+    let kept = results.clone();
     let script = script().process(move |context| {
-        let last = Last(context.runtime().clone(), kept.clone());
+        let last = ProbeOnDrop(context.runtime().clone(), kept.clone());
         async move {
             context.runtime().sleep(ms(600_000)).await;
             drop(last);
@@ -143,8 +143,8 @@ fn what_a_dead_incarnation_does_has_no_effect() {
     let run = script.run(&plan);
     assert_eq!(run.report.outcome, Outcome::Passed);
     let dead = (false, false, Some(TaskEnd::Aborted));
-    let answers = answers.lock().unwrap();
-    assert_eq!(answers[..2], [dead.clone(), dead]);
+    let results = results.lock().unwrap();
+    assert_eq!(results[..2], [dead.clone(), dead]);
     for record in &run.trace {
         let silent = (200..500).contains(&(record.time / MILLISECOND));
         if silent && record.node.is_some() {

@@ -6,35 +6,38 @@ use proptest::prelude::*;
 
 use crate::plan::Key;
 use crate::sockets::connection::{Connection, Segment, SegmentKind};
-use crate::sockets::variation::Variation;
+use crate::sockets::variation::TcpVariation;
 
 const MILLISECOND: u64 = 1_000_000;
 const SECOND: u64 = 1_000 * MILLISECOND;
 
 /// Maps the next segment to the delivery delay of each of its copies.
-type Treat<'a> = Box<dyn FnMut(u64, &Segment) -> Vec<u64> + 'a>;
+type Impairment<'a> = Box<dyn FnMut(u64, &Segment) -> Vec<u64> + 'a>;
 
 /// Two ends and the wire between them.
 struct Wire<'a> {
     now: u64,
     ends: [Option<Connection>; 2],
     /// Segments in flight: due time, send order, destination end and segment.
-    under_way: Vec<(u64, u64, usize, Segment)>,
+    in_flight: Vec<(u64, u64, usize, Segment)>,
     sent: u64,
-    treat: Treat<'a>,
+    impair: Impairment<'a>,
     /// The behavior of the accepting end.
-    variation: Variation,
+    variation: TcpVariation,
 }
 
 impl<'a> Wire<'a> {
-    fn new(treat: impl FnMut(u64, &Segment) -> Vec<u64> + 'a) -> Self {
+    fn new(impair: impl FnMut(u64, &Segment) -> Vec<u64> + 'a) -> Self {
         let mut wire = Self {
             now: SECOND,
-            ends: [Some(Connection::connecting(SECOND, Variation::NONE)), None],
-            under_way: Vec::new(),
+            ends: [
+                Some(Connection::connecting(SECOND, TcpVariation::NONE)),
+                None,
+            ],
+            in_flight: Vec::new(),
             sent: 0,
-            treat: Box::new(treat),
-            variation: Variation::NONE,
+            impair: Box::new(impair),
+            variation: TcpVariation::NONE,
         };
         wire.flush();
         wire
@@ -58,9 +61,9 @@ impl<'a> Wire<'a> {
                 && let Some(segment) = end.next_segment(self.now)
             {
                 self.sent += 1;
-                for delay in (self.treat)(self.sent, &segment) {
+                for delay in (self.impair)(self.sent, &segment) {
                     let copy = (self.now + delay, self.sent, 1 - side, segment.clone());
-                    self.under_way.push(copy);
+                    self.in_flight.push(copy);
                 }
             }
         }
@@ -68,7 +71,7 @@ impl<'a> Wire<'a> {
 
     /// Processes the next event if it is due before `until`.
     fn step(&mut self, until: u64) -> bool {
-        let arrival = self.under_way.iter().map(|(due, ..)| *due).min();
+        let arrival = self.in_flight.iter().map(|(due, ..)| *due).min();
         let ends = self.ends.iter().flatten();
         let deadline = ends.filter_map(Connection::deadline).min();
         let next = arrival.into_iter().chain(deadline).min();
@@ -77,9 +80,9 @@ impl<'a> Wire<'a> {
             return false;
         };
         self.now = self.now.max(next);
-        self.under_way.sort_by_key(|(due, sent, ..)| (*due, *sent));
+        self.in_flight.sort_by_key(|(due, sent, ..)| (*due, *sent));
         if arrival == Some(next) {
-            let (_, _, side, segment) = self.under_way.remove(0);
+            let (_, _, side, segment) = self.in_flight.remove(0);
             if self.ends[side].is_none() && segment.kind == SegmentKind::Syn {
                 self.ends[side] = Some(Connection::accepting(self.now, &segment, self.variation));
             } else {
@@ -124,12 +127,12 @@ fn a_request_and_its_answer_take_two_segments() {
     let mut wire = Wire::healthy();
     let before = wire.sent;
     for _ in 0..10 {
-        wire.write(0, b"question");
+        wire.write(0, b"request");
         wire.run_for(2 * MILLISECOND);
-        assert_eq!(wire.read(1), Some(Ok(b"question".to_vec())));
-        wire.write(1, b"answer");
+        assert_eq!(wire.read(1), Some(Ok(b"request".to_vec())));
+        wire.write(1, b"response");
         wire.run_for(2 * MILLISECOND);
-        assert_eq!(wire.read(0), Some(Ok(b"answer".to_vec())));
+        assert_eq!(wire.read(0), Some(Ok(b"response".to_vec())));
     }
     assert_eq!(wire.sent - before, 20);
     // Only the last response needs a separate acknowledgement.
@@ -157,9 +160,12 @@ fn a_stream_that_is_shut_down_ends_and_the_other_goes_on() {
     assert_eq!(wire.read(0), None);
     let now = wire.now;
     wire.end(0).release(now, false);
-    assert!(wire.end(1).is_over(now));
-    assert!(!wire.end(0).is_over(now), "it may have to answer again");
-    assert!(wire.end(0).is_over(now + 60 * SECOND));
+    assert!(wire.end(1).is_finished(now));
+    assert!(
+        !wire.end(0).is_finished(now),
+        "it may have to acknowledge a retransmission"
+    );
+    assert!(wire.end(0).is_finished(now + 60 * SECOND));
 }
 
 #[test]
@@ -191,7 +197,7 @@ fn a_stream_goes_on_soon_after_its_wire_has_healed_or_breaks_after_a_quarter_of_
         let cut = SECOND + 20 * MILLISECOND;
         let healed = cut + length;
         let mut wire = Wire::healthy();
-        wire.treat = Box::new(move |_, segment| {
+        wire.impair = Box::new(move |_, segment| {
             let is_cut = (cut..healed).contains(&segment.time);
             if is_cut { vec![] } else { vec![MILLISECOND] }
         });
@@ -226,7 +232,7 @@ fn whoever_leaves_something_unread_or_unheard_resets_the_connection() {
     wire.flush();
     wire.run_for(10 * MILLISECOND);
     assert_eq!(wire.read(0), None);
-    wire.write(0, b"to nobody");
+    wire.write(0, b"after close");
     wire.run_for(10 * MILLISECOND);
     assert_eq!(wire.end(0).write(&[b"x"]), Some(Err(Errno::EPIPE)));
 }
@@ -246,7 +252,7 @@ fn keepalive_times_out_only_if_the_peer_is_silent() {
     let now = wire.now;
     wire.end(0).set_keepalive(now, true);
     wire.run_for(14_401 * SECOND);
-    wire.treat = Box::new(|_, _| vec![]);
+    wire.impair = Box::new(|_, _| vec![]);
     wire.run_for(7_870 * SECOND);
     assert!(wire.end(0).is_open());
     wire.run_for(10 * SECOND);
@@ -276,7 +282,7 @@ proptest! {
             }
             delays
         });
-        wire.variation = Variation::choose(Key::new(seed, "variation"));
+        wire.variation = TcpVariation::choose(Key::new(seed, "variation"));
         let streams = [0, 1].map(|side| -> Vec<u8> {
             let key = Key::new(seed, "bytes").with(side);
             (0..lengths[side as usize]).map(|at| key.with(at as u64).bits() as u8).collect()

@@ -87,31 +87,31 @@ fn episode(fault: Fault, target: Target, at: Duration, duration: Duration) -> Ep
 }
 
 /// Sends a request to node 1 every 100 ms; returns the response times and the final error.
-fn answers(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
-    answers_under(SimulationModel::default(), plan)
+fn responses(plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
+    responses_under(SimulationModel::default(), plan)
 }
 
-fn answers_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
+fn responses_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<ErrorKind>, Run) {
     let seen: Arc<Mutex<(Vec<Duration>, Option<ErrorKind>)>> = Arc::default();
-    let answers = seen.clone();
+    let responses = seen.clone();
     let scenario = script().process(echo).drive(move |world| {
-        let answers = answers.clone();
+        let responses = responses.clone();
         async move {
             world.sleep(SECOND / 10).await;
             let stream = connect(at(1)).await?;
             for _ in 0..50 {
-                let asked = async {
+                let round_trip = async {
                     write(&stream, b"hello").await?;
                     read_exact(&stream, 5).await
                 };
-                match asked.await {
+                match round_trip.await {
                     Ok(bytes) => assert_eq!(bytes, b"hello"),
                     Err(error) => {
-                        answers.lock().unwrap().1 = Some(error.kind());
+                        responses.lock().unwrap().1 = Some(error.kind());
                         break;
                     }
                 }
-                answers.lock().unwrap().0.push(world.time());
+                responses.lock().unwrap().0.push(world.time());
                 world.sleep(SECOND / 10).await;
             }
             Ok(())
@@ -124,7 +124,7 @@ fn answers_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Option<
 
 #[test]
 fn a_server_answers_a_client_and_the_trace_tells_of_it() {
-    let (times, error, run) = answers(&plan(1));
+    let (times, error, run) = responses(&plan(1));
     assert_eq!(run.report.outcome, Outcome::Passed);
     assert_eq!((times.len(), error), (50, None));
     assert!(times.windows(2).all(|pair| pair[1] - pair[0] < SECOND / 8));
@@ -144,7 +144,7 @@ fn a_server_answers_a_client_and_the_trace_tells_of_it() {
          received, task main",
     ];
     assert_eq!(notes, expected);
-    assert_eq!(run.report.digest, answers(&plan(1)).2.report.digest);
+    assert_eq!(run.report.digest, responses(&plan(1)).2.report.digest);
 }
 
 #[test]
@@ -153,7 +153,7 @@ fn a_cut_stalls_a_stream_which_goes_on_after_it() {
     let cut = Fault::Cut { in_flight: true };
     let target = Target::Node(NodeId(1));
     plan.episodes.push(episode(cut, target, SECOND, 3 * SECOND));
-    let (times, error, run) = answers(&plan);
+    let (times, error, run) = responses(&plan);
     assert_eq!((times.len(), error), (50, None));
     assert!(run.report.episodes[0].effective);
     let is_cut = |time: &&Duration| (SECOND + SECOND / 100..4 * SECOND).contains(*time);
@@ -182,7 +182,7 @@ fn loss_copies_and_other_order_are_only_delay_for_a_stream() {
         plan.episodes
             .push(episode(fault, Target::All, Duration::ZERO, 9 * SECOND));
     }
-    let (times, error, run) = answers(&plan);
+    let (times, error, run) = responses(&plan);
     assert!(times.len() > 20, "{}", times.len());
     assert_eq!(error, None);
     assert!(run.report.episodes.iter().all(|episode| episode.effective));
@@ -196,14 +196,14 @@ fn under_model_v1_a_crash_resets_a_stream_and_a_pause_does_not() {
     crashed
         .episodes
         .push(episode(crash, target(), SECOND, SECOND));
-    let (times, error, _) = answers_under(SimulationModel::V1, &crashed);
+    let (times, error, _) = responses_under(SimulationModel::V1, &crashed);
     assert_eq!(error, Some(ErrorKind::ConnectionReset));
     assert!(times.iter().all(|time| *time <= SECOND + SECOND / 100));
 
     let mut paused = plan(1);
     let pause = episode(Fault::Pause, target(), SECOND, SECOND);
     paused.episodes.push(pause);
-    let (times, error, run) = answers(&paused);
+    let (times, error, run) = responses(&paused);
     assert_eq!((times.len(), error), (50, None));
     assert!(run.report.episodes[0].effective);
     let gap = times.windows(2).map(|pair| pair[1] - pair[0]).max();

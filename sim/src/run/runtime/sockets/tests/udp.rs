@@ -86,7 +86,7 @@ fn a_connected_socket_learns_that_nobody_is_there() {
         let to = "127.0.0.1:9".parse()?;
         assert!(socket.send(&too_long, Some(to)).is_err());
         socket.connect(to)?;
-        socket.send(b"anybody?", None)?;
+        socket.send(b"ping", None)?;
         let error = receive(&socket).await.err();
         let kind = error.map(|error| error.kind());
         assert_eq!(kind, Some(ErrorKind::ConnectionRefused));
