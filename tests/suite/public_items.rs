@@ -7,7 +7,7 @@
 
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "syn knows many items that these crates have none of"
+    reason = "syn has many kinds of items that these crates do not use"
 )]
 
 use std::cmp::Reverse;
@@ -326,19 +326,35 @@ impl Source {
         }
     }
 
+    /// Returns the path of a module without its first segment if that is a private module.
+    fn without_group<'a>(&self, module: &'a [String]) -> &'a [String] {
+        let is_private = |name: &String| {
+            let mut names = self.modules[&Module::new()].iter();
+            names.any(|it| it.name == *name && !it.public && matches!(it.entry, Entry::Module))
+        };
+        match module {
+            [first, rest @ ..] if is_private(first) => rest,
+            _ => module,
+        }
+    }
+
     fn list(&self, name: &str, lines: &mut BTreeSet<String>) {
         let mut exports = Exports::default();
         self.export(name, &Module::new(), &mut exports);
         lines.append(&mut exports.lines);
-        for (place, (item, paths)) in exports.items {
-            // The path closest to the definition is the canonical one.
-            let likeness = |path: &&String| {
-                let parts = path.split("::").skip(1).zip(&place.0);
+        for (definition, (item, paths)) in exports.items {
+            // The path closest to the definition is the canonical one. The definition may be
+            // inside a private module that groups public ones.
+            let closeness = |path: &&String| {
+                let parts = path
+                    .split("::")
+                    .skip(1)
+                    .zip(self.without_group(&definition.0));
                 let same = parts.take_while(|(part, module)| part == module).count();
                 (same, !path.contains("::prelude::"), Reverse(path.len()))
             };
-            let path = paths.iter().max_by_key(likeness).expect("it has a path");
-            self.list_item(path, item, &place, lines);
+            let path = paths.iter().max_by_key(closeness).expect("it has a path");
+            self.list_item(path, item, &definition, lines);
             for other in paths.iter().filter(|other| *other != path) {
                 lines.insert(format!("use {other} = {path}"));
             }
@@ -349,7 +365,7 @@ impl Source {
         &self,
         path: &str,
         item: &Item,
-        place: &(Module, String),
+        definition: &(Module, String),
         lines: &mut BTreeSet<String>,
     ) {
         let line = match item {
@@ -387,7 +403,7 @@ impl Source {
             _ => return,
         };
         lines.insert(line);
-        for index in self.impls_of.get(place).into_iter().flatten() {
+        for index in self.impls_of.get(definition).into_iter().flatten() {
             list_impl(path, &self.impls[*index].1, lines);
         }
     }
@@ -494,14 +510,14 @@ fn public_items_are_those_that_are_listed() {
         fs::write(&file, text).expect("the list can be written");
         return;
     }
-    let listed = fs::read_to_string(&file).expect("there is a list");
+    let listed = fs::read_to_string(&file).expect("the list exists");
     let listed: BTreeSet<String> = listed.lines().map(str::to_owned).collect();
     let removed = listed.difference(&lines).map(|line| format!("- {line}\n"));
     let added = lines.difference(&listed).map(|line| format!("+ {line}\n"));
     let changes: String = removed.chain(added).collect();
     assert!(
         changes.is_empty(),
-        "\n{changes}\nPrograms of users must go on to compile. If they do, renew the list:\n  \
+        "\n{changes}\nExisting programs must still compile. If they do, update the list:\n  \
          {UPDATE}=1 cargo test -p steadfast-tests --test suite public_items\n"
     );
 }

@@ -1,5 +1,4 @@
-//! The rules of the repository as a test, so that CI knows no check that
-//! `cargo test` does not.
+//! The rules of the repository, as tests, so that `cargo test` runs every check that CI runs.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -55,7 +54,7 @@ fn root() -> PathBuf {
     let package = Path::new(env!("CARGO_MANIFEST_DIR"));
     package
         .parent()
-        .expect("the package lies in the workspace")
+        .expect("the package is in the workspace")
         .to_path_buf()
 }
 
@@ -86,7 +85,7 @@ fn sources() -> Vec<Source> {
     rust.map(|file| Source {
         path: file
             .strip_prefix(&root)
-            .expect("the file lies in the repository")
+            .expect("the file is in the repository")
             .to_string_lossy()
             .replace('\\', "/"),
         text: fs::read_to_string(&file).expect("a source file is text"),
@@ -130,7 +129,14 @@ fn methods_of_a_type_are_in_at_most_two_files() {
     let mut files = BTreeMap::<(String, String), BTreeSet<String>>::new();
     let mut definitions = BTreeMap::<(String, String), u32>::new();
     for source in sources().iter().filter(|source| !source.is_test()) {
-        let module = source.path.split('/').take(3).collect::<Vec<_>>().join("/");
+        let layer = source
+            .path
+            .strip_prefix("sim/src/")
+            .and_then(|file| layer_of(SIM_LAYERS, file.trim_end_matches(".rs")));
+        let module = match layer {
+            Some(layer) => format!("sim/src/{}", SIM_LAYERS[layer]),
+            None => source.path.split('/').take(3).collect::<Vec<_>>().join("/"),
+        };
         for (_, line) in source.code() {
             let name = |rest: &str| {
                 let end = rest
@@ -163,7 +169,7 @@ fn methods_of_a_type_are_in_at_most_two_files() {
     }
     let mut violations = Vec::new();
     for (name, files) in files {
-        // Several private types of one name cannot be told apart here.
+        // Several private types of one name cannot be distinguished here.
         if files.len() > 2 && definitions.get(&name) == Some(&1) {
             violations.push(format!("{} of {}: methods in {files:?}", name.1, name.0));
         }
@@ -171,8 +177,8 @@ fn methods_of_a_type_are_in_at_most_two_files() {
     check(&violations);
 }
 
-/// The modules of core, the lowest first. Each may use those before it.
-const LAYERS: &[&str] = &[
+/// The layers of core, the lowest first. Each may use those before it.
+const CORE_LAYERS: &[&str] = &[
     "label",
     "milliseconds",
     "sync",
@@ -194,35 +200,203 @@ const LAYERS: &[&str] = &[
     "prelude",
 ];
 
-#[test]
-fn core_modules_import_only_lower_layers() {
-    let layer = |name: &str| LAYERS.iter().position(|layer| *layer == name);
-    let mut violations = Vec::new();
-    for source in sources().iter().filter(|source| source.is_in("core/src/")) {
-        let own = source.path["core/src/".len()..].split(['/', '.']).next();
-        let own = own.expect("a path has a beginning");
-        if source.is_test() || ["lib", "testing"].contains(&own) {
-            continue;
+/// The layers of the simulator, the lowest first. The `mod.rs` of a directory that groups layers
+/// only re-exports them, like `lib.rs`.
+const SIM_LAYERS: &[&str] = &[
+    "sync",
+    "plan/key",
+    "plan/topology",
+    "plan/fault",
+    "plan/event",
+    "plan/definition",
+    "record/decode",
+    "record/outcome",
+    "record/history",
+    "record/trace",
+    "record/run_report",
+    "record/build",
+    "check",
+    "diagnose/explain",
+    "diagnose/report",
+    "view",
+    "run/os",
+    "run/panic",
+    "run/injector",
+    "run/runtime",
+    "run/world",
+    "run/scenario",
+    "run/history_recorder",
+    "run/isolation",
+    "run/host_support",
+    "run/driver",
+    "run/script",
+    "run/watchdog",
+    "run/etcd",
+    "run/real",
+    "search/capsule",
+    "search/comparison",
+    "search/coverage",
+    "search/guided",
+    "search/sweep",
+    "search/shrink",
+    "search/strategy",
+    "search/nearest",
+    "search/curve",
+    "testing",
+];
+
+const LAYERED_CRATES: [(&str, &[&str]); 2] = [("core/src/", CORE_LAYERS), ("sim/src/", SIM_LAYERS)];
+
+/// Returns whether `path` is `module` or inside it. Segments are separated by `/`.
+fn is_within(path: &str, module: &str) -> bool {
+    path.strip_prefix(module)
+        .is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
+}
+
+fn layer_of(layers: &[&str], path: &str) -> Option<usize> {
+    layers.iter().position(|layer| is_within(path, layer))
+}
+
+/// A path that a source file mentions, from the root of its crate and with `/` as the separator.
+struct Reference {
+    line: usize,
+    target: String,
+    /// The path under which a `use` makes the target available.
+    alias: String,
+}
+
+/// Expands the path or `use` tree at the start of `text` into paths and the names that they bind.
+/// Returns the remaining text.
+fn expand<'a>(
+    text: &'a str,
+    prefix: &[&'a str],
+    paths: &mut Vec<(Vec<&'a str>, &'a str)>,
+) -> &'a str {
+    let word = |text: &'a str| {
+        let end = text.find(|c: char| !c.is_alphanumeric() && c != '_' && c != '*');
+        text.split_at(end.unwrap_or(text.len()))
+    };
+    if let Some(mut rest) = text.trim_start().strip_prefix('{') {
+        loop {
+            rest = expand(rest, prefix, paths).trim_start();
+            match rest.strip_prefix(',') {
+                Some(next) => rest = next,
+                None => return rest.strip_prefix('}').unwrap_or(rest),
+            }
         }
-        let Some(own) = layer(own) else {
-            violations.push(format!("{}: add `{own}` to LAYERS", source.path));
-            continue;
-        };
-        for (number, line) in source.code() {
-            for used in line.split("crate::").skip(1) {
-                let end = used
-                    .find(|c: char| !c.is_alphanumeric())
-                    .unwrap_or(used.len());
-                if layer(&used[..end]).is_some_and(|used| used > own) {
-                    violations.push(format!("{}:{number}: {}", source.path, line.trim()));
+    }
+    let (segment, rest) = word(text.trim_start());
+    let path = [prefix, &[segment]].concat();
+    if let Some(rest) = rest.strip_prefix("::") {
+        return expand(rest, &path, paths);
+    }
+    let (name, rest) = rest.strip_prefix(" as ").map_or((segment, rest), word);
+    // A trailing comma leaves an empty segment.
+    if !segment.is_empty() {
+        paths.push((path, name));
+    }
+    rest
+}
+
+/// Returns the paths in a file of `module` that one of `markers` introduces, except in its tests.
+fn references(source: &Source, module: &str, markers: &[&str]) -> Vec<Reference> {
+    let (numbers, lines): (Vec<_>, Vec<_>) = source
+        .code()
+        .take_while(|(_, line)| *line != "mod tests {")
+        .unzip();
+    let text = lines.join("\n");
+    let (mut references, mut offset, mut inline_module) = (Vec::new(), 0, None);
+    for (&number, line) in numbers.iter().zip(&lines) {
+        if !line.is_empty() && !line.starts_with(' ') {
+            inline_module = line
+                .split_once("mod ")
+                .and_then(|(_, rest)| rest.strip_suffix(" {"));
+        }
+        let scope: Vec<_> = module.split_terminator('/').chain(inline_module).collect();
+        let mut paths = Vec::new();
+        for (start, marker) in markers.iter().flat_map(|marker| line.match_indices(marker)) {
+            if !line[..start].ends_with("::") {
+                let tree = &text[offset + start..];
+                expand(
+                    if marker == "use " { &tree[4..] } else { tree },
+                    &[],
+                    &mut paths,
+                );
+            }
+        }
+        for (path, name) in paths {
+            let mut target = scope.clone();
+            for segment in path {
+                match segment {
+                    "crate" => target.clear(),
+                    "super" => drop(target.pop()),
+                    "self" => {}
+                    _ => target.push(segment),
                 }
+            }
+            let (target, alias) = (target.join("/"), [&scope[..], &[name]].concat().join("/"));
+            references.push(Reference {
+                line: number,
+                target,
+                alias,
+            });
+        }
+        offset += line.len() + 1;
+    }
+    references
+}
+
+/// Returns the highest layer that `path` leads to, following re-exports outside the layers.
+fn resolve(layers: &[&str], exports: &[Reference], path: &str) -> Option<usize> {
+    layer_of(layers, path).or_else(|| {
+        let matching = exports
+            .iter()
+            .filter(|it| it.alias != it.target && is_within(path, &it.alias));
+        let targets = matching.map(|it| format!("{}{}", it.target, &path[it.alias.len()..]));
+        targets
+            .filter_map(|target| resolve(layers, exports, &target))
+            .max()
+    })
+}
+
+#[test]
+fn modules_import_only_lower_layers() {
+    let sources = sources();
+    let mut violations = Vec::new();
+    for (root, layers) in LAYERED_CRATES {
+        let (mut exports, mut imports) = (Vec::new(), Vec::new());
+        for source in sources.iter().filter(|it| it.is_in(root) && !it.is_test()) {
+            let file = source.path[root.len()..].trim_end_matches(".rs");
+            let module = if file == "lib" {
+                ""
+            } else {
+                file.trim_end_matches("/mod")
+            };
+            if let Some(own) = layer_of(layers, module) {
+                let found = references(source, module, &["crate::", "super::"]);
+                imports.extend(found.into_iter().map(|import| (source, own, import)));
+            } else if module.is_empty() || layers.iter().any(|layer| is_within(layer, module)) {
+                exports.extend(references(source, module, &["use "]));
+            } else if !is_within(module, "testing") {
+                violations.push(format!("{}: add its module to the layers", source.path));
+            }
+        }
+        for (source, own, Reference { line, target, .. }) in imports {
+            if let Some(used) = resolve(layers, &exports, &target).filter(|used| *used > own) {
+                violations.push(format!(
+                    "{}:{line}: `{}` is in `{}`, which is above `{}`",
+                    source.path,
+                    target.replace('/', "::"),
+                    layers[used],
+                    layers[own]
+                ));
             }
         }
     }
     check(&violations);
 }
 
-/// A pattern, where it is banned, where it is allowed all the same, and why.
+/// A banned pattern, with its scope, its exceptions and the reason.
 struct Ban {
     pattern: &'static str,
     folders: &'static [&'static str],
@@ -232,7 +406,7 @@ struct Ban {
 
 const EVERYWHERE: &[&str] = &["core", "sim", "scenarios", "tests"];
 
-/// This file names what it bans.
+/// This file contains the patterns that it bans.
 const SELF: &str = "tests/suite/tidy.rs";
 
 const BANS: &[Ban] = &[
@@ -240,25 +414,25 @@ const BANS: &[Ban] = &[
         pattern: "cfg(madsim)",
         folders: &["core"],
         except: &[],
-        reason: "core is the same bytes in both worlds",
+        reason: "core must be identical in simulation and in production",
     },
     Ban {
         pattern: "madsim",
         folders: &["core"],
         except: &[],
-        reason: "core knows nothing of the simulator",
+        reason: "core must not depend on the simulator",
     },
     Ban {
         pattern: "steadfast_sim",
         folders: &["core"],
         except: &[],
-        reason: "core knows nothing of the simulator",
+        reason: "core must not depend on the simulator",
     },
     Ban {
         pattern: "steadfast_scenarios",
         folders: &["core", "sim"],
         except: &[],
-        reason: "the simulator knows nothing of the catalogue",
+        reason: "the library and the simulator must not depend on the scenarios",
     },
     Ban {
         pattern: "tokio",
@@ -279,9 +453,9 @@ const BANS: &[Ban] = &[
             "sim/host/src/linux/guest/start.rs",
             "sim/host/src/linux/guest/trap.rs",
             "sim/host/src/linux/sys.rs",
-            "sim/src/isolation/child.rs",
-            "sim/src/isolation/libc_io.rs",
-            "sim/src/runtime/libc_clocks.rs",
+            "sim/src/run/isolation/child.rs",
+            "sim/src/run/isolation/libc_io.rs",
+            "sim/src/run/runtime/clock/libc_clocks.rs",
             SELF,
         ],
         reason: "unsafe code is limited to the listed files, which call the operating system",
@@ -319,11 +493,11 @@ const BANS: &[Ban] = &[
     Ban {
         pattern: "thread_local!",
         folders: &["core/src"],
-        // They say whose future is being polled, for the length of a poll.
+        // The node or process whose future is being polled, during that poll.
         except: &[
             "core/src/store/raft/current_runtime.rs",
             "core/src/process/current.rs",
-            // What the panic hook knows, for the end of the poll that panicked.
+            // The location from the panic hook, until the poll that panicked returns.
             "core/src/process/panic_place.rs",
             // The reply channels of one message, while it is encoded or decoded.
             "core/src/process/mailbox/remote_reply.rs",
@@ -455,7 +629,7 @@ fn checkers_share_no_code_with_the_core() {
 
 #[test]
 fn the_architecture_page_names_every_module() {
-    let page = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the page is there");
+    let page = fs::read_to_string(root().join("ARCHITECTURE.md")).expect("the page exists");
     let mut violations = Vec::new();
     for source in sources() {
         let mut parts = source.path.splitn(4, '/');
@@ -495,7 +669,7 @@ fn documents_contain_no_local_paths() {
     let mut violations = Vec::new();
     for document in documents {
         let name = document.display();
-        let text = fs::read_to_string(&document).expect("the document is there");
+        let text = fs::read_to_string(&document).expect("the document exists");
         for (index, line) in text.lines().enumerate() {
             if ["/home/", "/root/", "/Users/", "C:\\"]
                 .iter()

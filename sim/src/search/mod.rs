@@ -8,7 +8,7 @@
 //! | `sweep` | parallel runs over many seeds |
 //! | `shrink` | minimization of failing plans |
 //! | `strategy` | proptest strategies for plans |
-//! | `curve`, `nearest` | when a failure became inevitable, and the most similar passing run |
+//! | `nearest`, `curve` | the most similar passing run, and when a failure became inevitable |
 
 pub(crate) mod capsule;
 mod comparison;
