@@ -91,7 +91,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_build_is_the_same_when_asked_twice_and_changes_with_one_byte() {
+    fn build_is_stable_and_its_hash_covers_every_byte() {
         assert_eq!(Build::current().unwrap(), Build::current().unwrap());
         assert_ne!(hash(&b"abc"[..]).unwrap(), hash(&b"abd"[..]).unwrap());
     }

@@ -285,7 +285,7 @@ mod tests {
     const TEXT: &str = "{\"a\":\"é 😀\"}\nzwei\n\n3";
 
     #[test]
-    fn every_way_to_save_a_text_gives_the_same_text() {
+    fn all_encodings_decode_to_the_same_text() {
         let marked = format!("\u{feff}{TEXT}");
         let windows = TEXT.replace('\n', "\r\n");
         let ways = [
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_no_text_stays_none() {
+    fn undecodable_input_yields_invalid_utf8() {
         for bytes in [
             &b"caf\xe9"[..],
             // Unpaired surrogates, and an incomplete code unit.
@@ -327,7 +327,7 @@ mod tests {
     }
 
     #[test]
-    fn a_small_file_that_unpacks_to_very_much_is_refused() {
+    fn decompression_beyond_the_limit_is_rejected() {
         let compressed = compressed(&vec![b' '; 10 << 20]);
         assert!(compressed.len() < 100_000);
         let mut text = DecodedText::with_limit(&compressed[..], 1 << 20).unwrap();
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_packed_otherwise_or_damaged_is_told() {
+    fn unsupported_or_truncated_archive_is_an_error() {
         let zip = DecodedText::new(&b"PK\x03\x04rest"[..]).map(|_| ());
         assert!(
             zip.unwrap_err()

@@ -172,7 +172,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn places_hold_no_path_of_a_machine() {
+    fn portable_path_strips_the_machine_specific_prefix() {
         let cases = [
             ("core/src/process/node.rs", "core/src/process/node.rs"),
             ("/home/a/project/src/lib.rs", "project/src/lib.rs"),

@@ -125,7 +125,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn the_steepest_step_is_the_largest_rise() {
+    fn steepest_step_is_the_largest_rise() {
         let points = |failed: &[u32]| -> Vec<CurvePoint> {
             let point = |(second, failed): (u64, &u32)| CurvePoint {
                 after: Duration::from_secs(second),

@@ -57,7 +57,7 @@ fn violated(records: &[Record], detail: &str) -> Outcome {
 }
 
 #[test]
-fn both_holders_of_a_lock_are_found_and_other_locks_are_not() {
+fn explanation_includes_both_lock_holders_and_omits_other_locks() {
     let records = trace(vec![
         (1, granted("other", 3, 7)),
         (1, granted("failed", 1, 8)),
@@ -77,7 +77,7 @@ fn both_holders_of_a_lock_are_found_and_other_locks_are_not() {
 }
 
 #[test]
-fn lost_data_and_crashes_are_found_whatever_the_failure_names() {
+fn explanation_includes_data_loss_that_the_failure_does_not_mention() {
     let lost = DiskEvent::Lost {
         file: FileName::new("log").unwrap(),
         len: 8_114,
@@ -113,7 +113,7 @@ fn explanation_respects_the_line_limit_and_accepts_partial_traces() {
 }
 
 #[test]
-fn a_stall_names_the_places_that_living_sessions_have_left_behind() {
+fn stall_reports_stale_queue_entries_of_live_sessions() {
     let withdrawn = |session| {
         CoordinationEvent::Lock(LockEvent::Withdrawn {
             lock: "left".into(),

@@ -284,7 +284,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn core_events_have_the_names_that_they_have_in_logs() {
+    fn core_event_names_match_their_log_names() {
         let table = include_str!("../../../../core/src/telemetry/mod.rs");
         let rows = table
             .lines()
@@ -325,7 +325,7 @@ mod tests {
     }
 
     #[test]
-    fn a_set_has_the_kinds_whose_names_begin_so() {
+    fn prefix_selects_all_kinds_of_a_domain() {
         for prefix in [
             "store.",
             "coordination.lock.",

@@ -296,3 +296,37 @@ impl Start {
         }
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    // The injector hashes this text, so a change would make stored plans run differently.
+    #[test]
+    fn debug_output_of_targets_is_stable() {
+        let (from, to) = (NodeId(1), NodeId(2));
+        let targets = [
+            Target::All,
+            Target::Node(from),
+            Target::Leader,
+            Target::Link { from, to },
+            Target::Between {
+                left: vec![from],
+                right: vec![to],
+            },
+            Target::OneWay {
+                from: vec![from],
+                to: vec![to],
+            },
+        ];
+        let expected = [
+            "All",
+            "Node(NodeId(1))",
+            "Leader",
+            "Link { from: NodeId(1), to: NodeId(2) }",
+            "Between { left: [NodeId(1)], right: [NodeId(2)] }",
+            "OneWay { from: [NodeId(1)], to: [NodeId(2)] }",
+        ];
+        assert_eq!(targets.map(|target| format!("{target:?}")), expected);
+    }
+}

@@ -122,7 +122,7 @@ mod tests {
     }
 
     #[test]
-    fn a_delivery_has_seen_what_its_sending_had_seen_and_no_more() {
+    fn delivery_merges_only_the_clock_of_its_send() {
         let clocks = clocks_of(vec![
             (1, sent(1)),
             (1, sent(2)),
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn the_world_and_unknown_messages_add_nothing() {
+    fn world_events_and_unknown_messages_merge_nothing() {
         let clocks = clocks_of(vec![
             (0, TraceEvent::Run(RunEvent::Finished)),
             (2, delivered(9, 0)),
@@ -148,7 +148,7 @@ mod tests {
     }
 
     #[test]
-    fn clocks_tell_dependent_events_from_concurrent_ones() {
+    fn includes_distinguishes_causal_from_concurrent_events() {
         let clock = |counts: &[(u32, u64)]| {
             VectorClock(counts.iter().map(|(n, c)| (NodeId(*n), *c)).collect())
         };

@@ -77,7 +77,7 @@ mod tests {
     }
 
     #[test]
-    fn the_first_difference_is_found_and_shown() {
+    fn first_difference_is_found_and_shown() {
         let difference = first_difference(&notes(&["a", "b", "c"]), &notes(&["a", "x", "y"]));
         assert_eq!(
             difference.unwrap().to_string(),
@@ -86,7 +86,7 @@ mod tests {
     }
 
     #[test]
-    fn a_trace_that_ends_early_differs_at_its_end() {
+    fn trace_that_ends_early_differs_at_its_end() {
         let difference = first_difference(&notes(&["a", "b"]), &notes(&["a"])).unwrap();
         assert_eq!((difference.index, &*difference.found), (1, Difference::END));
         let difference = first_difference(&notes(&[]), &notes(&["a"])).unwrap();
@@ -97,7 +97,7 @@ mod tests {
     }
 
     #[test]
-    fn a_difference_that_no_line_shows_is_shown_in_full() {
+    fn difference_in_an_unrendered_field_uses_debug_output() {
         let mut moved = notes(&["a"]);
         moved[0].index = 5;
         let difference = first_difference(&notes(&["a"]), &moved).unwrap();

@@ -64,7 +64,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_digest_survives_its_text() {
+    fn digest_round_trips_through_text() {
         for digest in [Digest(0), Digest(0x0f), Digest(u128::MAX)] {
             assert_eq!(digest.to_string().len(), 32);
             assert_eq!(digest.to_string().parse(), Ok(digest));
@@ -72,7 +72,7 @@ mod tests {
     }
 
     #[test]
-    fn other_texts_are_refused() {
+    fn malformed_digest_is_rejected() {
         let signed = format!("+{}", "0".repeat(31));
         let long = "0".repeat(1_000);
         for text in ["", "12", &signed, &long, "zz"] {

@@ -105,7 +105,7 @@ mod tests {
     use crate::trace::{DropCause, RunEvent};
 
     #[test]
-    fn records_that_differ_in_one_field_become_different_bytes() {
+    fn encoding_covers_every_field() {
         let message = |from, to, ordinal| MessageId {
             from: NodeId(from),
             to: NodeId(to),
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn every_record_says_how_long_it_is() {
+    fn length_prefix_matches_the_encoded_record() {
         let refused = NetEvent::Refused {
             message: MessageId {
                 from: NodeId(1),

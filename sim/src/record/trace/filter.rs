@@ -385,7 +385,7 @@ mod tests {
     }
 
     #[test]
-    fn parts_of_a_filter_hold_together() {
+    fn record_must_match_all_criteria() {
         let ms = Duration::from_millis;
         assert_eq!(chosen(&Filter::new()), [0, 1, 2, 3, 4, 5, 6]);
         let first = Filter::new().node(Some(NodeId(1)));
@@ -398,7 +398,7 @@ mod tests {
     }
 
     #[test]
-    fn a_subject_is_a_name_or_whole_parts_of_one_and_no_word_of_a_text() {
+    fn subject_matches_whole_name_segments_but_not_free_text() {
         let about = |name: &str| chosen(&Filter::new().subject(name));
         assert_eq!(about("app"), [0, 1, 3]);
         assert_eq!(about("shop/worker"), [1, 3]);
@@ -412,7 +412,7 @@ mod tests {
     }
 
     #[test]
-    fn context_counts_what_all_else_lets_through() {
+    fn context_counts_only_matching_records() {
         assert_eq!(chosen(&Filter::new().around(102, 1)), [1, 2, 3]);
         let workers = Filter::new().subject("worker").around(102, 1);
         assert_eq!(chosen(&workers), [1, 2, 3]);
@@ -420,7 +420,7 @@ mod tests {
     }
 
     #[test]
-    fn what_there_is_not_is_told_with_what_there_is() {
+    fn error_lists_the_available_values() {
         let error = |filter: Filter| filter.select(&records()).unwrap_err().to_string();
         let errors = [
             error(Filter::new().node(Some(NodeId(9)))),

@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_covers_time_node_event_and_order() {
+    fn digest_covers_time_node_event_and_order() {
         let first = (1, Some(NodeId(1)), note("a"));
         let second = (1, Some(NodeId(1)), note("b"));
         let base = recorded(&[first.clone(), second.clone()]);
@@ -239,7 +239,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_does_not_depend_on_what_is_kept_or_when_it_is_asked() {
+    fn digest_is_independent_of_capture_and_intermediate_reads() {
         let captures = [Capture::Nothing, Capture::Tail(3), Capture::All];
         let digests = captures.map(|capture| {
             let mut recorder = Recorder::new(capture, 10_000);
@@ -257,7 +257,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_is_hashed_as_its_record_is() {
+    fn hash_message_matches_record() {
         let mut made = Recorder::new(Capture::Nothing, 1_000);
         let mut hashed = Recorder::new(Capture::Nothing, 1_000);
         assert!(hashed.keeps_nothing());
@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn the_digest_of_all_kept_records_is_that_of_the_recorder() {
+    fn digest_of_full_trace_matches_the_recorder() {
         let mut recorder = Recorder::new(Capture::All, 1_000);
         for ordinal in 0..300 {
             recorder.record(ordinal, Some(NodeId(2)), delivered(ordinal));
@@ -289,7 +289,7 @@ mod tests {
     }
 
     #[test]
-    fn captures_keep_nothing_the_last_or_all() {
+    fn capture_determines_the_kept_records() {
         let kept = |capture, records_max| {
             let mut recorder = Recorder::new(capture, records_max);
             for ordinal in 0..5 {
@@ -307,7 +307,7 @@ mod tests {
     }
 
     #[test]
-    fn a_recorder_is_full_at_its_bound_and_not_before() {
+    fn recorder_is_full_exactly_at_its_limit() {
         let mut recorder = Recorder::new(Capture::Nothing, 2);
         recorder.record(0, None, note("a"));
         assert!(!recorder.is_full());
@@ -316,7 +316,7 @@ mod tests {
     }
 
     #[test]
-    fn prefixes_tell_which_portion_differs() {
+    fn prefix_digests_locate_the_first_differing_chunk() {
         let prefixes = |changed: u64| {
             let mut recorder = Recorder::new(Capture::Nothing, 10_000);
             for ordinal in 0..1_024 {

@@ -117,7 +117,7 @@ mod tests {
     use crate::sweep::{Watchdog, run_seed};
 
     #[test]
-    fn a_busy_loop_is_named_with_its_node_and_time() {
+    fn busy_loop_is_reported_with_its_node_and_time() {
         let ended = isolation::relay(|separation| {
             let scenario = script()
                 .process(|context| async move {

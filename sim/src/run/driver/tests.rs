@@ -46,7 +46,7 @@ fn gossip() -> ScenarioBuilder {
 }
 
 #[test]
-fn a_run_passes_through_its_phases_and_finishes() {
+fn run_passes_through_its_phases_and_finishes() {
     let run = gossip().run(&plan(3));
     assert_eq!(run.report.outcome, Outcome::Passed);
     let phases = of_node(&run.trace, 0).filter_map(|record| {
@@ -63,7 +63,7 @@ fn a_run_passes_through_its_phases_and_finishes() {
 }
 
 #[test]
-fn a_reseeded_run_is_the_same_up_to_its_time_and_not_after_it() {
+fn reseeded_run_diverges_only_after_the_switch() {
     let run = |reseed| gossip().run_with(&plan(3), Default::default(), reseed);
     let half = Duration::from_millis(500);
     let whole = run(None);
@@ -80,7 +80,7 @@ fn a_reseeded_run_is_the_same_up_to_its_time_and_not_after_it() {
 }
 
 #[test]
-fn nothing_of_a_world_is_left_after_its_run() {
+fn world_is_dropped_after_its_run() {
     /// Indirectly holds the world, as scenarios that share their nodes do.
     #[derive(Default)]
     struct Token(Mutex<Option<Node<SimRuntime>>>);
@@ -108,7 +108,7 @@ fn nothing_of_a_world_is_left_after_its_run() {
 }
 
 #[test]
-fn the_same_plan_gives_the_same_trace_and_another_seed_another() {
+fn trace_depends_only_on_the_plan() {
     let (first, second) = (gossip().run(&plan(3)), gossip().run(&plan(3)));
     assert_eq!(first.trace, second.trace);
     assert_eq!(first.report, second.report);
@@ -131,7 +131,7 @@ fn crash(node: u32, at: Duration, duration: Option<Duration>) -> Episode {
 }
 
 #[test]
-fn a_crashed_node_is_silent_until_it_starts_again_as_the_next_incarnation() {
+fn crashed_node_is_silent_until_it_restarts() {
     let mut plan = plan(3);
     let (at, down) = (SECOND / 4, SECOND / 4);
     plan.episodes.push(crash(2, at, Some(down)));
@@ -167,7 +167,7 @@ fn panicked(run: &Run) -> (&str, &str) {
 }
 
 #[test]
-fn a_panic_outside_a_process_is_an_outcome_with_its_place() {
+fn panic_outside_a_process_is_reported_with_its_location() {
     let place = "sim/src/run/driver/tests.rs:";
     let boot = script().boot(|_, _| async { panic!("no boot") });
     let drive = script().drive(|_| async { panic!("no drive") });
@@ -188,7 +188,7 @@ fn a_panic_outside_a_process_is_an_outcome_with_its_place() {
 }
 
 #[test]
-fn a_panic_of_a_checker_is_an_outcome() {
+fn panic_of_a_checker_is_an_outcome() {
     struct Broken;
     impl Checker for Broken {
         fn name(&self) -> &'static str {
@@ -204,7 +204,7 @@ fn a_panic_of_a_checker_is_an_outcome() {
 }
 
 #[test]
-fn an_error_of_the_workload_is_a_violation() {
+fn error_of_the_workload_is_a_violation() {
     let boot = script()
         .boot(|node, _| async move { Err(format!("not on {}", node.runtime().node()).into()) });
     let drive = script().drive(|_| async { Err("lost".into()) });
@@ -227,7 +227,7 @@ fn an_error_of_the_workload_is_a_violation() {
 }
 
 #[test]
-fn the_first_violation_ends_the_run_at_its_record() {
+fn first_violation_ends_the_run_at_its_record() {
     struct Third(u32);
     impl Checker for Third {
         fn name(&self) -> &'static str {
@@ -254,7 +254,7 @@ fn the_first_violation_ends_the_run_at_its_record() {
 }
 
 #[test]
-fn a_core_that_does_not_converge_is_stalled_with_its_live_tasks() {
+fn quorum_that_does_not_converge_stalls_with_its_live_tasks() {
     let script = gossip().settle(|_| std::future::pending());
     let run = script.run(&plan(2));
     let Outcome::Stalled { bound, live } = &run.report.outcome else {
@@ -281,7 +281,7 @@ fn too_many_records_stall_the_run() {
 }
 
 #[test]
-fn a_plan_that_cannot_be_run_is_a_violation() {
+fn invalid_plan_is_a_violation() {
     let run = script().run(&plan(0));
     assert_eq!(
         run.report.outcome.key(),
@@ -290,7 +290,7 @@ fn a_plan_that_cannot_be_run_is_a_violation() {
 }
 
 #[test]
-fn the_core_is_a_quorum_that_the_seed_decides() {
+fn seed_chooses_the_healed_quorum() {
     let core_of = |seed, nodes| {
         let mut plan = plan(nodes);
         plan.seed = seed;
@@ -307,7 +307,7 @@ fn the_core_is_a_quorum_that_the_seed_decides() {
 }
 
 #[test]
-fn a_run_in_which_nothing_can_run_any_more_is_stalled() {
+fn deadlocked_run_is_stalled() {
     let mut plan = plan(1);
     plan.limits.liveness = Duration::MAX;
     let idle = script().process(|_| std::future::pending());
@@ -320,7 +320,7 @@ fn a_run_in_which_nothing_can_run_any_more_is_stalled() {
 }
 
 #[test]
-fn a_panic_of_a_task_behind_the_back_of_the_runtime_is_an_outcome() {
+fn panic_of_a_foreign_task_ends_the_run() {
     #[expect(clippy::disallowed_methods, reason = "the wrong way to start a task")]
     fn stray() {
         drop(madsim::task::spawn(async { panic!("stray") }));
@@ -333,7 +333,7 @@ fn a_panic_of_a_task_behind_the_back_of_the_runtime_is_an_outcome() {
 }
 
 #[test]
-fn a_panic_of_a_process_is_the_business_of_its_supervisor() {
+fn panic_of_a_process_does_not_end_the_run() {
     let script = script().process(|context| async move {
         let child = context.spawn_child(ProcessSpec::new("child"), |child| async move {
             child.runtime().sleep(SECOND / 10).await;
@@ -352,7 +352,7 @@ fn a_panic_of_a_process_is_the_business_of_its_supervisor() {
 }
 
 #[test]
-fn every_incarnation_has_a_clock_of_its_own() {
+fn each_incarnation_has_its_own_clock_epoch() {
     let readings = Arc::new(Mutex::new(BTreeSet::new()));
     let seen = readings.clone();
     let script = script().boot(move |node, _| {
@@ -372,7 +372,7 @@ fn every_incarnation_has_a_clock_of_its_own() {
 }
 
 #[test]
-fn code_finds_the_runtime_of_the_node_that_it_runs_on() {
+fn current_returns_the_runtime_of_the_running_node() {
     type Seen = BTreeSet<(&'static str, Option<u32>)>;
     let here = || SimRuntime::current().map(|runtime| runtime.node().0);
     let seen: Arc<Mutex<Seen>> = Arc::default();

@@ -151,7 +151,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_delivered_twice_is_done_once() {
+    fn duplicate_request_is_detected() {
         let mut connections = Connections::<()>::new(1);
         let (one, two) = (connections.connect(0, at(0)), connections.connect(0, at(0)));
         assert_eq!(connections.arrive(one, 1, at(0)), Arrival::New);
@@ -166,7 +166,7 @@ mod tests {
     }
 
     #[test]
-    fn a_connection_of_another_run_is_unknown() {
+    fn connection_of_an_earlier_incarnation_is_unknown() {
         let old = Connections::<()>::new(1).connect(0, at(0));
         let mut connections = Connections::<()>::new(2);
         connections.connect(0, at(0));
@@ -174,7 +174,7 @@ mod tests {
     }
 
     #[test]
-    fn connections_unused_for_longest_make_room() {
+    fn least_recently_used_connection_is_evicted() {
         let mut connections = Connections::<()>::new(1);
         let all: Vec<_> = (0..CONNECTIONS_MAX)
             .map(|_| connections.connect(0, at(0)))
@@ -188,7 +188,7 @@ mod tests {
     }
 
     #[test]
-    fn a_watch_that_nobody_asks_for_is_ended() {
+    fn idle_watch_is_removed() {
         let mut connections = Connections::new(1);
         let id = connections.connect(0, at(0));
         let kept = connections.begin(id, "kept", at(0)).unwrap();

@@ -174,7 +174,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_range_holds_what_lies_in_it() {
+    fn range_contains_only_its_subranges() {
         let mine = KeyRange::prefix("mine/");
         for inner in [
             mine.clone(),

@@ -77,7 +77,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn frames_of_the_simulator_and_the_standard_library_are_left_out() {
+    fn simulator_and_standard_library_frames_are_omitted() {
         let backtrace = "   0: steadfast_sim::run::isolation::real_io::permits
    1: open64
              at /home/a/steadfast/sim/src/run/isolation/libc_io.rs:1:1

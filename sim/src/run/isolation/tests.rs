@@ -21,7 +21,7 @@ fn in_forkable_process(assertions: impl FnOnce()) {
 }
 
 #[test]
-fn an_isolated_closure_answers() {
+fn isolated_closure_returns_its_result() {
     in_forkable_process(|| {
         let long = "x".repeat(1_000_000);
         let response = isolate(LONG, || (17_u64, long.clone())).unwrap();
@@ -30,7 +30,7 @@ fn an_isolated_closure_answers() {
 }
 
 #[test]
-fn a_panic_ends_its_own_run_only() {
+fn panic_affects_only_its_own_run() {
     in_forkable_process(|| {
         let response = isolate(LONG, || panic!("by design {}", 1)).unwrap();
         assert_eq!(response, Ending::<()>::Panicked("by design 1".to_owned()));
@@ -39,7 +39,7 @@ fn a_panic_ends_its_own_run_only() {
 }
 
 #[test]
-fn a_hang_is_ended_at_the_limit() {
+fn hang_is_killed_at_the_timeout() {
     in_forkable_process(|| {
         let response = isolate(Duration::from_millis(50), || {
             loop {
@@ -52,7 +52,7 @@ fn a_hang_is_ended_at_the_limit() {
 }
 
 #[test]
-fn an_abort_names_its_signal_and_an_exit_its_code() {
+fn abort_reports_its_signal_and_exit_its_code() {
     in_forkable_process(|| {
         let response = isolate(LONG, || -> u8 { process::abort() }).unwrap();
         let aborted = Ending::Signalled {
@@ -66,7 +66,7 @@ fn an_abort_names_its_signal_and_an_exit_its_code() {
 }
 
 #[test]
-fn what_a_run_does_to_its_process_stays_there() {
+fn process_state_does_not_leak_between_runs() {
     static RUNS: AtomicU64 = AtomicU64::new(0);
     in_forkable_process(|| {
         for _ in 0..3 {
@@ -78,7 +78,7 @@ fn what_a_run_does_to_its_process_stays_there() {
 }
 
 #[test]
-fn a_process_with_several_threads_does_not_fork() {
+fn multi_threaded_process_cannot_fork() {
     let refused = isolate(LONG, || ());
     let threads = matches!(
         refused,
@@ -88,13 +88,13 @@ fn a_process_with_several_threads_does_not_fork() {
 }
 
 #[test]
-fn each_call_of_a_test_gets_its_own_answer() {
+fn each_relayed_call_gets_its_own_result() {
     let responses: Vec<u64> = (1..=3).map(|n| relay(|_| n * 10).unwrap()).collect();
     assert_eq!(responses, [10, 20, 30]);
 }
 
 #[test]
-fn each_call_of_a_test_runs_once() {
+fn each_relayed_call_runs_once() {
     let process = || relay(|_| process::id()).unwrap();
     let (first, second) = (process(), process());
     assert_ne!(first, second);
@@ -104,14 +104,14 @@ fn each_call_of_a_test_runs_once() {
 }
 
 #[test]
-fn a_panic_reaches_the_outer_test() {
+fn panic_reaches_the_outer_test() {
     let outer = std::panic::catch_unwind(|| relay(|_| -> u8 { panic!("inside") }));
     let payload = outer.unwrap_err();
     assert_eq!(payload.downcast_ref::<String>().unwrap(), "inside");
 }
 
 #[test]
-fn the_clock_of_the_machine_runs_outside_of_a_simulation() {
+fn stopwatch_measures_real_time_outside_a_simulation() {
     in_forkable_process(|| {
         let since = Stopwatch::start();
         while since.elapsed() < Duration::from_millis(2) {

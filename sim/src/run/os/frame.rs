@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_does_not_end_is_closed_or_timed_out() {
+    fn incomplete_frame_times_out_or_reports_a_closed_pipe() {
         let (mut reader, mut writer) = io::pipe().unwrap();
         writer.write_all(&9_u64.to_le_bytes()).unwrap();
         writer.write_all(b"half").unwrap();
@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn a_message_that_is_too_long_is_refused_before_memory_is_taken() {
+    fn oversized_frame_is_rejected_before_allocation() {
         let (mut reader, mut writer) = io::pipe().unwrap();
         writer.write_all(&u64::MAX.to_le_bytes()).unwrap();
         let end = read_frame(&mut reader, None);

@@ -313,7 +313,7 @@ mod tests {
     use crate::fault::{Corruption, ExtendedFault, Target};
 
     #[test]
-    fn extended_faults_are_left_out_and_named() {
+    fn extended_faults_are_removed_and_reported() {
         let bytes_per_second = 1;
         let faults = [
             ExtendedFault::LinkBandwidth { bytes_per_second }.into(),

@@ -190,7 +190,7 @@ mod tests {
     }
 
     #[test]
-    fn a_long_plan_is_made_of_those_of_the_seeds_that_follow() {
+    fn long_plan_concatenates_the_plans_of_consecutive_seeds() {
         let length = Length {
             time: Some(Duration::from_secs(25)),
             nodes: Some(5),
@@ -211,7 +211,7 @@ mod tests {
     }
 
     #[test]
-    fn what_cannot_be_played_is_refused_with_the_reason() {
+    fn unsupported_length_is_rejected_with_the_reason() {
         let with = |nodes| Length {
             time: None,
             nodes: Some(nodes),

@@ -102,7 +102,7 @@ mod tests {
     }
 
     #[test]
-    fn events_wait_for_a_source_that_may_tell_older_ones() {
+    fn events_are_buffered_until_every_watermark_passes() {
         let mut merge = Merge::default();
         merge.begin(N1, 0);
         merge.begin(N2, 0);
@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn a_source_that_begins_anew_is_waited_for() {
+    fn restarted_source_holds_back_later_events() {
         let mut merge = Merge::default();
         merge.begin(N1, 0);
         merge.end(N2);
@@ -132,7 +132,7 @@ mod tests {
     }
 
     #[test]
-    fn the_order_of_a_source_is_kept() {
+    fn order_of_a_source_is_kept() {
         let mut merge = Merge::default();
 
         for (time, text) in [(10, "a"), (9, "b")] {

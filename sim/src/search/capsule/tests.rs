@@ -68,7 +68,7 @@ fn error_of(change: impl FnOnce(&mut Value)) -> CapsuleError {
 }
 
 #[test]
-fn a_capsule_is_read_as_it_was_written() {
+fn capsule_round_trips() {
     let root = tempfile::tempdir().unwrap();
     let folder = CapsuleFolder::open(root.path()).unwrap();
     // Every probability must round-trip exactly, or the replay would diverge.
@@ -80,7 +80,7 @@ fn a_capsule_is_read_as_it_was_written() {
 }
 
 #[test]
-fn broken_json_names_its_line() {
+fn invalid_json_is_reported_with_its_line() {
     let folder = tempfile::tempdir().unwrap();
     let text = capsule(17, 5).to_text();
     let path = written(folder.path(), &text[..text.len() / 2]);
@@ -97,7 +97,7 @@ fn broken_json_names_its_line() {
 }
 
 #[test]
-fn a_wrong_field_is_named_with_its_path() {
+fn invalid_field_is_reported_with_its_path() {
     let field_of = |error: CapsuleError| {
         let CapsuleError::Field { field, reason, .. } = error else {
             panic!("{error:?}");
@@ -126,7 +126,7 @@ fn a_wrong_field_is_named_with_its_path() {
 }
 
 #[test]
-fn another_layout_is_told_before_anything_else() {
+fn unknown_format_version_is_reported_first() {
     for version in [json!(0), json!(3), json!("1"), json!(-1)] {
         let error = error_of(|value| *value = json!({ "format_version": version }));
         assert!(matches!(error, CapsuleError::Format { .. }), "{error:?}");
@@ -134,7 +134,7 @@ fn another_layout_is_told_before_anything_else() {
 }
 
 #[test]
-fn a_capsule_of_another_build_is_refused_unless_any_build_will_do() {
+fn capsule_of_another_build_is_rejected_unless_any_build_is_allowed() {
     let error = error_of(|value| {
         value["build"]["executable"] = json!("0".repeat(32));
         // Another build may use a different plan schema; the build mismatch takes
@@ -160,13 +160,13 @@ fn a_capsule_of_another_build_is_refused_unless_any_build_will_do() {
 }
 
 #[test]
-fn a_plan_that_cannot_be_run_is_refused() {
+fn capsule_with_an_invalid_plan_is_rejected() {
     let error = error_of(|value| value["plan"]["topology"]["nodes"] = json!(0));
     assert!(matches!(error, CapsuleError::Plan { .. }), "{error:?}");
 }
 
 #[test]
-fn a_plan_by_itself_is_read_and_nothing_else_is_taken_for_one() {
+fn read_bare_plan_accepts_only_plans() {
     let folder = tempfile::tempdir().unwrap();
     let bare = |value: &Value| Capsule::read_bare_plan(&written(folder.path(), &value.to_string()));
     let capsule = capsule(17, 5);
@@ -183,7 +183,7 @@ fn a_plan_by_itself_is_read_and_nothing_else_is_taken_for_one() {
 }
 
 #[test]
-fn a_missing_file_is_told() {
+fn missing_file_is_a_read_error() {
     let error = Capsule::read(Path::new("no/such/capsule.json"), None).unwrap_err();
     assert!(matches!(error, CapsuleError::Read { .. }), "{error:?}");
 }
@@ -202,7 +202,7 @@ fn another_capsule_is_never_overwritten() {
 }
 
 #[test]
-fn sweeps_side_by_side_do_not_take_the_folder_from_each_other() {
+fn write_recreates_a_directory_that_another_sweep_removed() {
     let root = tempfile::tempdir().unwrap();
     let path = root.path().join("capsules");
     let [first, second] = [(); 2].map(|()| CapsuleFolder::open(&path).unwrap());
@@ -215,7 +215,7 @@ fn sweeps_side_by_side_do_not_take_the_folder_from_each_other() {
 }
 
 #[test]
-fn a_folder_with_too_many_of_a_name_is_an_error() {
+fn write_fails_when_all_file_names_are_taken() {
     let root = tempfile::tempdir().unwrap();
     let folder = CapsuleFolder::open(root.path()).unwrap();
     for digest in 0..Capsule::SAME_NAME_MAX as u128 {
@@ -229,7 +229,7 @@ fn a_folder_with_too_many_of_a_name_is_an_error() {
 }
 
 #[test]
-fn a_folder_that_cannot_be_made_is_told_and_an_empty_one_is_taken_back() {
+fn unwritable_directory_is_an_error_and_an_empty_one_is_removed() {
     let root = tempfile::tempdir().unwrap();
     let file = written(root.path(), "in the way");
     let error = CapsuleFolder::open(file.join("capsules")).unwrap_err();

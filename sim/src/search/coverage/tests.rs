@@ -49,7 +49,7 @@ fn struck(run: &Run) -> Vec<ProtocolPhase> {
 }
 
 #[test]
-fn a_crash_counts_for_what_its_node_was_doing_before_it() {
+fn crash_is_attributed_to_the_phase_before_it() {
     let during = run([crash("disk.replace", 1)]);
     assert!(struck(&during).contains(&ProtocolPhase::Replacing));
     let after = run([crash("disk.sync", 1)]);
@@ -58,7 +58,7 @@ fn a_crash_counts_for_what_its_node_was_doing_before_it() {
 }
 
 #[test]
-fn the_sum_of_runs_has_cells_that_could_be_filled_and_events_that_never_happened() {
+fn total_coverage_lists_uncovered_cells_and_unseen_events() {
     let mut coverage = Coverage::new();
     let mut add = |run: &Run| coverage.add("script", &run.report, &RunCoverage::of(&run.trace));
     add(&run([crash("disk.sync", 2)]));
@@ -87,7 +87,7 @@ fn the_sum_of_runs_has_cells_that_could_be_filled_and_events_that_never_happened
 }
 
 #[test]
-fn the_same_trace_has_the_same_features_and_another_one_has_others() {
+fn features_depend_only_on_the_trace() {
     let features = |run: &Run| RunCoverage::of(&run.trace).features;
     let calm = features(&run([]));
     assert!(!calm.is_empty() && calm.is_sorted());

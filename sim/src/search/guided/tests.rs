@@ -40,7 +40,7 @@ fn passed(plan: Plan) -> PlannedRun {
 }
 
 #[test]
-fn a_changed_plan_can_be_run_and_ends_its_faults_no_later() {
+fn mutated_plan_is_valid_and_heals_no_later() {
     let end = |plan: &Plan| {
         let ends = plan
             .episodes
@@ -68,7 +68,7 @@ fn a_changed_plan_can_be_run_and_ends_its_faults_no_later() {
 }
 
 #[test]
-fn plans_that_did_something_new_are_kept_and_changed() {
+fn plans_with_new_coverage_are_kept_and_mutated() {
     let mut guide = Guide::new(7);
     let mut plans = Vec::new();
     for run in 0..300_u16 {

@@ -128,7 +128,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_are_read_in_three_forms() {
+    fn exclusive_inclusive_and_single_seed_forms_are_parsed() {
         for (text, range) in [("0..100", 0..100), ("7", 7..8), ("3..=5", 3..6)] {
             let seeds: Seeds = text.parse().unwrap();
             assert_eq!(seeds.range(), range);
@@ -138,7 +138,7 @@ mod tests {
     }
 
     #[test]
-    fn ranges_without_a_seed_are_refused() {
+    fn empty_range_is_rejected() {
         for text in ["5..5", "9..3", "0..0", "4..=3"] {
             let refused = matches!(text.parse::<Seeds>(), Err(SeedsError::Empty { .. }));
             // An inclusive range that ends one before its start is empty too.
@@ -147,7 +147,7 @@ mod tests {
     }
 
     #[test]
-    fn texts_that_are_no_range_are_refused() {
+    fn malformed_range_is_rejected() {
         for text in ["", "..", "1..", "..5", "a..b", "-1..4", "1...4", "1..4..9"] {
             let error = text.parse::<Seeds>().unwrap_err();
             assert!(

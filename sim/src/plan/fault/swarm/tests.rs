@@ -33,7 +33,7 @@ fn words(episodes: &[Episode]) -> BTreeSet<&'static str> {
 }
 
 #[test]
-fn every_swarm_can_be_run() {
+fn generated_episodes_are_valid() {
     for nodes in 1..=6 {
         for seed in 0..SEEDS {
             let mut plan = Plan::new("swarm", seed, nodes);
@@ -45,7 +45,7 @@ fn every_swarm_can_be_run() {
 }
 
 #[test]
-fn a_seed_has_one_swarm_and_seeds_differ() {
+fn episodes_depend_only_on_the_seed() {
     let swarms: BTreeSet<_> = (0..SEEDS)
         .map(|seed| {
             let episodes = draw(&everything(), seed);
@@ -58,7 +58,7 @@ fn a_seed_has_one_swarm_and_seeds_differ() {
 }
 
 #[test]
-fn mixtures_have_every_kind_and_leave_every_kind_out() {
+fn each_kind_occurs_in_some_seeds_and_not_in_others() {
     let swarms: Vec<_> = (0..SEEDS).map(|seed| draw(&everything(), seed)).collect();
     let all: BTreeSet<_> = swarms.iter().flat_map(|swarm| words(swarm)).collect();
     assert_eq!(all.len(), 17, "{all:?}");
@@ -72,7 +72,7 @@ fn mixtures_have_every_kind_and_leave_every_kind_out() {
 }
 
 #[test]
-fn only_allowed_kinds_nodes_and_times_are_drawn() {
+fn episodes_respect_allowed_kinds_nodes_and_times() {
     let swarm = Swarm::of(&[FaultKind::Crash, FaultKind::Drop])
         .weight(FaultKind::Drop, 0)
         .nodes([NodeId(2), NodeId(4)])
@@ -98,7 +98,7 @@ fn only_allowed_kinds_nodes_and_times_are_drawn() {
 }
 
 #[test]
-fn weights_decide_how_often_a_kind_is_drawn() {
+fn weight_increases_the_frequency_of_a_kind() {
     let swarm = Swarm::of(FaultKind::MESSAGES).weight(FaultKind::Hold, 10);
     let drawn: Vec<_> = (0..SEEDS).flat_map(|seed| draw(&swarm, seed)).collect();
     let of = |word| {
@@ -112,7 +112,7 @@ fn weights_decide_how_often_a_kind_is_drawn() {
 }
 
 #[test]
-fn some_episodes_come_together_and_some_do_not_end() {
+fn correlated_unhealed_and_calm_probabilities_apply() {
     let alone = everything().correlated(0.0).unhealed(0.0).calm(0.0);
     let together = everything().correlated(1.0).unhealed(1.0).calm(0.0);
     for seed in 0..SEEDS {
@@ -185,7 +185,7 @@ fn extended_faults_are_valid_and_leave_the_other_episodes_unchanged() {
 }
 
 #[test]
-fn slow_disks_come_besides_what_is_drawn_without_them() {
+fn slow_disks_leave_the_other_episodes_unchanged() {
     let is_of_disk = |episode: &Episode| episode.target.is_disk();
     let mut faults = BTreeSet::new();
     for seed in 0..SEEDS {
@@ -202,7 +202,7 @@ fn slow_disks_come_besides_what_is_drawn_without_them() {
 }
 
 #[test]
-fn the_number_of_episodes_follows_the_intensity() {
+fn number_of_episodes_follows_the_intensity() {
     let mean = |intensity| {
         let swarm = everything().intensity(intensity).calm(0.0);
         let drawn: usize = (0..SEEDS).map(|seed| draw(&swarm, seed).len()).sum();
@@ -214,7 +214,7 @@ fn the_number_of_episodes_follows_the_intensity() {
 }
 
 #[test]
-fn episodes_at_events_and_sequences_come_besides_what_is_drawn_without_them() {
+fn triggered_episodes_and_sequences_leave_the_other_episodes_unchanged() {
     let events = ["store.led", "disk.sync"];
     let more = everything().on_events(3.0, events).sequences(1.0);
     let (mut at_events, mut total) = (0, 0);
@@ -242,7 +242,7 @@ fn episodes_at_events_and_sequences_come_besides_what_is_drawn_without_them() {
 }
 
 #[test]
-fn a_sequence_across_nodes_ends_in_another_order_than_it_began() {
+fn sequence_across_nodes_heals_in_varying_order() {
     let swarm = Swarm::of(&[FaultKind::Cut]).calm(1.0).sequences(0.5);
     let mut orders = BTreeSet::new();
     for seed in 0..SEEDS {
@@ -266,7 +266,7 @@ fn a_sequence_across_nodes_ends_in_another_order_than_it_began() {
 }
 
 #[test]
-fn without_mixtures_every_kind_is_in_the_most_seeds() {
+fn uniform_swarm_uses_all_kinds_in_most_seeds() {
     let swarm = Swarm::of(&[FaultKind::Crash, FaultKind::Cut, FaultKind::Pause]).intensity(12.0);
     let with_all = |swarm: &Swarm| {
         let all = (0..SEEDS).filter(|seed| words(&draw(swarm, *seed)).len() == 3);

@@ -87,7 +87,7 @@ fn replaced(line: usize, from: &str, to: &str) -> TraceFileError {
 }
 
 #[test]
-fn a_file_is_read_back_as_it_was_written() {
+fn trace_file_round_trips() {
     let (header, records, footer) = a_trace();
     let file = read(written().as_bytes()).unwrap();
     assert_eq!(
@@ -98,7 +98,7 @@ fn a_file_is_read_back_as_it_was_written() {
 }
 
 #[test]
-fn the_tail_of_a_trace_is_a_file_too() {
+fn suffix_of_a_trace_round_trips() {
     let (header, records, footer) = a_trace();
     for first in [2, 5, 6] {
         let mut bytes = Vec::new();
@@ -108,7 +108,7 @@ fn the_tail_of_a_trace_is_a_file_too() {
 }
 
 #[test]
-fn a_file_of_another_version_is_refused_whatever_else_it_holds() {
+fn unknown_version_is_rejected_before_other_fields() {
     let error = error_after(1, |_| {
         "{\"header\":{\"format_version\":7,\"new\":1}}\n".to_owned()
     });
@@ -123,7 +123,7 @@ fn a_file_of_another_version_is_refused_whatever_else_it_holds() {
 }
 
 #[test]
-fn a_file_that_was_cut_off_is_refused() {
+fn truncated_file_is_rejected() {
     let error = read(&b""[..]).unwrap_err();
     assert_error!(error, Truncated { line: 1, .. });
     let error = error_after(8, |_| String::new());
@@ -133,7 +133,7 @@ fn a_file_that_was_cut_off_is_refused() {
 }
 
 #[test]
-fn lines_out_of_place_are_refused() {
+fn misplaced_lines_are_rejected() {
     let error = error_after(1, |_| String::new());
     assert_error!(error, Misplaced { line: 1, .. });
     let error = error_after(1, |text| format!("{text}\n{text}\n"));
@@ -152,7 +152,7 @@ fn lines_out_of_place_are_refused() {
 }
 
 #[test]
-fn lines_that_are_not_of_the_format_are_refused_with_line_and_column() {
+fn malformed_line_is_rejected_with_its_position() {
     for (line, from, to) in [
         (1, "\"build\"", "\"built\""),
         (2, "\"time\"", "\"times\""),
@@ -177,14 +177,14 @@ fn lines_that_are_not_of_the_format_are_refused_with_line_and_column() {
 }
 
 #[test]
-fn a_line_without_an_end_is_refused_before_it_fills_the_memory() {
+fn endless_line_is_rejected_at_the_length_limit() {
     let endless = std::io::BufReader::new(std::io::repeat(b'x'));
     let error = read(endless).unwrap_err();
     assert_error!(error, LineTooLong { line: 1 });
 }
 
 #[test]
-fn changes_of_the_content_are_refused() {
+fn modified_records_are_rejected() {
     let error = replaced(5, "\"time\":3000", "\"time\":1");
     assert_error!(error, TimeWentBack { line: 5, .. });
     let error = replaced(5, "\"clock\":{\"1\":2", "\"clock\":{\"1\":1");

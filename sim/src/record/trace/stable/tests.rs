@@ -57,7 +57,7 @@ fn overlapping_holds_are_marked_in_either_order() {
 }
 
 #[test]
-fn a_grant_out_of_token_order_is_marked() {
+fn grant_out_of_token_order_is_marked() {
     let text = lock_history(&[2, 2, 1, 1]);
     assert!(text.contains("token 1; after token 2\n"), "{text}");
 }

@@ -160,7 +160,7 @@ mod tests {
     }
 
     #[test]
-    fn a_healthy_clock_is_simulated_time_behind_an_epoch() {
+    fn healthy_clock_is_simulated_time_plus_an_epoch() {
         let clock = NodeClock::new(5, 100);
         assert_eq!(clock.read(5), 100);
         assert_eq!(clock.read(12), 107);
@@ -182,7 +182,7 @@ mod tests {
     }
 
     #[test]
-    fn readings_never_go_back_and_deadlines_are_never_early() {
+    fn clock_is_monotonic_and_timers_fire_on_time() {
         let mut clock = NodeClock::new(3, 11);
         let (mut now, mut last) = (3, 0);
         let rates = [1_000_000, 999_999, 100_001, 1_900_000, 1_000_001, 333_333];
@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_node_fires_late_by_its_factor_while_it_is_slow() {
+    fn slow_node_delays_timers_by_its_factor() {
         let mut clock = NodeClock::new(0, 0);
         let (deadline, goal) = set(&clock, 0, 100);
         clock.set_rates(50, 1_000_000, 10_000);
@@ -220,7 +220,7 @@ mod tests {
     }
 
     #[test]
-    fn the_end_of_time_is_never() {
+    fn maximum_deadline_does_not_overflow() {
         let mut clock = NodeClock::new(9, 100);
         assert_eq!(clock.due(u64::MAX, clock.goal(9, u64::MAX)), u64::MAX - 91);
         clock.set_rates(10, 100_000, 1_000_000_000);
@@ -228,7 +228,7 @@ mod tests {
     }
 
     #[test]
-    fn an_offset_moves_the_wall_clock_only() {
+    fn offset_moves_the_wall_clock_only() {
         let mut clock = NodeClock::new(0, 0);
         clock.set_offset(-1_500);
         assert_eq!(clock.read(10), 10);

@@ -175,7 +175,7 @@ mod tests {
     }
 
     #[test]
-    fn clock_faults_are_refused_only_without_the_linker_script() {
+    fn clock_faults_are_rejected_only_without_the_linker_script() {
         let plans = || [plan(&[Fault::Pause]), plan(&[DRIFT])].into_iter();
         assert_eq!(check_std_clocks(plans()).is_ok(), cfg!(target_os = "linux"));
         assert_eq!(reject_clock_faults(plans().take(1)), Ok(()));

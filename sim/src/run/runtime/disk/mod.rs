@@ -162,7 +162,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_keeps_what_is_synced_and_loses_the_rest() {
+    fn crash_keeps_only_synced_data() {
         let (mut disk, file) = (Disk::new(), name("log"));
         disk.content(&file).append(b"kept ");
         sync(&mut disk, &file);
@@ -180,7 +180,7 @@ mod tests {
     }
 
     #[test]
-    fn a_file_that_was_never_synced_is_gone_after_a_crash() {
+    fn crash_removes_a_file_that_was_never_synced() {
         let (mut disk, file) = (Disk::new(), name("a"));
         disk.content(&file).replace(b"x");
         disk.crash(None, SimulationModel::V2);
@@ -189,7 +189,7 @@ mod tests {
     }
 
     #[test]
-    fn a_crash_undoes_a_replace_or_a_removal_that_is_not_synced() {
+    fn crash_undoes_an_unsynced_replace_or_removal() {
         let (mut disk, file) = (Disk::new(), name("a"));
         disk.content(&file).replace(b"old");
         sync(&mut disk, &file);
@@ -207,7 +207,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_covers_what_was_done_before_it_began() {
+    fn sync_covers_only_earlier_writes() {
         let (mut disk, file) = (Disk::new(), name("a"));
         disk.content(&file).append(b"1");
         let point = disk.content(&file).begin_sync();
@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn a_sync_after_a_failed_one_covers_only_what_came_after_it() {
+    fn sync_after_a_failed_sync_covers_only_later_writes() {
         let (mut disk, file) = (Disk::new(), name("a"));
         disk.content(&file).append(b"12");
         let point = disk.content(&file).begin_sync();
@@ -235,7 +235,7 @@ mod tests {
     }
 
     #[test]
-    fn a_torn_tail_is_a_prefix_of_what_was_done_and_never_a_mixture() {
+    fn torn_tail_is_a_prefix_of_the_changes() {
         let mut seen = std::collections::BTreeSet::new();
         for seed in 0..400 {
             let (mut disk, file) = (Disk::new(), name("a"));
@@ -255,7 +255,7 @@ mod tests {
     }
 
     #[test]
-    fn a_wiped_disk_is_empty_but_goes_on_counting() {
+    fn wipe_deletes_files_but_keeps_operation_counts() {
         let (mut disk, file) = (Disk::new(), name("a"));
         assert!(!disk.wipe());
         assert_eq!(disk.next_operation(&file), 1);

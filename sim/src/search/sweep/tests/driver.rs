@@ -56,7 +56,7 @@ fn alone(behavior: Behavior, separation: Separation) -> Vec<(u64, Digest)> {
 }
 
 #[test]
-fn code_that_gambles_does_the_same_alone_and_in_any_batch() {
+fn process_global_state_is_the_same_alone_and_in_any_batch() {
     let expected = alone(Behavior::RecordGlobalState, Separation::Process);
     assert!(expected.windows(2).all(|pair| pair[0].1 != pair[1].1));
     assert_eq!(
@@ -79,7 +79,7 @@ fn code_that_gambles_does_the_same_alone_and_in_any_batch() {
 }
 
 #[test]
-fn failing_seeds_bring_their_story_and_the_others_do_not() {
+fn only_failing_seeds_have_an_explanation() {
     let results = sweep(Behavior::FailSometimes, 2);
     assert_eq!(results.len() as u64, SEEDS);
     for result in &results {
@@ -114,7 +114,7 @@ fn figures_add_up_and_their_digest_covers_every_run() {
 }
 
 #[test]
-fn a_hung_and_a_crashed_seed_do_not_end_the_sweep() {
+fn aborting_and_panicking_seeds_do_not_end_the_sweep() {
     for behavior in [Behavior::Abort, Behavior::Panic] {
         let results = sweep(behavior, 2);
         assert_eq!(results.len() as u64, SEEDS);
@@ -126,7 +126,7 @@ fn a_hung_and_a_crashed_seed_do_not_end_the_sweep() {
 }
 
 #[test]
-fn a_hunt_ends_at_the_first_seed_that_does_not_pass() {
+fn search_stops_at_the_first_failing_seed() {
     let hunted = relay(|_| {
         let scenarios: Vec<Arc<dyn Scenario>> = vec![
             Arc::new(Scripted(Behavior::FailSometimes)),
@@ -154,7 +154,7 @@ fn a_hunt_ends_at_the_first_seed_that_does_not_pass() {
 }
 
 #[test]
-fn a_fresh_thread_answers_for_itself() {
+fn on_fresh_thread_runs_on_a_thread_named_run() {
     let ending = on_fresh_thread(|| std::thread::current().name().map(str::to_owned));
     let named = crate::isolation::Ending::Returned(Some("run".to_owned()));
     assert_eq!(ending.unwrap(), named);

@@ -58,7 +58,7 @@ fn guided_runs_are_the_same_with_any_number_of_workers() {
 }
 
 #[test]
-fn a_sweep_until_nothing_is_new_ends_before_its_seeds_do() {
+fn exploration_stops_early_once_coverage_is_stable() {
     let (results, explored) = explore(Exploration::of_seeds().until_stable(30), 2);
     assert!(
         explored.iter().all(|one| one.is_stable && one.runs < 80),
@@ -72,7 +72,7 @@ fn a_sweep_until_nothing_is_new_ends_before_its_seeds_do() {
 }
 
 #[test]
-fn a_guided_hunt_ends_with_the_first_failure_and_tells_how_many_runs_it_took() {
+fn guided_search_stops_at_the_first_failure_and_counts_its_runs() {
     let (run, seed) = relay(|_| {
         let hunt = Hunt {
             scenario: 1,

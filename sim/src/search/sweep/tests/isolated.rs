@@ -26,7 +26,7 @@ fn outcome(behavior: Behavior) -> Outcome {
 }
 
 #[test]
-fn a_run_that_passes_brings_what_is_kept() {
+fn passing_run_returns_the_requested_data() {
     let report = run(Behavior::Pass, Keep::Report, LIMIT);
     let tail = run(Behavior::Pass, Keep::Tail(3), LIMIT);
     let trace = run(Behavior::Pass, Keep::Trace, LIMIT);
@@ -42,7 +42,7 @@ fn a_run_that_passes_brings_what_is_kept() {
 }
 
 #[test]
-fn a_hung_run_is_stalled_by_the_wall_clock() {
+fn hung_run_is_stalled_by_the_wall_clock() {
     let planned = run(Behavior::Hang, Keep::Report, Duration::from_millis(300));
     let stalled = matches!(
         &planned.run.report.outcome,
@@ -54,14 +54,14 @@ fn a_hung_run_is_stalled_by_the_wall_clock() {
 }
 
 #[test]
-fn a_run_that_waits_for_ever_is_stalled_by_its_own_limit() {
+fn run_that_waits_forever_stalls_at_its_liveness_limit() {
     let outcome = outcome(Behavior::Wait);
     let stalled = matches!(&outcome, Outcome::Stalled { bound, .. } if bound == "liveness");
     assert!(stalled, "{outcome:?}");
 }
 
 #[test]
-fn a_crash_is_a_panic_that_names_the_signal_or_the_code() {
+fn process_crash_is_reported_with_its_signal_or_exit_code() {
     let text = |outcome: Outcome| {
         let Outcome::Panicked { text, .. } = outcome else {
             panic!("{outcome:?}");
@@ -77,7 +77,7 @@ fn a_crash_is_a_panic_that_names_the_signal_or_the_code() {
 }
 
 #[test]
-fn a_panic_tells_its_text_and_place() {
+fn panic_is_reported_with_its_message_and_location() {
     let outcome = outcome(Behavior::Panic);
     let is_expected = matches!(
         &outcome,
@@ -88,7 +88,7 @@ fn a_panic_tells_its_text_and_place() {
 }
 
 #[test]
-fn a_panic_in_the_plan_is_an_outcome_of_the_seed() {
+fn panic_during_plan_generation_is_an_outcome() {
     let planned = run(Behavior::PanicInPlan, Keep::Report, LIMIT);
     let is_expected = matches!(
         &planned.run.report.outcome,
@@ -99,7 +99,7 @@ fn a_panic_in_the_plan_is_an_outcome_of_the_seed() {
 }
 
 #[test]
-fn a_failing_seed_that_differs_from_itself_has_diverged() {
+fn nondeterministic_failure_is_reported_as_diverged() {
     let outcome = relay(|_| {
         let planned = run_seed(
             &Scripted(Behavior::RecordProcessId),

@@ -20,7 +20,7 @@ fn squares(workers: usize, jobs: u64) -> Vec<(u64, u64)> {
 }
 
 #[test]
-fn answers_come_in_the_order_of_the_jobs_with_any_number_of_workers() {
+fn results_are_in_job_order_with_any_number_of_workers() {
     let expected: Vec<_> = (0..1_000).map(|job| (job, job * job)).collect();
     for workers in [1, 2, 7] {
         assert_eq!(relay(|_| squares(workers, 1_000)).unwrap(), expected);
@@ -28,7 +28,7 @@ fn answers_come_in_the_order_of_the_jobs_with_any_number_of_workers() {
 }
 
 #[test]
-fn a_worker_that_ends_is_an_error_and_not_a_hang() {
+fn worker_exit_is_an_error_and_not_a_hang() {
     let ended = relay(|separation| {
         assert_eq!(separation, Separation::Process);
         let work = |job: u64| {
@@ -46,7 +46,7 @@ fn a_worker_that_ends_is_an_error_and_not_a_hang() {
 }
 
 #[test]
-fn a_job_that_fails_says_why() {
+fn failed_job_returns_its_error() {
     let reason = relay(|_| {
         let pool = Pool::fork(2, |job: u64| match job {
             7 => Err::<u64, _>("seven".to_owned()),
@@ -61,7 +61,7 @@ fn a_job_that_fails_says_why() {
 }
 
 #[test]
-fn a_break_leaves_the_rest_undone() {
+fn break_abandons_the_remaining_jobs() {
     let taken = relay(|_| {
         let pool = Pool::fork(2, |job: u64| Ok(job)).unwrap();
         let mut taken = Vec::new();
@@ -98,7 +98,7 @@ fn isolated_thread_state() -> Result<(String, u64), String> {
 }
 
 #[test]
-fn a_run_from_a_worker_finds_what_a_run_alone_finds() {
+fn run_in_a_worker_has_the_same_thread_state_as_a_standalone_run() {
     let (alone, from_worker) = relay(|separation| {
         assert_eq!(separation, Separation::Process);
         let mut from_worker = Vec::new();

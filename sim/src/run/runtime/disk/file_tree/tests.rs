@@ -212,7 +212,7 @@ fn torn_crash_never_mixes_data_from_before_and_after_a_truncation() {
 }
 
 #[test]
-fn folders_move_with_what_is_in_them() {
+fn renamed_directory_keeps_its_contents() {
     let mut tree = FileTree::new();
     tree.create_folders(Path::new("/a/b")).unwrap();
     write(&mut tree, "/a/b/file", b"x");
@@ -230,7 +230,7 @@ fn folders_move_with_what_is_in_them() {
 }
 
 #[test]
-fn errors_are_those_of_linux() {
+fn errors_match_linux() {
     let mut tree = FileTree::new();
     let read_only = OpenFlags {
         read: true,
@@ -261,7 +261,7 @@ fn errors_are_those_of_linux() {
 }
 
 #[test]
-fn paths_are_made_plain() {
+fn paths_are_normalized() {
     let cases = [
         ("a/b", "/a/b"),
         ("/a/../b/./c", "/b/c"),

@@ -47,7 +47,7 @@ fn of(readings: &Readings, node: u32) -> Vec<(u64, Timestamp, Duration)> {
 }
 
 #[test]
-fn an_offset_moves_the_wall_clock_of_its_node_while_it_holds() {
+fn active_offset_moves_only_the_wall_clock_of_its_node() {
     let offset = Fault::ClockOffset { offset_ms: -5_000 };
     let (run, readings) = read([episode(offset, node(2), 200, 600)]);
     assert!(run.report.episodes[0].effective);
@@ -70,7 +70,7 @@ fn an_offset_moves_the_wall_clock_of_its_node_while_it_holds() {
 }
 
 #[test]
-fn drift_changes_the_rate_of_its_node_while_it_holds() {
+fn active_drift_changes_the_clock_rate_of_its_node() {
     let drift = Fault::ClockDrift { rate_ppm: 100_000 };
     let (run, readings) = read([episode(drift, node(2), 200, 600)]);
     assert!(run.report.episodes[0].effective);
@@ -98,7 +98,7 @@ fn drift_changes_the_rate_of_its_node_while_it_holds() {
 }
 
 #[test]
-fn a_timer_of_a_fast_clock_fires_early_in_simulated_time_and_never_early_on_its_clock() {
+fn timer_on_a_fast_clock_fires_early_only_in_simulated_time() {
     let script = script()
         .process(|context| async move {
             let runtime = context.runtime();
@@ -125,7 +125,7 @@ fn a_timer_of_a_fast_clock_fires_early_in_simulated_time_and_never_early_on_its_
 }
 
 #[test]
-fn a_clock_that_nobody_reads_is_not_effectively_off() {
+fn fault_on_an_unread_clock_is_not_effective() {
     let idle = script();
     let offset = episode(Fault::ClockOffset { offset_ms: 1_000 }, node(1), 100, 900);
     let drift = episode(Fault::ClockDrift { rate_ppm: 1_000 }, node(1), 100, 900);

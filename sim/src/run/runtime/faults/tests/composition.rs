@@ -42,7 +42,7 @@ fn settled(episodes: Vec<Episode>, seed: u64) -> (Run, Vec<NodeId>, Vec<bool>) {
 }
 
 #[test]
-fn the_core_is_healed_and_the_rest_stays_broken() {
+fn liveness_phase_heals_only_the_quorum() {
     for seed in 0..8 {
         let crash = Fault::Crash { wipe_disk: false };
         let (run, core, up) = settled(vec![forever(crash, Target::All)], seed);
@@ -56,7 +56,7 @@ fn the_core_is_healed_and_the_rest_stays_broken() {
 }
 
 #[test]
-fn messages_pass_within_the_healed_core_and_not_beyond_it() {
+fn messages_are_delivered_only_within_the_healed_quorum() {
     let cut = Fault::Cut { in_flight: true };
     let (run, core, _) = settled(vec![forever(cut, Target::All)], 3);
     let healed = run
@@ -79,7 +79,7 @@ fn messages_pass_within_the_healed_core_and_not_beyond_it() {
 }
 
 #[test]
-fn an_episode_on_the_core_alone_is_over_when_the_core_is_healed() {
+fn episode_within_the_quorum_ends_when_the_quorum_is_healed() {
     let (run, core, _) = settled(vec![], 5);
     let inside = core[0];
     let outside = (1..=3).map(NodeId).find(|id| !core.contains(id)).unwrap();
@@ -101,7 +101,7 @@ fn an_episode_on_the_core_alone_is_over_when_the_core_is_healed() {
 }
 
 #[test]
-fn an_episode_reports_its_course_in_order() {
+fn episode_is_armed_fired_effective_and_healed_in_order() {
     let crash = Fault::Crash { wipe_disk: false };
     let run = chatter().run(&plan([episode(crash, node(1), 100, 350)]));
     let timeline: Vec<_> = events!(run.trace.iter(), Fault)
@@ -120,7 +120,7 @@ fn an_episode_reports_its_course_in_order() {
 }
 
 #[test]
-fn an_episode_that_would_begin_after_the_safety_phase_never_does() {
+fn episode_after_the_safety_phase_never_starts() {
     let late = episode(Fault::Pause, node(1), 1_001, 2_000);
     let (run, ..) = settled(vec![late], 1);
     let report = &run.report.episodes[0];
@@ -131,7 +131,7 @@ fn an_episode_that_would_begin_after_the_safety_phase_never_does() {
 }
 
 #[test]
-fn every_kind_of_fault_at_once_gives_the_same_trace_twice() {
+fn all_faults_combined_are_deterministic() {
     let mean = ms(3);
     let everywhere = [
         Fault::Drop { probability: 0.1 },
@@ -164,7 +164,7 @@ fn every_kind_of_fault_at_once_gives_the_same_trace_twice() {
 }
 
 #[test]
-fn any_swarm_gives_the_same_trace_twice_and_breaks_no_promise_of_the_world() {
+fn random_faults_are_deterministic_and_pass_the_standard_checkers() {
     let swarm = Swarm::of(FaultKind::MESSAGES)
         .unhealed(0.1)
         .and(FaultKind::NODES)

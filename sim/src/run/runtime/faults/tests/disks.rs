@@ -89,20 +89,20 @@ fn losses(run: &Run) -> Vec<(u64, bool)> {
 }
 
 #[test]
-fn a_crash_loses_what_is_not_synced_and_keeps_what_is() {
+fn crash_loses_only_unsynced_data() {
     let (run, left) = survivors(vec![crash(false)], 1);
     assert_eq!(left.as_deref(), Some("synced "));
     assert_eq!(losses(&run), [(10, false)]);
 }
 
 #[test]
-fn a_crash_that_wipes_the_disk_leaves_nothing() {
+fn wiping_crash_deletes_synced_data() {
     let (_, left) = survivors(vec![crash(true)], 1);
     assert_eq!(left, None);
 }
 
 #[test]
-fn torn_tail_leaves_a_prefix_or_zeros_that_the_seed_decides() {
+fn torn_tail_leaves_a_seeded_prefix_or_zeros() {
     let torn = || episode(Fault::TornTail, node(1), 100, 900);
     let mut seen = std::collections::BTreeSet::new();
     for seed in 0..40 {
@@ -127,14 +127,14 @@ fn torn_tail_leaves_a_prefix_or_zeros_that_the_seed_decides() {
 }
 
 #[test]
-fn a_disk_without_a_crash_has_no_torn_tail() {
+fn disk_without_a_crash_has_no_torn_tail() {
     let (run, left) = survivors(vec![episode(Fault::TornTail, node(1), 100, 900)], 1);
     assert_eq!(left.as_deref(), Some("synced not synced"));
     assert!(!run.report.episodes[0].effective);
 }
 
 #[test]
-fn disk_errors_strike_their_share_of_the_operations_of_their_node() {
+fn disk_errors_fail_operations_of_their_node_at_the_given_rate() {
     let errors = Fault::DiskError { probability: 0.5 };
     let run = run([episode(errors, node(1), 200, 800)], |world| async move {
         let mut failed = 0;
@@ -159,7 +159,7 @@ fn disk_errors_strike_their_share_of_the_operations_of_their_node() {
 }
 
 #[test]
-fn a_failed_replace_leaves_the_old_content() {
+fn failed_replace_leaves_the_old_content() {
     let errors = Fault::DiskError { probability: 1.0 };
     run([episode(errors, node(1), 200, 400)], |world| async move {
         disk(&world, 1).replace(&file("a"), b"old").await?;
@@ -174,7 +174,7 @@ fn a_failed_replace_leaves_the_old_content() {
 }
 
 #[test]
-fn a_full_disk_takes_nothing_more_and_can_still_be_read() {
+fn full_disk_rejects_writes_but_allows_reads() {
     let run = run(
         [episode(Fault::DiskFull, node(1), 200, 400)],
         |world| async move {
@@ -195,7 +195,7 @@ fn a_full_disk_takes_nothing_more_and_can_still_be_read() {
 }
 
 #[test]
-fn a_sync_that_a_crash_interrupts_makes_nothing_durable() {
+fn sync_interrupted_by_a_crash_makes_nothing_durable() {
     run([crash(false)], |world| async move {
         let before = disk(&world, 1);
         before.append(&file("a"), b"x").await?;
@@ -245,7 +245,7 @@ fn stall(node: u32, from: u64, to: u64) -> Episode {
 }
 
 #[test]
-fn a_stalled_disk_answers_nothing_until_the_episode_ends() {
+fn stalled_disk_completes_nothing_until_the_episode_ends() {
     let run = run([stall(1, 200, 500)], |world| async move {
         let healthy = one_of_each(&world, 1).await?;
         assert!(healthy.iter().all(|time| *time < ms(1)), "{healthy:?}");
@@ -266,7 +266,7 @@ fn a_stalled_disk_answers_nothing_until_the_episode_ends() {
 }
 
 #[test]
-fn a_sync_that_waits_for_a_stalled_disk_makes_nothing_durable() {
+fn sync_on_a_stalled_disk_makes_nothing_durable() {
     run([stall(1, 200, 900), crash(false)], |world| async move {
         disk(&world, 1).append(&file("a"), b"x").await?;
         world.sleep_until(ms(201)).await;
@@ -289,7 +289,7 @@ fn a_sync_that_waits_for_a_stalled_disk_makes_nothing_durable() {
 }
 
 #[test]
-fn a_slow_disk_takes_a_time_more_for_each_operation_that_the_seed_decides() {
+fn slow_disk_adds_a_seeded_delay_to_each_operation() {
     let (min, max) = (ms(2), ms(9));
     let slow = || {
         let delay = Fault::Delay(Delay::Uniform { min, max });
@@ -326,7 +326,7 @@ fn a_slow_disk_takes_a_time_more_for_each_operation_that_the_seed_decides() {
 }
 
 #[test]
-fn only_what_a_disk_can_do_is_put_on_it() {
+fn invalid_disk_episode_is_rejected() {
     let refused = |fault, target| {
         let plan = plan([episode(fault, target, 200, 300)]);
         plan.validate().unwrap_err().to_string()
@@ -351,7 +351,7 @@ fn only_what_a_disk_can_do_is_put_on_it() {
 }
 
 #[test]
-fn a_stalled_disk_is_told_as_such() {
+fn hold_on_a_disk_is_described_as_a_stall() {
     let describe = |target| describe_episode(&episode(Fault::Hold, target, 200, 300));
     assert_eq!(
         describe(Target::disk(NodeId(2))),
@@ -382,7 +382,7 @@ fn boot_on_stalled_disk(until: u64, always_fails: bool) -> Run {
 }
 
 #[test]
-fn a_boot_that_times_out_on_a_stalled_disk_is_repeated_when_the_disk_answers() {
+fn boot_that_times_out_on_a_stalled_disk_is_retried_after_the_stall() {
     let run = boot_on_stalled_disk(500, false);
     assert_eq!(run.report.outcome, Outcome::Passed);
     let starts = run.trace.iter().filter(|record| {
@@ -394,7 +394,7 @@ fn a_boot_that_times_out_on_a_stalled_disk_is_repeated_when_the_disk_answers() {
 }
 
 #[test]
-fn a_stalled_disk_does_not_excuse_a_boot_that_fails_without_it() {
+fn boot_error_unrelated_to_a_stall_is_a_violation() {
     for until in [50, 500] {
         let outcome = boot_on_stalled_disk(until, true).report.outcome;
         let Outcome::Violated(violation) = outcome else {

@@ -53,7 +53,7 @@ fn writes(episode: Episode) -> Run {
 }
 
 #[test]
-fn a_crash_comes_between_a_write_and_its_sync() {
+fn trigger_can_crash_a_node_between_write_and_sync() {
     let crash = Fault::Crash { wipe_disk: false };
     let event = Trigger::event("disk.replace copy/");
     let run = writes(on(event, 2, crash, Target::Node(Target::EVENT_NODE)));
@@ -74,7 +74,7 @@ fn a_crash_comes_between_a_write_and_its_sync() {
 }
 
 #[test]
-fn a_domain_stands_for_all_its_events() {
+fn domain_trigger_matches_all_its_events() {
     // A replace and a sync for each file.
     let event = Trigger::event("disk.");
     let run = writes(on(event, 5, Fault::Pause, Target::Node(Target::EVENT_NODE)));
@@ -82,7 +82,7 @@ fn a_domain_stands_for_all_its_events() {
 }
 
 #[test]
-fn an_event_that_does_not_come_often_enough_begins_nothing() {
+fn episode_does_not_start_before_its_trigger_count() {
     let event = Trigger::event("disk.replace copy/");
     let run = writes(on(event, 3, Fault::Pause, Target::Node(Target::EVENT_NODE)));
     assert_eq!(timeline(&run), (None, vec![]));
@@ -90,7 +90,7 @@ fn an_event_that_does_not_come_often_enough_begins_nothing() {
 }
 
 #[test]
-fn an_event_ends_what_another_one_began() {
+fn end_event_ends_the_episode() {
     let event = Trigger::between("disk.replace log", "disk.sync copy/1");
     let hold = on(event, 1, Fault::Pause, Target::Node(NodeId(3)));
     let (_, times) = timeline(&writes(Episode {
@@ -108,7 +108,7 @@ fn an_event_ends_what_another_one_began() {
 }
 
 #[test]
-fn the_peer_is_whom_the_event_names_or_any_other_node() {
+fn event_peer_is_the_named_node_or_a_random_other() {
     let link = Target::Link {
         from: Target::EVENT_NODE,
         to: Target::EVENT_PEER,
@@ -138,7 +138,7 @@ fn the_peer_is_whom_the_event_names_or_any_other_node() {
 }
 
 #[test]
-fn a_plan_with_an_event_that_does_not_exist_is_refused() {
+fn unknown_trigger_event_is_rejected() {
     let refused = |episode| plan([episode]).validate().unwrap_err();
     for event in [
         Trigger::event("disk.replaced"),

@@ -48,7 +48,7 @@ fn extended_fault_is_shown_under_its_own_name() {
 }
 
 #[test]
-fn invalid_reordering_is_not_taken_for_an_extended_fault() {
+fn invalid_reordering_is_not_an_extended_fault() {
     for probability in [-1.0, -0.5, 2.0, f64::MIN, f64::NEG_INFINITY, f64::NAN] {
         let window = super::ms(1_000);
         let fault = Fault::Reorder {

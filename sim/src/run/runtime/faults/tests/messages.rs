@@ -58,7 +58,7 @@ fn without_faults_every_message_arrives_once_after_a_healthy_delay() {
 }
 
 #[test]
-fn a_drop_loses_its_share_of_its_link_while_it_holds() {
+fn drop_loses_messages_of_its_link_at_the_given_rate() {
     let drop = Fault::Drop { probability: 0.5 };
     let (run, observed) = run([episode(drop, link(1, 2), 200, 800)]);
     let mut lost = 0;
@@ -78,7 +78,7 @@ fn a_drop_loses_its_share_of_its_link_while_it_holds() {
 }
 
 #[test]
-fn a_fault_that_never_strikes_is_not_effective() {
+fn fault_that_affects_no_message_is_not_effective() {
     let never = Fault::Drop { probability: 0.0 };
     let own = Target::Link {
         from: NodeId(1),
@@ -106,7 +106,7 @@ fn under_delay(delay: Delay) -> Vec<u64> {
 }
 
 #[test]
-fn a_uniform_delay_adds_between_its_bounds() {
+fn uniform_delay_stays_within_its_bounds() {
     let (min, max) = (ms(20), ms(40));
     let delays = under_delay(Delay::Uniform { min, max });
     for after in &delays {
@@ -117,7 +117,7 @@ fn a_uniform_delay_adds_between_its_bounds() {
 }
 
 #[test]
-fn an_exponential_delay_has_its_mean_and_a_bound() {
+fn exponential_delay_has_its_mean_and_a_bound() {
     let delays = under_delay(Delay::Exponential { mean: ms(10) });
     let mean = delays.iter().sum::<u64>() / delays.len() as u64;
     assert!((7_000_000..17_000_000).contains(&mean), "{mean}");
@@ -125,7 +125,7 @@ fn an_exponential_delay_has_its_mean_and_a_bound() {
 }
 
 #[test]
-fn a_bimodal_delay_is_mostly_fast_and_sometimes_slow() {
+fn bimodal_delay_is_mostly_fast_and_sometimes_slow() {
     let delays = under_delay(Delay::Bimodal {
         fast: ms(1),
         slow: ms(100),
@@ -139,7 +139,7 @@ fn a_bimodal_delay_is_mostly_fast_and_sometimes_slow() {
 }
 
 #[test]
-fn a_duplicate_arrives_after_its_original() {
+fn duplicate_arrives_after_its_original() {
     let duplicate = Fault::Duplicate { probability: 0.5 };
     let (run, observed) = run([episode(duplicate, link(3, 1), 200, 800)]);
     let mut doubled = 0;
@@ -165,7 +165,7 @@ fn a_duplicate_arrives_after_its_original() {
 }
 
 #[test]
-fn a_reordered_message_falls_behind_later_ones_within_the_window() {
+fn reordered_message_falls_behind_later_ones_within_the_window() {
     let reorder = Fault::Reorder {
         probability: 0.3,
         window: ms(50),
@@ -186,7 +186,7 @@ fn a_reordered_message_falls_behind_later_ones_within_the_window() {
 }
 
 #[test]
-fn what_is_held_is_released_in_order_when_the_hold_ends() {
+fn held_messages_are_released_in_order() {
     let (run, observed) = run([episode(Fault::Hold, link(1, 2), 200, 500)]);
     let held: Vec<_> = observed
         .sent
@@ -239,7 +239,7 @@ fn cut_with_messages_in_flight(in_flight: bool) -> (Run, Observed) {
 }
 
 #[test]
-fn a_cut_loses_what_is_sent_while_it_holds_and_spares_what_is_under_way() {
+fn cut_drops_new_messages_but_not_those_in_flight() {
     let (run, observed) = cut_with_messages_in_flight(false);
     for (at, effects) in observed.link(1, 2) {
         let is_cut = (500..600).contains(&(at / MILLISECOND));
@@ -256,7 +256,7 @@ fn a_cut_loses_what_is_sent_while_it_holds_and_spares_what_is_under_way() {
 }
 
 #[test]
-fn a_cut_in_flight_also_loses_what_is_under_way() {
+fn cut_with_in_flight_also_drops_messages_in_flight() {
     let (_, observed) = cut_with_messages_in_flight(true);
     let in_flight_messages = observed
         .link(1, 2)
@@ -274,7 +274,7 @@ fn a_cut_in_flight_also_loses_what_is_under_way() {
 }
 
 #[test]
-fn isolation_partitions_and_one_way_cuts_cover_their_links_alone() {
+fn each_partition_target_cuts_only_its_links() {
     let cut = Fault::Cut { in_flight: false };
     let between = Target::Between {
         left: vec![NodeId(1)],
@@ -327,7 +327,7 @@ fn storm() -> Vec<Episode> {
 }
 
 #[test]
-fn removing_one_episode_leaves_every_message_that_it_did_not_cover_as_it_was() {
+fn removing_an_episode_does_not_affect_other_links() {
     let (_, all) = run(storm());
     for removed in 0..storm().len() {
         let mut episodes = storm();
@@ -353,7 +353,7 @@ fn removing_one_episode_leaves_every_message_that_it_did_not_cover_as_it_was() {
 }
 
 #[test]
-fn faults_on_one_link_decide_apart_from_each_other() {
+fn faults_on_one_link_are_independent() {
     let drop = episode(Fault::Drop { probability: 0.4 }, link(1, 2), 200, 800);
     let double = episode(Fault::Duplicate { probability: 0.4 }, link(1, 2), 200, 800);
     let (_, alone) = run([drop.clone()]);
@@ -393,7 +393,7 @@ fn is_same(effect: Effect, other: Effect) -> bool {
 }
 
 #[test]
-fn a_storm_gives_the_same_trace_twice() {
+fn overlapping_message_faults_are_deterministic() {
     let (first, _) = run(storm());
     let (second, _) = run(storm());
     assert_eq!(first.report, second.report);
@@ -401,7 +401,7 @@ fn a_storm_gives_the_same_trace_twice() {
 }
 
 #[test]
-fn queues_are_bounded_and_tell_who_finds_them_full() {
+fn full_link_rejects_and_full_inbox_drops_messages() {
     let script = script().drive(|world| async move {
         let runtime = |id| {
             let node = world.node(NodeId(id)).expect("the node is up");

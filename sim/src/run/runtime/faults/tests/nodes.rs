@@ -49,7 +49,7 @@ const fn crashed(incarnation: u32, wiped: bool) -> NodeEvent {
 }
 
 #[test]
-fn a_crash_ends_one_incarnation_and_its_end_begins_the_next() {
+fn crashed_node_restarts_when_the_episode_ends() {
     let run = run([episode(CRASH, node(2), 200, 500)]);
     let expected = [(0, started(1)), (200, crashed(1, false)), (500, started(2))];
     assert_eq!(life_of(&run, 2), expected);
@@ -60,7 +60,7 @@ fn a_crash_ends_one_incarnation_and_its_end_begins_the_next() {
 }
 
 #[test]
-fn a_crash_of_a_node_that_is_down_is_not_effective_and_delays_the_restart() {
+fn crash_of_a_node_that_is_down_is_not_effective_and_delays_the_restart() {
     let overlapping = [
         episode(CRASH, node(2), 200, 400),
         episode(CRASH, node(2), 300, 600),
@@ -73,7 +73,7 @@ fn a_crash_of_a_node_that_is_down_is_not_effective_and_delays_the_restart() {
 }
 
 #[test]
-fn two_crashes_at_one_instant_are_one() {
+fn simultaneous_crashes_cause_one_restart() {
     let run = run([
         episode(CRASH, node(2), 200, 400),
         episode(CRASH, Target::All, 200, 400),
@@ -84,7 +84,7 @@ fn two_crashes_at_one_instant_are_one() {
 }
 
 #[test]
-fn a_message_to_a_node_that_is_down_is_refused_but_lost_if_the_link_is_cut() {
+fn message_to_a_node_that_is_down_is_refused_but_lost_if_the_link_is_cut() {
     let cut = Fault::Cut { in_flight: false };
     let run = run([
         episode(CRASH, node(2), 200, 500),
@@ -124,7 +124,7 @@ impl Drop for ProbeOnDrop {
 }
 
 #[test]
-fn what_a_dead_incarnation_does_has_no_effect() {
+fn operations_of_a_dead_incarnation_have_no_effect() {
     let results = Arc::new(Mutex::new(Vec::new()));
     let kept = results.clone();
     let script = script().process(move |context| {
@@ -154,7 +154,7 @@ fn what_a_dead_incarnation_does_has_no_effect() {
 }
 
 #[test]
-fn a_paused_node_does_nothing_until_it_goes_on() {
+fn paused_node_does_nothing_until_it_resumes() {
     let run = run([episode(Fault::Pause, node(2), 200, 500)]);
     let expected = [
         (0, started(1)),
@@ -178,7 +178,7 @@ fn a_paused_node_does_nothing_until_it_goes_on() {
 }
 
 #[test]
-fn a_pause_that_nobody_notices_is_not_effective() {
+fn pause_of_an_idle_node_is_not_effective() {
     let script = script().process(|context| async move {
         context.runtime().sleep(ms(600)).await;
     });
@@ -190,7 +190,7 @@ fn a_pause_that_nobody_notices_is_not_effective() {
 }
 
 #[test]
-fn a_paused_node_that_crashes_starts_paused_as_long_as_the_pause_holds() {
+fn node_that_crashes_during_a_pause_restarts_paused() {
     let run = run([
         episode(Fault::Pause, node(2), 200, 600),
         episode(CRASH, node(2), 300, 400),
@@ -212,7 +212,7 @@ fn a_paused_node_that_crashes_starts_paused_as_long_as_the_pause_holds() {
 }
 
 #[test]
-fn two_pauses_end_with_the_last() {
+fn overlapping_pauses_end_with_the_last() {
     let run = run([
         episode(Fault::Pause, node(2), 200, 400),
         episode(Fault::Pause, node(2), 300, 500),
@@ -226,7 +226,7 @@ fn two_pauses_end_with_the_last() {
 }
 
 #[test]
-fn timers_of_a_slow_node_are_late_by_the_factor_and_its_messages_too() {
+fn slow_node_delays_its_timers_and_messages_by_the_factor() {
     let ticks = Arc::new(Mutex::new(Vec::new()));
     let seen = ticks.clone();
     let script = script().process(move |context| {
@@ -271,7 +271,7 @@ fn timers_of_a_slow_node_are_late_by_the_factor_and_its_messages_too() {
 }
 
 #[test]
-fn an_episode_begins_at_the_counted_occurrence_of_its_trigger() {
+fn episode_begins_at_the_counted_occurrence_of_its_trigger() {
     let on = |event, count| Episode {
         start: Start::On { event, count },
         ..episode(CRASH, node(2), 0, 100)
@@ -300,7 +300,7 @@ fn an_episode_begins_at_the_counted_occurrence_of_its_trigger() {
 }
 
 #[test]
-fn a_note_begins_an_episode() {
+fn note_begins_an_episode() {
     let mut plan = plan([Episode {
         start: Start::On {
             event: Trigger::Note("go".into()),
@@ -325,7 +325,7 @@ fn a_note_begins_an_episode() {
 }
 
 #[test]
-fn tasks_have_an_owner_and_a_place_and_strangers_are_found() {
+fn tasks_have_an_owner_and_a_location_and_foreign_tasks_are_detected() {
     #[expect(clippy::disallowed_methods, reason = "the wrong way to start a task")]
     fn stray() {
         drop(madsim::task::spawn(std::future::pending::<()>()));

@@ -123,7 +123,7 @@ impl<'a> Wire<'a> {
 }
 
 #[test]
-fn a_request_and_its_answer_take_two_segments() {
+fn request_and_response_take_two_segments() {
     let mut wire = Wire::healthy();
     let before = wire.sent;
     for _ in 0..10 {
@@ -141,7 +141,7 @@ fn a_request_and_its_answer_take_two_segments() {
 }
 
 #[test]
-fn a_stream_that_is_shut_down_ends_and_the_other_goes_on() {
+fn shutdown_ends_only_one_direction() {
     let mut wire = Wire::healthy();
     wire.write(0, b"all");
     wire.end(0).end_writing().unwrap();
@@ -169,7 +169,7 @@ fn a_stream_that_is_shut_down_ends_and_the_other_goes_on() {
 }
 
 #[test]
-fn a_reader_that_reads_nothing_blocks_the_writer_until_it_reads() {
+fn full_buffers_block_the_writer_until_the_peer_reads() {
     let mut wire = Wire::healthy();
     let mut written = 0;
     for _ in 0..100 {
@@ -192,7 +192,7 @@ fn a_reader_that_reads_nothing_blocks_the_writer_until_it_reads() {
 }
 
 #[test]
-fn a_stream_goes_on_soon_after_its_wire_has_healed_or_breaks_after_a_quarter_of_an_hour() {
+fn stream_resumes_after_a_short_outage_and_times_out_after_a_long_one() {
     for (length, breaks) in [(700 * SECOND, false), (1_000 * SECOND, true)] {
         let cut = SECOND + 20 * MILLISECOND;
         let healed = cut + length;
@@ -214,7 +214,7 @@ fn a_stream_goes_on_soon_after_its_wire_has_healed_or_breaks_after_a_quarter_of_
 }
 
 #[test]
-fn whoever_leaves_something_unread_or_unheard_resets_the_connection() {
+fn unread_data_on_a_closed_socket_resets_the_connection() {
     let mut wire = Wire::healthy();
     wire.write(0, b"never read");
     wire.run_for(10 * MILLISECOND);
@@ -238,7 +238,7 @@ fn whoever_leaves_something_unread_or_unheard_resets_the_connection() {
 }
 
 #[test]
-fn nobody_who_answers_is_a_time_out() {
+fn connect_to_a_silent_peer_times_out() {
     let mut wire = Wire::new(|_, _| vec![]);
     wire.run_for(126 * SECOND);
     assert!(!wire.end(0).is_broken());
@@ -262,7 +262,7 @@ fn keepalive_times_out_only_if_the_peer_is_silent() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(40))]
     #[test]
-    fn bytes_arrive_whole_and_in_order_whatever_the_wire_does(
+    fn bytes_arrive_in_order_despite_loss_duplication_and_delay(
         seed: u64,
         loss in 0.0..0.3_f64,
         copies in 0.0..0.3_f64,

@@ -123,7 +123,7 @@ fn responses_under(model: SimulationModel, plan: &Plan) -> (Vec<Duration>, Optio
 }
 
 #[test]
-fn a_server_answers_a_client_and_the_trace_tells_of_it() {
+fn connection_lifecycle_is_recorded_in_the_trace() {
     let (times, error, run) = responses(&plan(1));
     assert_eq!(run.report.outcome, Outcome::Passed);
     assert_eq!((times.len(), error), (50, None));
@@ -148,7 +148,7 @@ fn a_server_answers_a_client_and_the_trace_tells_of_it() {
 }
 
 #[test]
-fn a_cut_stalls_a_stream_which_goes_on_after_it() {
+fn stream_stalls_during_a_cut_and_then_resumes() {
     let mut plan = plan(2);
     let cut = Fault::Cut { in_flight: true };
     let target = Target::Node(NodeId(1));
@@ -163,7 +163,7 @@ fn a_cut_stalls_a_stream_which_goes_on_after_it() {
 }
 
 #[test]
-fn loss_copies_and_other_order_are_only_delay_for_a_stream() {
+fn loss_duplication_and_reordering_only_delay_a_stream() {
     let mut plan = plan(1);
     let delay = Delay::Uniform {
         min: Duration::ZERO,
@@ -256,7 +256,7 @@ fn closed_port_refuses_and_crashed_host_refuses_or_is_silent() {
 }
 
 #[test]
-fn the_workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
+fn workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
     let everywhere: SocketAddr = "0.0.0.0:80".parse().unwrap();
     let server = move |context: Context<SimRuntime>| async move {
         let runtime = context.runtime();

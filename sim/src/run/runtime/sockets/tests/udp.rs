@@ -25,7 +25,7 @@ async fn receive(socket: &UdpSocket) -> std::io::Result<(Vec<u8>, SocketAddr)> {
 }
 
 #[test]
-fn datagrams_are_lost_doubled_and_reordered_but_never_torn() {
+fn datagrams_are_lost_duplicated_and_reordered_but_never_split() {
     let mut plan = Plan::new("script", 1, 1);
     plan.limits.safety = 3 * SECOND;
     let window = SECOND / 100;
@@ -76,7 +76,7 @@ fn datagrams_are_lost_doubled_and_reordered_but_never_torn() {
 }
 
 #[test]
-fn a_connected_socket_learns_that_nobody_is_there() {
+fn connected_socket_reports_a_closed_port() {
     let plan = Plan::new("script", 1, 1);
     let script = script().process(|_| std::future::pending());
     let script = script.drive(|_| async move {
