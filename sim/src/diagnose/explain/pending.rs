@@ -193,6 +193,7 @@ fn queue_entry(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
 }
 
 /// Returns the lock or leadership that an event grants (`true`) or takes away (`false`).
+#[rustfmt::skip]
 fn holding(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
     use CoordinationEvent::{Election, Lock};
     use ElectionEvent as E;
@@ -212,18 +213,10 @@ fn holding(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
         ));
     }
     let Election(
-        change @ (E::Elected {
-            election, session, ..
-        }
-        | E::Resumed {
-            election, session, ..
-        }
-        | E::Resigned {
-            election, session, ..
-        }
-        | E::Lost {
-            election, session, ..
-        }),
+        change @ (E::Elected { election, session, .. }
+        | E::Resumed { election, session, .. }
+        | E::Resigned { election, session, .. }
+        | E::Lost { election, session, .. }),
     ) = event
     else {
         return None;
@@ -277,26 +270,25 @@ fn step(event: &TraceEvent) -> Option<(Unfinished<'_>, bool)> {
     }
 }
 
+#[rustfmt::skip]
 fn supervision(event: &SupervisionEvent) -> Option<(Unfinished<'_>, bool)> {
     use SupervisionEvent as E;
     match event {
-        E::RestartScheduled {
-            supervisor, child, ..
-        } => Some((Unfinished::Restart(*supervisor, child), true)),
-        E::ChildStarted {
-            supervisor, child, ..
+        E::RestartScheduled { supervisor, child, .. } => {
+            Some((Unfinished::Restart(*supervisor, child), true))
         }
+        E::ChildStarted { supervisor, child, .. }
         | E::RestartCancelled { supervisor, child }
         | E::ChildRemoved { supervisor, child }
-        | E::ChildStartFailed {
-            supervisor, child, ..
-        } => Some((Unfinished::Restart(*supervisor, child), false)),
-        E::ChildStopping {
-            supervisor, child, ..
-        } => Some((Unfinished::ChildStop(*supervisor, child), true)),
-        E::ChildExited {
-            supervisor, child, ..
-        } => Some((Unfinished::ChildStop(*supervisor, child), false)),
+        | E::ChildStartFailed { supervisor, child, .. } => {
+            Some((Unfinished::Restart(*supervisor, child), false))
+        }
+        E::ChildStopping { supervisor, child, .. } => {
+            Some((Unfinished::ChildStop(*supervisor, child), true))
+        }
+        E::ChildExited { supervisor, child, .. } => {
+            Some((Unfinished::ChildStop(*supervisor, child), false))
+        }
         E::SupervisorStopping { supervisor, .. } => {
             Some((Unfinished::SupervisorStop(*supervisor), true))
         }
@@ -314,6 +306,7 @@ fn supervision(event: &SupervisionEvent) -> Option<(Unfinished<'_>, bool)> {
     }
 }
 
+#[rustfmt::skip]
 fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
     use BarrierEvent as B;
     use ConsensusEvent as C;
@@ -334,21 +327,15 @@ fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
             | L::Lost { .. } => None,
         },
         CoordinationEvent::Election(event) => match event {
-            E::Campaigned {
-                election, session, ..
-            } => Some((Unfinished::Election(election, session.0), true)),
-            E::Elected {
-                election, session, ..
+            E::Campaigned { election, session, .. } => {
+                Some((Unfinished::Election(election, session.0), true))
             }
-            | E::Refused {
-                election, session, ..
+            E::Elected { election, session, .. }
+            | E::Refused { election, session, .. }
+            | E::Withdrawn { election, session, .. }
+            | E::Removed { election, session, .. } => {
+                Some((Unfinished::Election(election, session.0), false))
             }
-            | E::Withdrawn {
-                election, session, ..
-            }
-            | E::Removed {
-                election, session, ..
-            } => Some((Unfinished::Election(election, session.0), false)),
             E::Resumed { .. }
             | E::Proclaimed { .. }
             | E::Resigned { .. }
@@ -356,31 +343,23 @@ fn coordination(event: &CoordinationEvent) -> Option<(Unfinished<'_>, bool)> {
             | E::Observed { .. } => None,
         },
         CoordinationEvent::Barrier(event) => match event {
-            B::Arrived {
-                barrier, session, ..
-            } => Some((Unfinished::Barrier(barrier, session.0), true)),
-            B::Passed {
-                barrier, session, ..
+            B::Arrived { barrier, session, .. } => {
+                Some((Unfinished::Barrier(barrier, session.0), true))
             }
-            | B::Withdrawn {
-                barrier, session, ..
+            B::Passed { barrier, session, .. }
+            | B::Withdrawn { barrier, session, .. }
+            | B::Refused { barrier, session, .. } => {
+                Some((Unfinished::Barrier(barrier, session.0), false))
             }
-            | B::Refused {
-                barrier, session, ..
-            } => Some((Unfinished::Barrier(barrier, session.0), false)),
             B::Held { .. } | B::Lifted { .. } | B::Left { .. } | B::Reset { .. } => None,
         },
         CoordinationEvent::Consensus(event) => match event {
             C::Proposed { instance, value } => Some((Unfinished::Consensus(instance, value), true)),
-            C::Committed {
-                instance, value, ..
+            C::Committed { instance, value, .. }
+            | C::Aborted { instance, value, .. }
+            | C::TimedOut { instance, value, .. } => {
+                Some((Unfinished::Consensus(instance, value), false))
             }
-            | C::Aborted {
-                instance, value, ..
-            }
-            | C::TimedOut {
-                instance, value, ..
-            } => Some((Unfinished::Consensus(instance, value), false)),
         },
         CoordinationEvent::Session(_) | CoordinationEvent::Counter(_) => None,
     }

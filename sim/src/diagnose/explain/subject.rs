@@ -322,59 +322,21 @@ pub(super) fn coordination<'a>(event: &'a CoordinationEvent, take: &mut impl FnM
     }
 }
 
+#[rustfmt::skip]
 fn lock<'a>(event: &'a LockEvent, take: &mut impl FnMut(Subject<'a>)) {
     use LockEvent as E;
     let (lock, session, token) = match event {
         E::Requested { lock, session, .. } | E::Refused { lock, session, .. } => {
             (lock, session, None)
         }
-        E::Queued {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::Granted {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::Downgraded {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::RevocationRequested {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::Released {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::Lost {
-            lock,
-            session,
-            token,
-            ..
-        } => (lock, session, Some(*token)),
-        E::Withdrawn {
-            lock,
-            session,
-            token,
-            ..
-        }
-        | E::Removed {
-            lock,
-            session,
-            token,
-        } => (lock, session, *token),
+        E::Queued { lock, session, token, .. }
+        | E::Granted { lock, session, token, .. }
+        | E::Downgraded { lock, session, token, .. }
+        | E::RevocationRequested { lock, session, token, .. }
+        | E::Released { lock, session, token, .. }
+        | E::Lost { lock, session, token, .. } => (lock, session, Some(*token)),
+        E::Withdrawn { lock, session, token, .. }
+        | E::Removed { lock, session, token } => (lock, session, *token),
     };
     take(Subject::Named(Kind::Lock, lock));
     take(Subject::Session(session.0));
@@ -383,62 +345,20 @@ fn lock<'a>(event: &'a LockEvent, take: &mut impl FnMut(Subject<'a>)) {
     }
 }
 
+#[rustfmt::skip]
 fn election<'a>(event: &'a ElectionEvent, take: &mut impl FnMut(Subject<'a>)) {
     use ElectionEvent as E;
     let (election, session, term) = match event {
-        E::Campaigned {
-            election,
-            session,
-            term,
-            ..
-        }
-        | E::Elected {
-            election,
-            session,
-            term,
-            ..
-        }
-        | E::Resumed {
-            election,
-            session,
-            term,
-        }
-        | E::Proclaimed {
-            election,
-            session,
-            term,
-        }
-        | E::Resigned {
-            election,
-            session,
-            term,
-            ..
-        }
-        | E::Lost {
-            election,
-            session,
-            term,
-            ..
-        } => (election, Some(session), Some(*term)),
-        E::Refused {
-            election, session, ..
-        } => (election, Some(session), None),
-        E::Withdrawn {
-            election,
-            session,
-            term,
-        }
-        | E::Removed {
-            election,
-            session,
-            term,
-        } => (election, Some(session), *term),
-        E::Observed {
-            election,
-            term,
-            observer,
-            ..
-        } => {
+        E::Campaigned { election, session, term, .. }
+        | E::Elected { election, session, term, .. }
+        | E::Resumed { election, session, term }
+        | E::Proclaimed { election, session, term }
+        | E::Resigned { election, session, term, .. }
+        | E::Lost { election, session, term, .. } => (election, Some(session), Some(*term)),
+        E::Refused { election, session, .. } => (election, Some(session), None),
+        E::Withdrawn { election, session, term }
+        | E::Removed { election, session, term } => (election, Some(session), *term),
+        E::Observed { election, term, observer, .. } => {
             take(Subject::Observer(*observer));
             (election, None, *term)
         }
@@ -452,46 +372,18 @@ fn election<'a>(event: &'a ElectionEvent, take: &mut impl FnMut(Subject<'a>)) {
     }
 }
 
+#[rustfmt::skip]
 fn barrier<'a>(event: &'a BarrierEvent, take: &mut impl FnMut(Subject<'a>)) {
     use BarrierEvent as E;
     let (barrier, session, generation) = match event {
-        E::Held {
-            barrier,
-            session,
-            generation,
-        }
-        | E::Arrived {
-            barrier,
-            session,
-            generation,
-            ..
-        }
-        | E::Passed {
-            barrier,
-            session,
-            generation,
-        }
-        | E::Left {
-            barrier,
-            session,
-            generation,
-        } => (barrier, Some(session), Some(*generation)),
-        E::Withdrawn {
-            barrier,
-            session,
-            generation,
-        } => (barrier, Some(session), *generation),
-        E::Lifted {
-            barrier,
-            generation,
-        }
-        | E::Reset {
-            barrier,
-            generation,
-        } => (barrier, None, Some(*generation)),
-        E::Refused {
-            barrier, session, ..
-        } => (barrier, Some(session), None),
+        E::Held { barrier, session, generation }
+        | E::Arrived { barrier, session, generation, .. }
+        | E::Passed { barrier, session, generation }
+        | E::Left { barrier, session, generation } => (barrier, Some(session), Some(*generation)),
+        E::Withdrawn { barrier, session, generation } => (barrier, Some(session), *generation),
+        E::Lifted { barrier, generation }
+        | E::Reset { barrier, generation } => (barrier, None, Some(*generation)),
+        E::Refused { barrier, session, .. } => (barrier, Some(session), None),
     };
     take(Subject::Named(Kind::Barrier, barrier));
     if let Some(session) = session {

@@ -5,6 +5,7 @@ use steadfast::event::SupervisionEvent;
 use steadfast::process::ProcessId;
 
 /// Returns the supervisor and, if any, the child that an event concerns.
+#[rustfmt::skip]
 pub(crate) const fn subject(event: &SupervisionEvent) -> (ProcessId, Option<&Label>) {
     use SupervisionEvent as E;
     match event {
@@ -12,36 +13,18 @@ pub(crate) const fn subject(event: &SupervisionEvent) -> (ProcessId, Option<&Lab
         | E::SupervisorReconfigured { supervisor, .. }
         | E::SupervisorStopping { supervisor, .. }
         | E::SupervisorStopped { supervisor } => (*supervisor, None),
-        E::ChildAdded {
-            supervisor, child, ..
-        }
+        E::ChildAdded { supervisor, child, .. }
         | E::ChildRemoved { supervisor, child }
-        | E::ChildStarted {
-            supervisor, child, ..
-        }
-        | E::ChildStartFailed {
-            supervisor, child, ..
-        }
+        | E::ChildStarted { supervisor, child, .. }
+        | E::ChildStartFailed { supervisor, child, .. }
         | E::ChildIgnored { supervisor, child }
-        | E::ChildExited {
-            supervisor, child, ..
-        }
-        | E::RestartScheduled {
-            supervisor, child, ..
-        }
+        | E::ChildExited { supervisor, child, .. }
+        | E::RestartScheduled { supervisor, child, .. }
         | E::RestartCancelled { supervisor, child }
-        | E::ChildStopping {
-            supervisor, child, ..
-        }
-        | E::ChildKilled {
-            supervisor, child, ..
-        }
-        | E::ChildLimitExceeded {
-            supervisor, child, ..
-        }
-        | E::IntensityExceeded {
-            supervisor, child, ..
-        }
+        | E::ChildStopping { supervisor, child, .. }
+        | E::ChildKilled { supervisor, child, .. }
+        | E::ChildLimitExceeded { supervisor, child, .. }
+        | E::IntensityExceeded { supervisor, child, .. }
         | E::AutoShutdown { supervisor, child } => (*supervisor, Some(child)),
     }
 }
