@@ -5,6 +5,7 @@ use std::cell::{Cell, RefCell};
 use std::collections::VecDeque;
 use std::panic::{AssertUnwindSafe, PanicHookInfo, catch_unwind};
 use std::sync::Once;
+use std::task::Poll;
 
 use super::os::record_panic_message;
 use crate::record::Outcome;
@@ -93,6 +94,11 @@ pub(crate) fn catch<T>(work: impl FnOnce() -> T) -> Result<T, Caught> {
             place: None,
         })
     })
+}
+
+/// Like [`catch`], for one poll of a future. A panic completes the future.
+pub(crate) fn catch_poll<T>(poll: impl FnOnce() -> Poll<T>) -> Poll<Result<T, Caught>> {
+    catch(poll).map_or_else(|caught| Poll::Ready(Err(caught)), |polled| polled.map(Ok))
 }
 
 /// Runs `work` and returns the last panic that was caught inside it, for example by a tokio

@@ -9,7 +9,7 @@ use super::driver::run_plan_reseeded;
 use super::runtime::{Reseed, SimRuntime};
 use super::scenario::ScenarioBuilder;
 use crate::plan::{Plan, SimulationModel};
-use crate::record::Run;
+use crate::record::{Outcome, Run};
 use crate::trace::{Capture, Record};
 
 /// Returns a scenario builder with no checkers.
@@ -38,6 +38,14 @@ impl ScenarioBuilder {
     /// Runs the scenario on a fresh thread and captures the whole trace.
     pub(crate) fn run(&self, plan: &Plan) -> Run {
         self.run_with(plan, SimulationModel::default(), None)
+    }
+
+    /// Like [`run`](Self::run), and asserts that the run passes.
+    #[track_caller]
+    pub(crate) fn run_passing(&self, plan: &Plan) -> Run {
+        let run = self.run(plan);
+        assert_eq!(run.report.outcome, Outcome::Passed);
+        run
     }
 
     /// Like [`run`](Self::run), under a model and optionally with a switch to another seed.

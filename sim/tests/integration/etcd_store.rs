@@ -22,7 +22,7 @@ use steadfast::store::{
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Key, SimRuntime, TestError, World, test};
+use steadfast_sim::{Key, SimRuntime, Test, TestError, World, test};
 
 /// The timeout per seed, allowing for a busy machine.
 const WATCHDOG: Duration = Duration::from_secs(300);
@@ -344,17 +344,20 @@ fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
 const WORKLOAD: Duration = Duration::from_secs(10);
 const DEADLINE: Duration = Duration::from_secs(16);
 
-
-
-/// Runs the workload while random faults affect `members`.
-fn run_under_faults(name: &'static str, seeds: u64, members: &'static [NodeId]) {
+/// Returns a test of three members and a client.
+fn cluster_test(name: &'static str, seeds: u64) -> Test {
     test(name)
         .nodes(4)
         .seeds(0..seeds)
         .watchdog(WATCHDOG)
+        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
+}
+
+/// Runs the workload while random faults affect `members`.
+fn run_under_faults(name: &'static str, seeds: u64, members: &'static [NodeId]) {
+    cluster_test(name, seeds)
         .boot(move |node| async move { boot(node, members).await })
         .faults(move |seed| random_faults(seed, members))
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(move |world| async move {
             let observed = run_workload(&world, members, WORKLOAD, DEADLINE).await?;
             if observed.put.len() < 60 {
@@ -376,10 +379,7 @@ fn watch_misses_nothing_while_the_only_member_restarts() {
 
 #[test]
 fn client_fails_over_when_its_member_is_partitioned() {
-    test("etcd_failover")
-        .nodes(4)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
+    cluster_test("etcd_failover", 3)
         .boot(|node| async move { boot(node, &MEMBERS).await })
         .faults(|_| {
             vec![episode(
@@ -389,7 +389,6 @@ fn client_fails_over_when_its_member_is_partitioned() {
                 20_000,
             )]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move {
             let client = world.node(CLIENT).ok_or("the client is down")?;
             let store = over(&client, &MEMBERS)?;
@@ -439,57 +438,51 @@ async fn run_workload_during(
 
 #[test]
 fn writes_rejected_by_a_full_cluster_are_absent() {
-    test("etcd_room")
-        .nodes(4)
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let restrictions = restricted_cluster(&world).await?;
-            let change = async {
-                for second in [3, 6] {
-                    world.sleep_until(Duration::from_secs(second)).await;
-                    restrictions.run_out_of_room();
-                    world.sleep(Duration::from_secs(1)).await;
-                    restrictions.make_room();
-                }
-            };
-            let observed = run_workload_during(&world, change).await?;
-            if observed.put.len() < 60 || observed.unknown.is_empty() {
-                let (put, unknown) = (observed.put.len(), observed.unknown.len());
-                return Err(format!("{put} keys were put, and {unknown} writes are indeterminate").into());
+    cluster_test("etcd_room", 6).run(|world| async move {
+        let restrictions = restricted_cluster(&world).await?;
+        let change = async {
+            for second in [3, 6] {
+                world.sleep_until(Duration::from_secs(second)).await;
+                restrictions.run_out_of_room();
+                world.sleep(Duration::from_secs(1)).await;
+                restrictions.make_room();
             }
-            Ok(())
-        });
+        };
+        let observed = run_workload_during(&world, change).await?;
+        if observed.put.len() < 60 || observed.unknown.is_empty() {
+            let (put, unknown) = (observed.put.len(), observed.unknown.len());
+            return Err(
+                format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
+            );
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn client_survives_auth_changes_and_demoted_members() {
-    test("etcd_users")
-        .nodes(4)
-        .seeds(0..4)
-        .watchdog(WATCHDOG)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let restrictions = restricted_cluster(&world).await?;
-            let change = async {
-                for (round, member) in MEMBERS.into_iter().enumerate() {
-                    world
-                        .sleep_until(Duration::from_secs(2 * (round as u64 + 1)))
-                        .await;
-                    restrictions.change_users();
-                    restrictions.demote(member);
-                    world.sleep(Duration::from_secs(1)).await;
-                    restrictions.promote(member);
-                }
-            };
-            let observed = run_workload_during(&world, change).await?;
-            if observed.put.len() < 60 || !observed.unknown.is_empty() {
-                let (put, unknown) = (observed.put.len(), observed.unknown.len());
-                return Err(format!("{put} keys were put, and {unknown} writes are indeterminate").into());
+    cluster_test("etcd_users", 4).run(|world| async move {
+        let restrictions = restricted_cluster(&world).await?;
+        let change = async {
+            for (round, member) in MEMBERS.into_iter().enumerate() {
+                world
+                    .sleep_until(Duration::from_secs(2 * (round as u64 + 1)))
+                    .await;
+                restrictions.change_users();
+                restrictions.demote(member);
+                world.sleep(Duration::from_secs(1)).await;
+                restrictions.promote(member);
             }
-            Ok(())
-        });
+        };
+        let observed = run_workload_during(&world, change).await?;
+        if observed.put.len() < 60 || !observed.unknown.is_empty() {
+            let (put, unknown) = (observed.put.len(), observed.unknown.len());
+            return Err(
+                format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
+            );
+        }
+        Ok(())
+    });
 }
 
 #[test]

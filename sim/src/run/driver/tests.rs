@@ -47,8 +47,7 @@ fn gossip() -> ScenarioBuilder {
 
 #[test]
 fn run_passes_through_its_phases_and_finishes() {
-    let run = gossip().run(&plan(3));
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = gossip().run_passing(&plan(3));
     let phases = of_node(&run.trace, 0).filter_map(|record| {
         let TraceEvent::Run(RunEvent::PhaseStarted { phase }) = record.event else {
             return None;
@@ -135,8 +134,7 @@ fn crashed_node_is_silent_until_it_restarts() {
     let mut plan = plan(3);
     let (at, down) = (SECOND / 4, SECOND / 4);
     plan.episodes.push(crash(2, at, Some(down)));
-    let run = gossip().run(&plan);
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = gossip().run_passing(&plan);
     let started = |incarnation| {
         let incarnation = Incarnation(incarnation);
         let event = TraceEvent::Node(NodeEvent::Started { incarnation });
@@ -342,8 +340,7 @@ fn panic_of_a_process_does_not_end_the_run() {
         assert!(child.is_ok());
         std::future::pending::<()>().await;
     });
-    let run = script.run(&plan(2));
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan(2));
     let exits = run.trace.iter().filter(|record| {
         matches!(&record.event, TraceEvent::Core(Event::Process(
             ProcessEvent::Exited { reason: ExitReason::Panic(text), .. })) if *text == "contained")
@@ -404,7 +401,7 @@ fn current_returns_the_runtime_of_the_running_node() {
                 Ok(())
             }
         });
-    assert_eq!(script.run(&plan(2)).report.outcome, Outcome::Passed);
+    script.run_passing(&plan(2));
     note(&seen, "outside");
     let expected = [
         ("boot", Some(1)),

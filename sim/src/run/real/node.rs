@@ -4,9 +4,9 @@
 use std::fs::File;
 use std::future::Future;
 use std::os::fd::AsFd as _;
-use std::pin::{Pin, pin};
+use std::pin::pin;
 use std::sync::Arc;
-use std::task::{Context, Poll};
+use std::task::Context;
 use std::time::Duration;
 use std::{io, thread};
 
@@ -24,7 +24,7 @@ use super::world::RealWorld;
 use crate::plan::Plan;
 use crate::record::{Outcome, Violation};
 use crate::run::os::read_frame;
-use crate::run::panic::catch;
+use crate::run::panic::{catch, catch_poll};
 use crate::run::runtime::{DiskFaults, NodeInstance, RealNode, Report, Reporter, run_on};
 use crate::run::scenario::{BoxFuture, Scenario};
 use crate::run::world::World;
@@ -285,12 +285,9 @@ impl Hosted {
             Err(caught) => return self.panicked(caught.into()).await,
         };
         let polled = std::future::poll_fn(|context: &mut Context<'_>| {
-            let future: Pin<&mut _> = future.as_mut();
-            match run_on(&self.instance, || catch(|| future.poll(context))) {
-                Ok(Poll::Pending) => Poll::Pending,
-                Ok(Poll::Ready(result)) => Poll::Ready(Ok(result)),
-                Err(caught) => Poll::Ready(Err(caught)),
-            }
+            run_on(&self.instance, || {
+                catch_poll(|| future.as_mut().poll(context))
+            })
         });
         match polled.await {
             Ok(result) => result,

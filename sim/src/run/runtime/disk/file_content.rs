@@ -325,7 +325,7 @@ fn write(content: &mut Vec<u8>, at: usize, data: &[u8]) {
 fn make_durable(durable: &mut Option<Vec<u8>>, change: Change, durability: Durability) {
     match (change, durability) {
         (Change::Append(data), Durability::Unsynced) => {
-            durable.get_or_insert_default().extend(data)
+            durable.get_or_insert_default().extend(data);
         }
         // The file length reached the disk, but the data did not.
         (Change::Append(data), Durability::Lost) => {
@@ -341,7 +341,7 @@ fn make_durable(durable: &mut Option<Vec<u8>>, change: Change, durability: Durab
             content.resize(content.len().max(end), 0);
         }
         (Change::Resize(len), Durability::Unsynced) => {
-            durable.get_or_insert_default().resize(len, 0)
+            durable.get_or_insert_default().resize(len, 0);
         }
         (Change::Replace(data), Durability::Unsynced) => *durable = Some(data),
         (Change::Remove, Durability::Unsynced) => *durable = None,

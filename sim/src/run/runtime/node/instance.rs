@@ -133,8 +133,8 @@ impl SimRuntime {
     }
 
     /// Returns a directory shared by all nodes of a run on operating-system processes,
-    /// where nodes cannot share a [`shared_state`](Self::shared_state). It is not part of any node's
-    /// storage. Returns `None` in a simulation.
+    /// where nodes cannot share a [`shared_state`](Self::shared_state). It is not part of any
+    /// node's storage. Returns `None` in a simulation.
     #[must_use]
     pub fn shared_folder(&self) -> Option<&std::path::Path> {
         self.0.shared.real().map(|real| &*real.shared)

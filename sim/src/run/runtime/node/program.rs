@@ -11,7 +11,7 @@ use steadfast::runtime::NodeId;
 
 use super::instance::{NodeInstance, SimRuntime};
 use super::service::{Probe, Service, restart_or_fail};
-use crate::run::panic::catch;
+use crate::run::panic::catch_poll;
 use crate::run::runtime::state::DeadIncarnation;
 use crate::run::runtime::task::{Interest, spawn};
 use crate::run::runtime::{QueuedEvent, State, WorldSleep, nanoseconds};
@@ -77,12 +77,7 @@ pub(crate) fn run_program(
     let mut main = Box::pin(main);
     let task_name = name.clone();
     let program = async move {
-        let ended = poll_fn(|context| match catch(|| main.as_mut().poll(context)) {
-            Ok(Poll::Pending) => Poll::Pending,
-            Ok(Poll::Ready(result)) => Poll::Ready(Ok(result)),
-            Err(caught) => Poll::Ready(Err(caught)),
-        });
-        let ended = ended.await;
+        let ended = poll_fn(|context| catch_poll(|| main.as_mut().poll(context))).await;
         if !instance.is_alive() {
             return;
         }

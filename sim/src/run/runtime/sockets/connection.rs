@@ -62,9 +62,10 @@ pub(crate) enum SegmentKind {
     Reset,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 enum Status {
     /// Has sent a SYN.
+    #[default]
     Connecting,
     /// Has received a SYN and is waiting for the first acknowledgement.
     Accepting,
@@ -101,7 +102,7 @@ impl Connection {
 const MILLISECOND: u64 = 1_000_000;
 
 /// One endpoint of a connection.
-#[derive(Debug)]
+#[derive(Debug, Default)]
 pub(crate) struct Connection {
     status: Status,
     variation: TcpVariation,
@@ -163,35 +164,9 @@ impl Connection {
         Self {
             status,
             variation,
-            keepalive: None,
-            error: None,
-            owes_reset: false,
-            released: false,
-            forget_at: None,
-            unacknowledged: VecDeque::new(),
-            acknowledged: 0,
-            sent: 0,
-            written: 0,
-            write_ended: false,
-            ended_second: false,
-            window_end: 0,
             resend: true,
-            probe: false,
-            recover: 0,
-            duplicates: 0,
-            retransmit_at: None,
-            attempts: 0,
             progress_at: now,
-            round_trip: None,
-            unread: VecDeque::new(),
-            received: 0,
-            peeked: 0,
-            out_of_order: BTreeMap::new(),
-            end: None,
-            advertised: 0,
-            acknowledge_at: None,
-            arrived: 0,
-            echo: 0,
+            ..Self::default()
         }
     }
 

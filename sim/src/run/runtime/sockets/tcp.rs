@@ -318,6 +318,18 @@ impl TcpStream {
         })
     }
 
+    /// Runs `work` on the stream's endpoint, or fails if the node has crashed.
+    fn with_endpoint<T>(&self, work: impl FnOnce(&mut Endpoint) -> T) -> io::Result<T> {
+        with_kernel(&self.runtime, |kernel| {
+            kernel
+                .state
+                .sockets
+                .end(self.end)
+                .map(work)
+                .ok_or_else(crashed)
+        })
+    }
+
     fn poll_ready(
         &self,
         is_ready: impl FnOnce(&mut Vec<Waker>, &mut Endpoint) -> bool,
@@ -358,20 +370,14 @@ impl TcpStream {
     ///
     /// Returns an error if the node has crashed.
     pub fn take_error(&self) -> io::Result<Option<io::Error>> {
-        with_kernel(&self.runtime, |kernel| {
-            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
-            Ok(end.connection.take_error().map(io::Error::from))
-        })
+        self.with_endpoint(|end| end.connection.take_error().map(io::Error::from))
     }
 
     /// Sets whether dropping the stream resets the connection instead of closing it
     /// gracefully.
     pub fn set_reset_on_drop(&self, resets: bool) {
-        with_kernel(&self.runtime, |kernel| {
-            if let Some(end) = kernel.state.sockets.end(self.end) {
-                end.resets_on_close = resets;
-            }
-        });
+        // The option is irrelevant once the node has crashed.
+        drop(self.with_endpoint(|end| end.resets_on_close = resets));
     }
 
     /// Sets `SO_KEEPALIVE`. With Linux's default timing, an idle connection to an unresponsive
@@ -393,10 +399,7 @@ impl TcpStream {
     ///
     /// Returns an error if the node has crashed.
     pub fn local_addr(&self) -> io::Result<SocketAddr> {
-        with_kernel(&self.runtime, |kernel| {
-            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
-            Ok(end.local)
-        })
+        self.with_endpoint(|end| end.local)
     }
 
     /// Returns the peer address.
@@ -405,13 +408,8 @@ impl TcpStream {
     ///
     /// Returns an error if the stream is no longer connected.
     pub fn peer_addr(&self) -> io::Result<SocketAddr> {
-        with_kernel(&self.runtime, |kernel| {
-            let end = kernel.state.sockets.end(self.end).ok_or_else(crashed)?;
-            let is_connected = !end.connection.is_broken();
-            is_connected
-                .then_some(end.remote)
-                .ok_or_else(|| Errno::ENOTCONN.into())
-        })
+        let remote = self.with_endpoint(|end| (!end.connection.is_broken()).then_some(end.remote));
+        remote?.ok_or_else(|| Errno::ENOTCONN.into())
     }
 }
 

@@ -176,10 +176,7 @@ impl UdpSocket {
             }
             Ok(Some((len, from)))
         });
-        received.map_or_else(
-            |error| Poll::Ready(Err(error)),
-            |received| received.map_or(Poll::Pending, |received| Poll::Ready(Ok(received))),
-        )
+        received.transpose().map_or(Poll::Pending, Poll::Ready)
     }
 
     /// Polls for read readiness.

@@ -46,3 +46,9 @@ impl TcpVariation {
         }
     }
 }
+
+impl Default for TcpVariation {
+    fn default() -> Self {
+        Self::NONE
+    }
+}

@@ -1,13 +1,12 @@
 //! A seed produces the same run alone, in a batch, and with any number of workers.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::scripted::{Behavior, Scripted};
+use super::scripted::{Behavior, scripted};
 use crate::isolation::{Separation, on_fresh_thread, relay};
 use crate::record::Outcome;
-use crate::run::{Keep, Scenario, Source, Watchdog, run_isolated};
+use crate::run::{Keep, Source, Watchdog, run_isolated};
 use crate::sweep::{Figures, Hunt, SeedResult, Seeds, Sweep};
 use crate::trace::Digest;
 
@@ -20,7 +19,7 @@ fn watchdog() -> Watchdog {
 /// The results of a sweep in a process of its own.
 fn sweep(behavior: Behavior, workers: usize) -> Vec<SeedResult> {
     relay(|_| {
-        let scenarios: Vec<Arc<dyn Scenario>> = vec![Arc::new(Scripted(behavior))];
+        let scenarios = vec![scripted(behavior)];
         let sweep = Sweep::new(scenarios, workers, watchdog());
         let mut results = Vec::new();
         let take = |result| {
@@ -47,7 +46,7 @@ fn alone(behavior: Behavior, separation: Separation) -> Vec<(u64, Digest)> {
         let run = |seed| {
             let source = Source::Seed(seed);
             let planned =
-                run_isolated(&Scripted(behavior), source, Keep::Report, watchdog).unwrap();
+                run_isolated(&*scripted(behavior), source, Keep::Report, watchdog).unwrap();
             (seed, planned.run.report.digest)
         };
         (0..SEEDS).map(run).collect()
@@ -128,10 +127,7 @@ fn aborting_and_panicking_seeds_do_not_end_the_sweep() {
 #[test]
 fn search_stops_at_the_first_failing_seed() {
     let hunted = relay(|_| {
-        let scenarios: Vec<Arc<dyn Scenario>> = vec![
-            Arc::new(Scripted(Behavior::FailSometimes)),
-            Arc::new(Scripted(Behavior::Pass)),
-        ];
+        let scenarios = vec![scripted(Behavior::FailSometimes), scripted(Behavior::Pass)];
         let sweep = Sweep::new(scenarios, 2, watchdog());
         let hunts = [(0, 0), (0, 3), (0, 5), (1, 0)].map(|(scenario, first)| Hunt {
             scenario,

@@ -1,17 +1,16 @@
 //! The results of a guided sweep do not depend on the number of workers.
 
 use std::ops::ControlFlow;
-use std::sync::Arc;
 use std::time::Duration;
 
-use super::scripted::{Behavior, Scripted};
+use super::scripted::{Behavior, scripted};
 use crate::isolation::relay;
 use crate::record::Outcome;
-use crate::run::{Scenario, Watchdog};
+use crate::run::Watchdog;
 use crate::sweep::{CoveredResult, Exploration, Explored, Hunt, Seeds, Sweep};
 
 fn sweep(behavior: Behavior, workers: usize) -> Sweep {
-    let scenario: Arc<dyn Scenario> = Arc::new(Scripted(behavior));
+    let scenario = scripted(behavior);
     Sweep::new(
         vec![scenario; 2],
         workers,

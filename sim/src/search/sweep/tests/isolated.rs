@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use super::scripted::{Behavior, Scripted};
+use super::scripted::{Behavior, scripted};
 use crate::isolation::{Separation, relay};
 use crate::plan::Plan;
 use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
@@ -16,7 +16,7 @@ fn run(behavior: Behavior, keep: Keep, limit: Duration) -> PlannedRun {
     relay(|separation| {
         assert_eq!(separation, Separation::Process);
         let source = Source::Seed(17);
-        run_isolated(&Scripted(behavior), source, keep, Watchdog::new(limit)).unwrap()
+        run_isolated(&*scripted(behavior), source, keep, Watchdog::new(limit)).unwrap()
     })
     .unwrap()
 }
@@ -102,7 +102,7 @@ fn panic_during_plan_generation_is_an_outcome() {
 fn nondeterministic_failure_is_reported_as_diverged() {
     let outcome = relay(|_| {
         let planned = run_seed(
-            &Scripted(Behavior::RecordProcessId),
+            &*scripted(Behavior::RecordProcessId),
             17,
             Watchdog::new(LIMIT),
         )

@@ -12,11 +12,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use steadfast::process::Node;
-
-use crate::plan::Plan;
-use crate::run::runtime::SimRuntime;
-use crate::run::{BoxFuture, Scenario, World};
+use crate::run::{Scenario, ScenarioBuilder, TestError, World};
 
 /// The action of a scenario in its safety phase.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -45,74 +41,56 @@ pub(super) enum Behavior {
     PanicInPlan,
 }
 
-pub(super) struct Scripted(pub(super) Behavior);
-
 /// A process-global counter, like those in dependencies.
 static COUNTER: AtomicU64 = AtomicU64::new(0);
 
-impl Scenario for Scripted {
-    fn name(&self) -> &'static str {
-        "scripted"
-    }
-
-    fn story(&self) -> &'static str {
-        "does one thing"
-    }
-
-    fn plan(&self, seed: u64) -> Plan {
-        assert!(self.0 != Behavior::PanicInPlan, "no plan for seed {seed}");
-        let mut plan = Plan::new("scripted", seed, 2);
-        plan.limits.safety = Duration::from_millis(100);
-        plan
-    }
-
-    fn boot(
-        &self,
-        _node: Node<SimRuntime>,
-        _plan: Arc<Plan>,
-    ) -> BoxFuture<'static, Result<(), String>> {
-        Box::pin(async { Ok(()) })
-    }
-
-    fn drive(&self, world: World) -> BoxFuture<'static, Result<(), String>> {
-        let behavior = self.0;
-        Box::pin(async move {
-            let seed = world.plan().seed;
-            world.note(format!("seed {seed} begins"));
-            match behavior {
-                Behavior::FailSometimes if seed % 3 == 2 => Err("by design".to_owned()),
-                Behavior::Pass | Behavior::FailSometimes | Behavior::PanicInPlan => Ok(()),
-                Behavior::RecordGlobalState => {
-                    record_global_state(&world);
-                    Ok(())
-                }
-                Behavior::RecordProcessId => {
-                    world.note(format!("process {}", process::id()));
-                    Err("by design".to_owned())
-                }
-                Behavior::Hang => loop {
-                    std::hint::spin_loop();
-                },
-                Behavior::Wait => std::future::pending().await,
-                Behavior::Abort => process::abort(),
-                Behavior::PanicTwice => {
-                    let _guard = PanicsWhenDropped;
-                    panic!("the first panic");
-                }
-                Behavior::Exit => process::exit(7),
-                Behavior::Panic => panic!("seed {seed} by design"),
-            }
+/// Returns a scenario on two idle nodes whose workload has this behavior.
+pub(super) fn scripted(behavior: Behavior) -> Arc<dyn Scenario> {
+    ScenarioBuilder::new("scripted", "does one thing")
+        .plan(move |plan| {
+            assert!(
+                behavior != Behavior::PanicInPlan,
+                "no plan for seed {}",
+                plan.seed
+            );
+            plan.topology.nodes = 2;
+            plan.limits.safety = Duration::from_millis(100);
         })
-    }
-
-    fn settle(&self, _world: World) -> BoxFuture<'static, Result<(), String>> {
-        let waits = self.0 == Behavior::Wait;
-        Box::pin(async move {
-            if waits {
+        .drive(move |world| drive(behavior, world))
+        .settle(move |_| async move {
+            if behavior == Behavior::Wait {
                 std::future::pending::<()>().await;
             }
             Ok(())
         })
+        .build()
+}
+
+async fn drive(behavior: Behavior, world: World) -> Result<(), TestError> {
+    let seed = world.plan().seed;
+    world.note(format!("seed {seed} begins"));
+    match behavior {
+        Behavior::FailSometimes if seed % 3 == 2 => Err("by design".into()),
+        Behavior::Pass | Behavior::FailSometimes | Behavior::PanicInPlan => Ok(()),
+        Behavior::RecordGlobalState => {
+            record_global_state(&world);
+            Ok(())
+        }
+        Behavior::RecordProcessId => {
+            world.note(format!("process {}", process::id()));
+            Err("by design".into())
+        }
+        Behavior::Hang => loop {
+            std::hint::spin_loop();
+        },
+        Behavior::Wait => std::future::pending().await,
+        Behavior::Abort => process::abort(),
+        Behavior::PanicTwice => {
+            let _guard = PanicsWhenDropped;
+            panic!("the first panic");
+        }
+        Behavior::Exit => process::exit(7),
+        Behavior::Panic => panic!("seed {seed} by design"),
     }
 }
 

@@ -35,8 +35,7 @@ fn settled(episodes: Vec<Episode>, seed: u64) -> (Run, Vec<NodeId>, Vec<bool>) {
     });
     let mut plan = plan(episodes);
     plan.seed = seed;
-    let run = script.run(&plan);
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan);
     let (core, up) = seen.lock().unwrap().clone();
     (run, core, up)
 }

@@ -8,7 +8,6 @@ use steadfast::runtime::{FileName, NodeId, Storage};
 
 use super::{episode, ms, node, plan};
 use crate::fault::{Corruption, Episode, ExtendedFault, Fault};
-use crate::record::Outcome;
 use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
 use crate::run::script::script;
@@ -112,8 +111,7 @@ fn damage(interface: Interface, how: Corruption, seed: u64) -> (bool, Option<Vec
     let crash = episode(Fault::Crash { wipe_disk: false }, node(1), 500, 600);
     let mut plan = plan([corrupt(how), crash]);
     plan.seed = seed;
-    let run = script.run(&plan);
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan);
     assert!(run.report.episodes[0].effective);
     let found = found.lock().unwrap();
     let (before_crash, after_crash) = found.split_at(4);
@@ -141,20 +139,25 @@ fn damages(how: Corruption) -> [Vec<(bool, Option<Vec<u8>>)>; 2] {
 #[test]
 fn flip_inverts_one_bit_and_favors_the_latest_sync() {
     for damages in damages(Corruption::FlipBit) {
-        let mut places = Vec::new();
+        let mut positions = Vec::new();
         for (is_newer, content) in damages {
             let content = content.unwrap();
             let flipped: u32 = content.iter().map(|byte| byte.count_zeros()).sum();
             assert_eq!((content.len(), flipped), (LEN, 1));
             let at = content.iter().position(|byte| *byte != 0xff).unwrap();
-            places.push((is_newer, at / APPEND));
+            positions.push((is_newer, at / APPEND));
         }
         // A uniform choice would hit the last append in one of eight cases.
-        let latest = places.iter().filter(|place| **place == (true, 3)).count();
-        assert!(latest * 4 > places.len(), "{places:?}");
+        let latest = positions
+            .iter()
+            .filter(|position| **position == (true, 3))
+            .count();
+        assert!(latest * 4 > positions.len(), "{positions:?}");
         assert!(
-            places.iter().any(|place| !place.0 && place.1 < 3),
-            "{places:?}"
+            positions
+                .iter()
+                .any(|position| !position.0 && position.1 < 3),
+            "{positions:?}"
         );
     }
 }
@@ -200,8 +203,7 @@ fn corruption_without_synced_data_has_no_effect() {
         assert_eq!(runtime.read(&file).await?, b"not synced");
         Ok(())
     });
-    let run = script.run(&plan(Corruption::ALL.iter().copied().map(corrupt)));
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan(Corruption::ALL.iter().copied().map(corrupt)));
     assert!(
         run.report
             .episodes

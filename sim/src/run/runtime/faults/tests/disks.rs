@@ -37,9 +37,7 @@ where
         let workload = workload.clone();
         async move { Ok(workload(world).await?) }
     });
-    let run = script.run(&plan(episodes));
-    assert_eq!(run.report.outcome, Outcome::Passed);
-    run
+    script.run_passing(&plan(episodes))
 }
 
 fn crash(wipe_disk: bool) -> Episode {
@@ -72,8 +70,7 @@ fn survivors(episodes: Vec<Episode>, seed: u64) -> (Run, Option<String>) {
     });
     let mut plan = plan(episodes);
     plan.seed = seed;
-    let run = script.run(&plan);
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan);
     let left = left.lock().unwrap().clone();
     (run, left)
 }

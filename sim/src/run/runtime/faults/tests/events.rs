@@ -21,18 +21,18 @@ fn on(event: Trigger, count: u32, fault: Fault, target: Target) -> Episode {
 
 /// Returns an episode's target and its start and end times in milliseconds.
 fn timeline(run: &Run) -> (Option<Target>, Vec<u64>) {
-    let mut place = None;
+    let mut resolved = None;
     let mut times = Vec::new();
     for record in &run.trace {
         if let TraceEvent::Fault(FaultEvent::Fired { target, .. }) = &record.event {
-            place = Some(target.clone());
+            resolved = Some(target.clone());
             times.push(record.time / 1_000_000);
         }
         if let TraceEvent::Fault(FaultEvent::Healed { .. }) = &record.event {
             times.push(record.time / 1_000_000);
         }
     }
-    (place, times)
+    (resolved, times)
 }
 
 /// Node 2 writes three files, one every 100 ms, and syncs each.

@@ -7,7 +7,7 @@ use steadfast::runtime::{Network, NodeId, Port, SendError};
 use super::observed::{Effect, Observed, chatter};
 use super::{MILLISECOND, episode, link, ms, node, plan};
 use crate::fault::{Delay, Episode, Fault, Target};
-use crate::record::{Outcome, Run};
+use crate::record::Run;
 use crate::run::script::script;
 use crate::trace::DropCause;
 
@@ -16,8 +16,7 @@ const HEALTHY: std::ops::RangeInclusive<u64> = 500_000..=2_000_000;
 const LINKS: [(u32, u32); 6] = [(1, 2), (1, 3), (2, 1), (2, 3), (3, 1), (3, 2)];
 
 fn run(episodes: impl IntoIterator<Item = Episode>) -> (Run, Observed) {
-    let run = chatter().run(&plan(episodes));
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = chatter().run_passing(&plan(episodes));
     let observed = Observed::new(&run);
     (run, observed)
 }
@@ -424,8 +423,7 @@ fn full_link_rejects_and_full_inbox_drops_messages() {
         world.sleep(ms(10)).await;
         Ok(())
     });
-    let run = script.run(&plan([episode(Fault::Hold, link(1, 2), 200, 500)]));
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan([episode(Fault::Hold, link(1, 2), 200, 500)]));
     let observed = Observed::new(&run);
     let count = |cause| {
         let dropped = |effect: &&Effect| matches!(effect, Effect::Dropped(c, _) if *c == cause);

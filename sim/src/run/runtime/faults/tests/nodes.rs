@@ -8,7 +8,7 @@ use steadfast::runtime::{Clock, Identity, Incarnation, Network, NodeId, Port, Sp
 use super::observed::{Effect, Observed, chatter};
 use super::{MILLISECOND, episode, link, ms, node, plan};
 use crate::fault::{Episode, Fault, Start, Target, Trigger};
-use crate::record::{Outcome, Run};
+use crate::record::Run;
 use crate::run::runtime::SimRuntime;
 use crate::run::script::{events, of_node, script};
 use crate::trace::{DropCause, NodeEvent, TaskEvent, TraceEvent};
@@ -16,9 +16,7 @@ use crate::trace::{DropCause, NodeEvent, TaskEvent, TraceEvent};
 const CRASH: Fault = Fault::Crash { wipe_disk: false };
 
 fn run(episodes: impl IntoIterator<Item = Episode>) -> Run {
-    let run = chatter().run(&plan(episodes));
-    assert_eq!(run.report.outcome, Outcome::Passed);
-    run
+    chatter().run_passing(&plan(episodes))
 }
 
 /// Returns a node's events with their times in milliseconds.
@@ -140,8 +138,7 @@ fn operations_of_a_dead_incarnation_have_no_effect() {
         episode(Fault::Pause, node(2), 100, 400),
     ]);
     plan.topology.nodes = 2;
-    let run = script.run(&plan);
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    let run = script.run_passing(&plan);
     let dead = (false, false, Some(TaskEnd::Aborted));
     let results = results.lock().unwrap();
     assert_eq!(results[..2], [dead.clone(), dead]);
@@ -321,7 +318,7 @@ fn note_begins_an_episode() {
         assert_eq!(world.incarnation(NodeId(1)), Some(Incarnation(2)));
         Ok(())
     });
-    assert_eq!(script.run(&plan).report.outcome, Outcome::Passed);
+    script.run_passing(&plan);
 }
 
 #[test]

@@ -12,7 +12,7 @@ use steadfast::runtime::{Clock, FileName, Network, NodeId, Port, Spawner, Storag
 use super::observed::{Effect, Observed};
 use super::{MILLISECOND, episode, link, ms, node, plan};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
-use crate::record::{Outcome, Run};
+use crate::record::Run;
 use crate::run::runtime::{OpenFlags, SimRuntime};
 use crate::run::scenario::TestError;
 use crate::run::script::script;
@@ -52,9 +52,7 @@ where
             work(world).await
         }
     });
-    let run = script.run(&plan(episodes.to_vec()));
-    assert_eq!(run.report.outcome, Outcome::Passed);
-    run
+    script.run_passing(&plan(episodes.to_vec()))
 }
 
 /// Sends messages at 100 ms, each given as sender, receiver and kilobytes. Checks that each

@@ -285,7 +285,7 @@ fn workload_reaches_the_one_node_that_listens_on_a_loopback_port() {
         assert!(lookup(&runtime, "n4").is_err());
         Ok(())
     });
-    assert_eq!(script.run(&plan(3)).report.outcome, Outcome::Passed);
+    script.run_passing(&plan(3));
 }
 
 #[test]
@@ -304,6 +304,6 @@ fn idle_stream_with_keepalive_detects_every_crash() {
         let crash = Fault::Crash { wipe_disk: false };
         plan.episodes
             .push(episode(crash, Target::All, SECOND, SECOND));
-        assert_eq!(script.run(&plan).report.outcome, Outcome::Passed);
+        script.run_passing(&plan);
     }
 }

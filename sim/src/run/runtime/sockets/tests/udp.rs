@@ -9,7 +9,6 @@ use steadfast::runtime::NodeId;
 
 use crate::fault::{Episode, Fault, Start, Target};
 use crate::plan::Plan;
-use crate::record::Outcome;
 use crate::run::runtime::SimRuntime;
 use crate::run::script::script;
 use crate::sockets::{UdpSocket, address};
@@ -71,8 +70,7 @@ fn datagrams_are_lost_duplicated_and_reordered_but_never_split() {
         assert!(!numbers.is_sorted());
         Ok(())
     });
-    let run = script.run(&plan);
-    assert_eq!(run.report.outcome, Outcome::Passed);
+    script.run_passing(&plan);
 }
 
 #[test]
@@ -92,5 +90,5 @@ fn connected_socket_reports_a_closed_port() {
         assert_eq!(kind, Some(ErrorKind::ConnectionRefused));
         Ok(())
     });
-    assert_eq!(script.run(&plan).report.outcome, Outcome::Passed);
+    script.run_passing(&plan);
 }
