@@ -7,7 +7,7 @@
 
 #![expect(
     clippy::wildcard_enum_match_arm,
-    reason = "these crates use few of the kinds of items"
+    reason = "syn has many kinds of items that these crates do not use"
 )]
 
 use std::cmp::Reverse;
@@ -326,18 +326,34 @@ impl Source {
         }
     }
 
+    /// Returns the path of a module without its first segment if that is a private module.
+    fn without_group<'a>(&self, module: &'a [String]) -> &'a [String] {
+        let is_private = |name: &String| {
+            let mut names = self.modules[&Module::new()].iter();
+            names.any(|it| it.name == *name && !it.public && matches!(it.entry, Entry::Module))
+        };
+        match module {
+            [first, rest @ ..] if is_private(first) => rest,
+            _ => module,
+        }
+    }
+
     fn list(&self, name: &str, lines: &mut BTreeSet<String>) {
         let mut exports = Exports::default();
         self.export(name, &Module::new(), &mut exports);
         lines.append(&mut exports.lines);
         for (definition, (item, paths)) in exports.items {
-            // The path closest to the definition is the canonical one.
-            let similarity = |path: &&String| {
-                let parts = path.split("::").skip(1).zip(&definition.0);
+            // The path closest to the definition is the canonical one. The definition may be
+            // inside a private module that groups public ones.
+            let closeness = |path: &&String| {
+                let parts = path
+                    .split("::")
+                    .skip(1)
+                    .zip(self.without_group(&definition.0));
                 let same = parts.take_while(|(part, module)| part == module).count();
                 (same, !path.contains("::prelude::"), Reverse(path.len()))
             };
-            let path = paths.iter().max_by_key(similarity).expect("it has a path");
+            let path = paths.iter().max_by_key(closeness).expect("it has a path");
             self.list_item(path, item, &definition, lines);
             for other in paths.iter().filter(|other| *other != path) {
                 lines.insert(format!("use {other} = {path}"));
@@ -508,7 +524,7 @@ fn public_items_match_the_list() {
         fs::write(&file, text).expect("the list can be written");
         return;
     }
-    let listed = fs::read_to_string(&file).expect("there is a list");
+    let listed = fs::read_to_string(&file).expect("the list exists");
     let listed: BTreeSet<String> = listed.lines().map(str::to_owned).collect();
     let removed = listed.difference(&lines).map(|line| format!("- {line}\n"));
     let added = lines.difference(&listed).map(|line| format!("+ {line}\n"));

@@ -5,16 +5,16 @@ use std::future::Future;
 use steadfast::process::{Context, ProcessSpec};
 use steadfast::runtime::NodeId;
 
-use super::run_plan;
-use crate::plan::Plan;
-use crate::run_report::Run;
-use crate::runtime::SimRuntime;
-use crate::scenario::ScenarioBuilder;
+use super::driver::run_plan_reseeded;
+use super::runtime::{Reseed, SimRuntime};
+use super::scenario::ScenarioBuilder;
+use crate::plan::{Plan, SimulationModel};
+use crate::record::{Outcome, Run};
 use crate::trace::{Capture, Record};
 
 /// Returns a scenario builder with no checkers.
 pub(crate) fn script() -> ScenarioBuilder {
-    ScenarioBuilder::new("script", "what a test wants").checkers(Vec::new)
+    ScenarioBuilder::new("script", "a scenario defined by a test").checkers(Vec::new)
 }
 
 impl ScenarioBuilder {
@@ -37,8 +37,27 @@ impl ScenarioBuilder {
 
     /// Runs the scenario on a fresh thread and captures the whole trace.
     pub(crate) fn run(&self, plan: &Plan) -> Run {
+        self.run_with(plan, SimulationModel::default(), None)
+    }
+
+    /// Like [`run`](Self::run), and asserts that the run passes.
+    #[track_caller]
+    pub(crate) fn run_passing(&self, plan: &Plan) -> Run {
+        let run = self.run(plan);
+        assert_eq!(run.report.outcome, Outcome::Passed);
+        run
+    }
+
+    /// Like [`run`](Self::run), under a model and optionally with a switch to another seed.
+    pub(crate) fn run_with(
+        &self,
+        plan: &Plan,
+        model: SimulationModel,
+        reseed: Option<Reseed>,
+    ) -> Run {
         std::thread::scope(|scope| {
-            let thread = scope.spawn(|| run_plan(&self.0, plan, Capture::All));
+            let thread =
+                scope.spawn(|| run_plan_reseeded(&self.0, plan, Capture::All, model, reseed));
             thread.join().expect("a run does not panic")
         })
     }
@@ -49,3 +68,16 @@ pub(crate) fn of_node(trace: &[Record], node: u32) -> impl Iterator<Item = &Reco
     let node = (node > 0).then_some(NodeId(node));
     trace.iter().filter(move |record| record.node == node)
 }
+
+/// Returns the events of one variant of `TraceEvent` among some records, with their times.
+macro_rules! events {
+    ($records:expr, $variant:ident) => {
+        $records.filter_map(|record| {
+            let $crate::trace::TraceEvent::$variant(event) = &record.event else {
+                return None;
+            };
+            Some((record.time, event.clone()))
+        })
+    };
+}
+pub(crate) use events;

@@ -22,7 +22,7 @@ use steadfast::store::{
 use steadfast::supervision::{Strategy, Supervisor, SupervisorRef, SupervisorSpec};
 use steadfast_sim::etcd::{Member, MemberWire, Restrictions};
 use steadfast_sim::fault::{Episode, Fault, Start, Target};
-use steadfast_sim::{Key, SimRuntime, TestError, World, test};
+use steadfast_sim::{Key, SimRuntime, Test, TestError, World, test};
 
 /// The timeout per seed, allowing for a busy machine.
 const WATCHDOG: Duration = Duration::from_secs(300);
@@ -179,7 +179,7 @@ async fn writer(
         let put = store.put(key.as_str(), number.to_string()).await;
         let counted = increment(&store).await;
         {
-            let mut observed = observed.lock().expect("no test panics here");
+            let mut observed = observed.lock().expect("the lock is not poisoned");
             match put {
                 Ok(revision) => drop(observed.put.insert(key, revision)),
                 Err(TransactError::Unknown(_)) => observed.unknown.push(key),
@@ -220,7 +220,7 @@ async fn watcher(world: &World, store: Store, observed: &Mutex<Observed>) -> Tes
     loop {
         match watch.next().await {
             Ok(changes) => {
-                let mut observed = observed.lock().expect("no test panics here");
+                let mut observed = observed.lock().expect("the lock is not poisoned");
                 for change in &changes.changes {
                     observed
                         .events
@@ -260,7 +260,7 @@ async fn run_workload(
         })
         .await?;
         if !writers.is_empty() {
-            return Err("a writer does not come to an end".into());
+            return Err("a writer did not finish".into());
         }
     }
     audit(&store, &observed).await?;
@@ -272,7 +272,7 @@ async fn run_workload(
 async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestError> {
     let reading = store.read(Read::new(KeyRange::prefix("w/"))).await?;
     let counter = store.get("counter").await?;
-    let observed = observed.lock().expect("no test panics here");
+    let observed = observed.lock().expect("the lock is not poisoned");
     let present: BTreeMap<_, _> = reading
         .entries
         .iter()
@@ -287,13 +287,13 @@ async fn audit(store: &Store, observed: &Mutex<Observed>) -> Result<(), TestErro
         .keys()
         .find(|key| !observed.put.contains_key(*key) && !observed.unknown.contains(key))
     {
-        return Err(format!("{key} is there, and nobody may have put it").into());
+        return Err(format!("{key} exists, but no write can have created it").into());
     }
     let mut expected: Vec<_> = present.into_iter().map(|(key, at)| (at, key)).collect();
     expected.sort_unstable();
     if observed.events != expected {
         return Err(format!(
-            "the watch told {} changes, and there were {}",
+            "the watch reported {} changes instead of {}",
             observed.events.len(),
             expected.len()
         )
@@ -344,48 +344,42 @@ fn random_faults(seed: u64, members: &[NodeId]) -> Vec<Episode> {
 const WORKLOAD: Duration = Duration::from_secs(10);
 const DEADLINE: Duration = Duration::from_secs(16);
 
-#[test]
-fn watch_misses_nothing_while_members_crash() {
-    test("etcd_cluster")
+/// Returns a test of three members and a client.
+fn cluster_test(name: &'static str, seeds: u64) -> Test {
+    test(name)
         .nodes(4)
-        .seeds(0..4)
+        .seeds(0..seeds)
         .watchdog(WATCHDOG)
-        .boot(|node| async move { boot(node, &MEMBERS).await })
-        .faults(|seed| random_faults(seed, &MEMBERS))
         .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let observed = run_workload(&world, &MEMBERS, WORKLOAD, DEADLINE).await?;
+}
+
+/// Runs the workload while random faults affect `members`.
+fn run_under_faults(name: &'static str, seeds: u64, members: &'static [NodeId]) {
+    cluster_test(name, seeds)
+        .boot(move |node| async move { boot(node, members).await })
+        .faults(move |seed| random_faults(seed, members))
+        .run(move |world| async move {
+            let observed = run_workload(&world, members, WORKLOAD, DEADLINE).await?;
             if observed.put.len() < 60 {
                 return Err(format!("only {} keys were put", observed.put.len()).into());
             }
             Ok(())
         });
+}
+
+#[test]
+fn watch_misses_nothing_while_members_crash() {
+    run_under_faults("etcd_cluster", 4, &MEMBERS);
 }
 
 #[test]
 fn watch_misses_nothing_while_the_only_member_restarts() {
-    test("etcd_restart")
-        .nodes(4)
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .boot(|node| async move { boot(node, &MEMBERS[..1]).await })
-        .faults(|seed| random_faults(seed, &MEMBERS[..1]))
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let observed = run_workload(&world, &MEMBERS[..1], WORKLOAD, DEADLINE).await?;
-            if observed.put.len() < 60 {
-                return Err(format!("only {} keys were put", observed.put.len()).into());
-            }
-            Ok(())
-        });
+    run_under_faults("etcd_restart", 6, &MEMBERS[..1]);
 }
 
 #[test]
 fn client_fails_over_when_its_member_is_partitioned() {
-    test("etcd_failover")
-        .nodes(4)
-        .seeds(0..3)
-        .watchdog(WATCHDOG)
+    cluster_test("etcd_failover", 3)
         .boot(|node| async move { boot(node, &MEMBERS).await })
         .faults(|_| {
             vec![episode(
@@ -395,7 +389,6 @@ fn client_fails_over_when_its_member_is_partitioned() {
                 20_000,
             )]
         })
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
         .run(|world| async move {
             let client = world.node(CLIENT).ok_or("the client is down")?;
             let store = over(&client, &MEMBERS)?;
@@ -406,12 +399,12 @@ fn client_fails_over_when_its_member_is_partitioned() {
             // A read fails over to the next member when the first does not respond.
             let found = store.get("a").await?;
             if found.map(|entry| entry.mod_revision) != Some(before) {
-                return Err("what was put is not there".into());
+                return Err("the acknowledged write is missing".into());
             }
             let after = store.put("a", "2").await?;
             let events = watch.next().await?;
             if events.revision != after || world.time() > Duration::from_secs(15) {
-                return Err(format!("told {events:?}, put at {after}").into());
+                return Err(format!("received {events:?}, but wrote at {after}").into());
             }
             Ok(())
         });
@@ -445,57 +438,51 @@ async fn run_workload_during(
 
 #[test]
 fn writes_rejected_by_a_full_cluster_are_absent() {
-    test("etcd_room")
-        .nodes(4)
-        .seeds(0..6)
-        .watchdog(WATCHDOG)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let restrictions = restricted_cluster(&world).await?;
-            let change = async {
-                for second in [3, 6] {
-                    world.sleep_until(Duration::from_secs(second)).await;
-                    restrictions.run_out_of_room();
-                    world.sleep(Duration::from_secs(1)).await;
-                    restrictions.make_room();
-                }
-            };
-            let observed = run_workload_during(&world, change).await?;
-            if observed.put.len() < 60 || observed.unknown.is_empty() {
-                let (put, unknown) = (observed.put.len(), observed.unknown.len());
-                return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
+    cluster_test("etcd_room", 6).run(|world| async move {
+        let restrictions = restricted_cluster(&world).await?;
+        let change = async {
+            for second in [3, 6] {
+                world.sleep_until(Duration::from_secs(second)).await;
+                restrictions.run_out_of_room();
+                world.sleep(Duration::from_secs(1)).await;
+                restrictions.make_room();
             }
-            Ok(())
-        });
+        };
+        let observed = run_workload_during(&world, change).await?;
+        if observed.put.len() < 60 || observed.unknown.is_empty() {
+            let (put, unknown) = (observed.put.len(), observed.unknown.len());
+            return Err(
+                format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
+            );
+        }
+        Ok(())
+    });
 }
 
 #[test]
 fn client_survives_auth_changes_and_demoted_members() {
-    test("etcd_users")
-        .nodes(4)
-        .seeds(0..4)
-        .watchdog(WATCHDOG)
-        .plan(|plan| plan.limits.safety = Duration::from_secs(60))
-        .run(|world| async move {
-            let restrictions = restricted_cluster(&world).await?;
-            let change = async {
-                for (round, member) in MEMBERS.into_iter().enumerate() {
-                    world
-                        .sleep_until(Duration::from_secs(2 * (round as u64 + 1)))
-                        .await;
-                    restrictions.change_users();
-                    restrictions.demote(member);
-                    world.sleep(Duration::from_secs(1)).await;
-                    restrictions.promote(member);
-                }
-            };
-            let observed = run_workload_during(&world, change).await?;
-            if observed.put.len() < 60 || !observed.unknown.is_empty() {
-                let (put, unknown) = (observed.put.len(), observed.unknown.len());
-                return Err(format!("{put} keys were put, and of {unknown} nobody knows").into());
+    cluster_test("etcd_users", 4).run(|world| async move {
+        let restrictions = restricted_cluster(&world).await?;
+        let change = async {
+            for (round, member) in MEMBERS.into_iter().enumerate() {
+                world
+                    .sleep_until(Duration::from_secs(2 * (round as u64 + 1)))
+                    .await;
+                restrictions.change_users();
+                restrictions.demote(member);
+                world.sleep(Duration::from_secs(1)).await;
+                restrictions.promote(member);
             }
-            Ok(())
-        });
+        };
+        let observed = run_workload_during(&world, change).await?;
+        if observed.put.len() < 60 || !observed.unknown.is_empty() {
+            let (put, unknown) = (observed.put.len(), observed.unknown.len());
+            return Err(
+                format!("{put} keys were put, and {unknown} writes are indeterminate").into(),
+            );
+        }
+        Ok(())
+    });
 }
 
 #[test]
@@ -577,7 +564,7 @@ fn lock_rejected_by_a_full_store_is_free_afterwards() {
             for lock in ["held", "refused", "refused again"] {
                 drop(Lock::new(&two, lock).lock(limit).await?);
             }
-            assert!(one.is_alive(), "the session of the refused one ended");
+            assert!(one.is_alive(), "the rejected client lost its session");
             drop(member);
             Ok(())
         });

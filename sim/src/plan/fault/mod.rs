@@ -1,0 +1,16 @@
+//! Fault injection: faults, their targets and triggers, and random fault generation.
+
+mod episode;
+mod extended;
+mod kind;
+mod stored;
+mod swarm;
+mod trigger;
+
+pub use episode::{Episode, Start, Target};
+pub(crate) use episode::{Placeholders, node_words};
+pub use extended::{Corruption, ExtendedFault, ExtendedFaultKind};
+pub use kind::{Delay, Fault};
+pub use swarm::{FaultKind, Swarm};
+pub use trigger::Trigger;
+pub(crate) use trigger::split_event;

@@ -1,0 +1,114 @@
+//! The events that start and end episodes.
+
+use serde::{Deserialize, Serialize};
+use steadfast::Label;
+use steadfast::runtime::NodeId;
+
+/// The prefix that distinguishes an event trigger from the text of a note trigger.
+const MARK: &str = "@event ";
+
+/// The separator between the start event and the end event.
+const UNTIL: &str = " until ";
+
+/// An event that starts an episode. For any other trace event, use [`Trigger::event`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Trigger {
+    /// A supervisor scheduled a restart.
+    Restart,
+    /// The child with this id was started.
+    ChildStarted(Label),
+    /// A supervisor began stopping.
+    SupervisorStopping,
+    /// A process exited abnormally.
+    AbnormalExit,
+    /// A node started, including its first start.
+    NodeStarted(NodeId),
+    /// A message was sent on this link.
+    MessageSent {
+        /// The sender.
+        from: NodeId,
+        /// The receiver.
+        to: NodeId,
+    },
+    /// A node became the leader of a replicated store.
+    Led,
+    /// The leader of a replicated store persisted entries, none of which is committed yet.
+    LeaderStored,
+    /// A follower persisted entries. They may be committed without the leader knowing yet.
+    FollowerStored,
+    /// The leader applied entries. They are committed, but responses may not have been sent
+    /// yet.
+    LeaderApplied,
+    /// The workload recorded a note that starts with this text.
+    Note(Label),
+}
+
+impl Trigger {
+    /// Creates a trigger for any trace event, given the [name](crate::trace::EventKind) of
+    /// its kind, such as `store.led`.
+    ///
+    /// A name that ends with a dot matches all kinds with that prefix: `store.`. It may be
+    /// followed by a space and a prefix of the name of the event's subject:
+    /// `disk.replace store/snapshot`, `child.started worker`.
+    ///
+    /// ```
+    /// use std::time::Duration;
+    /// use steadfast_sim::fault::{Episode, Fault, Start, Target, Trigger};
+    ///
+    /// // The second snapshot of some node is written, and not yet synced.
+    /// let crash = Episode {
+    ///     fault: Fault::Crash { wipe_disk: false },
+    ///     target: Target::Node(Target::EVENT_NODE),
+    ///     start: Start::On { event: Trigger::event("disk.replace store/snapshot"), count: 2 },
+    ///     duration: Some(Duration::from_secs(1)),
+    /// };
+    /// # let mut plan = steadfast_sim::Plan::new("doc", 1, 3);
+    /// # plan.episodes.push(crash);
+    /// # assert_eq!(plan.validate(), Ok(()));
+    /// ```
+    #[must_use]
+    pub fn event(event: &str) -> Self {
+        Self::Note(format!("{MARK}{event}").into())
+    }
+
+    /// Creates a trigger like [`event`](Self::event), with a second event that ends the
+    /// episode when it occurs on any node. The episode's duration still applies.
+    ///
+    /// ```
+    /// use steadfast_sim::fault::Trigger;
+    ///
+    /// // With `Fault::Hold`, the request arrives after it has been withdrawn.
+    /// let request = "coordination.lock.request";
+    /// let while_pending = Trigger::between(request, "coordination.lock.withdrawn");
+    /// # assert_ne!(while_pending, Trigger::event(request));
+    /// ```
+    #[must_use]
+    pub fn between(first: &str, last: &str) -> Self {
+        Self::Note(format!("{MARK}{first}{UNTIL}{last}").into())
+    }
+
+    /// Returns the start event and the optional end event of a trigger created by
+    /// [`event`](Self::event) or [`between`](Self::between).
+    pub(crate) fn events(&self) -> Option<(&str, Option<&str>)> {
+        let events = self.event_words()?;
+        Some(match events.split_once(UNTIL) {
+            Some((first, last)) => (first, Some(last)),
+            None => (events, None),
+        })
+    }
+
+    /// Returns the event specification of a trigger created by [`event`](Self::event) or
+    /// [`between`](Self::between).
+    pub(crate) fn event_words(&self) -> Option<&str> {
+        let Self::Note(text) = self else {
+            return None;
+        };
+        text.strip_prefix(MARK)
+    }
+}
+
+/// Splits an event of [`Trigger::events`] into the name of its kind and the prefix of its
+/// subject, which may be empty.
+pub(crate) fn split_event(event: &str) -> (&str, &str) {
+    event.split_once(' ').unwrap_or((event, ""))
+}

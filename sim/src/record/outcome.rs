@@ -1,0 +1,100 @@
+//! The outcome of a run.
+
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+
+/// The name of the bound that a run reports when it exceeds its wall-clock timeout.
+pub const WALL_CLOCK: &str = "wall clock";
+
+/// Separates a task's name from its waits in a line of [`Outcome::Stalled`].
+pub(crate) const WAITING_FOR: &str = " is waiting for ";
+
+/// The outcome of a run. Every run has exactly one.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum Outcome {
+    /// All checks passed.
+    Passed,
+    /// A safety check failed.
+    Violated(Violation),
+    /// The run did not finish: no task could make progress, the healed quorum did not
+    /// converge, or a time bound was exceeded.
+    Stalled {
+        /// The bound that was exceeded, or a note that no task can make progress.
+        bound: String,
+        /// The live tasks, one line each, at most [`Outcome::TASKS_MAX`].
+        live: Vec<String>,
+    },
+    /// The same plan produced two different traces.
+    Diverged {
+        /// The zero-based index of the first event that differed.
+        index: u64,
+        /// The expected event.
+        expected: String,
+        /// The actual event.
+        found: String,
+    },
+    /// The simulator panicked, or code under test panicked outside of any process.
+    Panicked {
+        /// The panic message.
+        text: String,
+        /// The source location as `file:line:column`, if known.
+        place: Option<String>,
+    },
+}
+
+impl Outcome {
+    /// The maximum number of live tasks listed in a stalled outcome.
+    pub const TASKS_MAX: usize = 20;
+
+    /// Returns a one-word name for use in tables.
+    #[must_use]
+    pub const fn word(&self) -> &'static str {
+        match self {
+            Self::Passed => "passed",
+            Self::Violated(_) => "violated",
+            Self::Stalled { .. } => "stalled",
+            Self::Diverged { .. } => "diverged",
+            Self::Panicked { .. } => "panicked",
+        }
+    }
+
+    /// Returns a key that identifies the kind of failure. Failures with equal keys count as
+    /// the same failure, and shrinking preserves the key.
+    #[must_use]
+    pub fn key(&self) -> String {
+        match self {
+            Self::Violated(violation) => {
+                format!("violated/{}/{}", violation.checker, violation.invariant)
+            }
+            Self::Panicked {
+                place: Some(place), ..
+            } => format!("panicked/{place}"),
+            Self::Passed
+            | Self::Stalled { .. }
+            | Self::Diverged { .. }
+            | Self::Panicked { place: None, .. } => self.word().to_owned(),
+        }
+    }
+}
+
+/// A failed check.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Violation {
+    /// The name of the checker.
+    pub checker: String,
+    /// The invariant that was violated.
+    pub invariant: String,
+    /// A description of what was observed, using logical names.
+    pub detail: String,
+    /// The zero-based index of the trace record that exposed the violation.
+    pub index: u64,
+    /// The simulated time of the violation, in nanoseconds.
+    pub time: u64,
+}
+
+impl fmt::Display for Violation {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "{}: {}: {}", self.checker, self.invariant, self.detail)
+    }
+}

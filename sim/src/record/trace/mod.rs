@@ -1,0 +1,72 @@
+//! Traces: one record per event of a run, in a canonical order.
+
+mod clock;
+mod difference;
+mod digest;
+mod encoding;
+pub mod file;
+mod filter;
+mod recorder;
+pub mod render;
+mod shiviz;
+mod stable;
+pub(crate) mod subject;
+
+use serde::{Deserialize, Serialize};
+use steadfast::runtime::NodeId;
+
+pub use clock::{Clocks, VectorClock, clocks};
+pub use difference::{Difference, first_difference};
+pub use digest::{Digest, DigestError};
+pub use filter::{Filter, FilterError};
+pub use recorder::{Capture, Recorder, digest_of, first_differing_prefix};
+pub use shiviz::{SHIVIZ_EXPRESSION, shiviz, shiviz_of};
+pub use stable::StableTrace;
+
+pub use crate::plan::event::{
+    DiskEvent, DropCause, EventKind, FaultEvent, MessageId, NetEvent, NodeEvent, Phase, RunEvent,
+    TaskEvent, TaskId, TraceEvent,
+};
+
+/// One entry of a trace.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct Record {
+    /// The position in the trace, starting at 0.
+    pub index: u64,
+    /// Simulated time since the start of the run, in nanoseconds.
+    pub time: u64,
+    /// The node on which the event occurred, or `None` if it occurred outside any node.
+    pub node: Option<NodeId>,
+    /// The event.
+    pub event: TraceEvent,
+}
+
+/// Trace builders for tests.
+#[cfg(test)]
+pub(crate) mod fixture {
+    use super::{NodeId, Record, RunEvent, TraceEvent};
+
+    pub(crate) fn note(text: &str) -> TraceEvent {
+        TraceEvent::Run(RunEvent::Note { text: text.into() })
+    }
+
+    /// Numbers events from 0, `interval` nanoseconds apart. Node 0 stands for no node.
+    pub(crate) fn trace(
+        interval: u64,
+        events: impl IntoIterator<Item = (u32, TraceEvent)>,
+    ) -> Vec<Record> {
+        let record = |(index, (node, event)): (u64, (u32, TraceEvent))| Record {
+            index,
+            time: index * interval,
+            node: (node > 0).then_some(NodeId(node)),
+            event,
+        };
+        (0..).zip(events).map(record).collect()
+    }
+
+    /// Returns a trace of notes, 10 nanoseconds apart.
+    pub(crate) fn notes(texts: &[&str]) -> Vec<Record> {
+        trace(10, texts.iter().map(|text| (0, note(text))))
+    }
+}

@@ -1,0 +1,499 @@
+//! Drives a run through its phases and dispatches due events.
+
+use std::future::Future;
+use std::pin::pin;
+use std::sync::Arc;
+use std::task::{Poll, Waker};
+use std::time::Duration;
+
+use madsim::runtime::Handle;
+use madsim::task::AbortHandle;
+use steadfast::process::Node;
+use steadfast::runtime::NodeId;
+
+use super::hosted::{Boot, Workload};
+use crate::plan::{Key, SimulationModel};
+use crate::run::panic::catch;
+use crate::run::runtime::{
+    NodeCommand, NodeInstance, QueuedEvent, RECOVERY_MAX, Shared, SimRuntime, State, arm_episodes,
+    crash, describe_outage, dispatch_due, end_detached, failed, heal_all, heal_core, heal_rest,
+    nanoseconds, pauses_at_start, program_failed, recovering, request_exit, run_on,
+};
+use crate::run::scenario::{BoxFuture, Scenario};
+use crate::run::world::World;
+use crate::trace::{NodeEvent, Phase, RunEvent, TraceEvent};
+
+/// The maximum simulated time that the safety phase waits for the nodes to boot.
+const BOOT_MAX: Duration = Duration::from_secs(1);
+
+/// The grace period after the safety phase for a workload that must complete, in simulated
+/// time. The workload started later than the run and may have a request in flight.
+const GRACE_PERIOD: Duration = Duration::from_secs(5);
+
+/// The run ended early. The journal holds the outcome.
+pub(super) struct Aborted;
+
+/// The driver of one run. Lives on madsim's node 0, inside the future that madsim blocks
+/// on.
+pub(super) struct Director<'a> {
+    scenario: &'a dyn Scenario,
+    shared: Arc<Shared>,
+    /// The host on which the workload runs.
+    host: Arc<NodeInstance>,
+    madsim: Handle,
+}
+
+impl<'a> Director<'a> {
+    /// Creates a director, or returns `None` if the workload's host is unknown to madsim.
+    pub(super) fn new(
+        scenario: &'a dyn Scenario,
+        shared: Arc<Shared>,
+        madsim: Handle,
+    ) -> Option<Self> {
+        let host = {
+            let mut state = shared.lock();
+            let node = state.workload_host();
+            let handle = madsim.get_node(state.madsim(node))?;
+            let incarnation = state.begin_incarnation(shared.now(), node);
+            let host = Arc::new(NodeInstance::new(node, incarnation, shared.clone(), handle));
+            state.start_workload_host(&host);
+            host
+        };
+        Some(Self {
+            scenario,
+            shared,
+            host,
+            madsim,
+        })
+    }
+
+    /// Runs to completion. Mostly this pumps the event queue; the phases are polled only
+    /// when the `must_poll_phases` flag is set.
+    pub(super) async fn run(&self) {
+        let mut phases = pin!(self.phases());
+        let (mut wakers, mut commands) = (Vec::new(), Vec::new());
+        std::future::poll_fn(|context| {
+            loop {
+                let now = self.shared.now();
+                let must_poll_phases = {
+                    let mut state = self.shared.lock();
+                    state.event_queue.set_pump(context.waker());
+                    dispatch_due(&mut state, now, &mut wakers, &mut commands);
+                    std::mem::take(&mut state.must_poll_phases)
+                };
+                wakers.drain(..).for_each(Waker::wake);
+                self.shared.tokio.wakers_ran();
+                commands.drain(..).for_each(|command| self.execute(command));
+                if !must_poll_phases {
+                    return Poll::Pending;
+                }
+                if phases.as_mut().poll(context).is_ready() {
+                    return Poll::Ready(());
+                }
+            }
+        })
+        .await;
+    }
+
+    /// Kills all remaining hosts. madsim drops their tasks when it next runs.
+    pub(super) fn kill_all(&self) {
+        let now = self.shared.now();
+        let hosts = self.shared.lock().hosts();
+        for node in hosts {
+            let dead = crash(&mut self.shared.lock(), now, node, false);
+            self.kill(node);
+            drop(dead);
+        }
+    }
+
+    async fn phases(&self) -> Result<(), Aborted> {
+        self.boot().await?;
+        self.safety().await?;
+        self.liveness().await?;
+        self.recovery().await?;
+        self.stop().await
+    }
+
+    async fn boot(&self) -> Result<(), Aborted> {
+        self.begin(Phase::Boot);
+        let now = self.shared.now();
+        let ids = {
+            let mut state = self.shared.lock();
+            arm_episodes(&mut state, now);
+            state.ids()
+        };
+        ids.for_each(|node| self.start(node));
+        let limit = BOOT_MAX.min(self.shared.plan.limits.safety);
+        let booted = |state: &mut State| !state.nodes.iter().any(|node| node.booting);
+        self.wait(limit, booted).await.map(drop)
+    }
+
+    async fn safety(&self) -> Result<(), Aborted> {
+        self.begin(Phase::Safety);
+        let workload = self.start_workload(|world| self.scenario.drive(world))?;
+        let limit = self.shared.plan.limits.safety;
+        let ends_with_drive = self.scenario.ends_with_drive();
+        let is_done = |state: &mut State| match &state.workload {
+            Some(result) => result.is_err() || ends_with_drive,
+            None => false,
+        };
+        self.wait(limit, is_done).await?;
+        let must_end = self.scenario.drive_must_end();
+        if must_end && self.shared.lock().workload.is_none() {
+            let limit = limit.saturating_add(GRACE_PERIOD);
+            self.wait(limit, |state| state.workload.is_some()).await?;
+        }
+        workload.abort();
+        let ended = self.take_workload_result("workload", "the workload sees what it must")?;
+        if ended || !must_end {
+            return Ok(());
+        }
+        self.stall("safety")
+    }
+
+    async fn liveness(&self) -> Result<(), Aborted> {
+        self.begin(Phase::Liveness);
+        let core = self.choose_core();
+        self.apply(|state, now, commands| heal_core(state, now, core, commands));
+        let workload = self.start_workload(|world| self.scenario.settle(world))?;
+        let limit = self.after(self.shared.plan.limits.liveness);
+        self.wait(limit, |state| state.workload.is_some()).await?;
+        workload.abort();
+        if self.take_workload_result("liveness", "the healed core converges")? {
+            return Ok(());
+        }
+        self.stall("liveness")
+    }
+
+    /// Checks that no program of a test is down with an error. If a program has yet to
+    /// recover, first heals all faults and waits for it. Otherwise leaves the trace as it is.
+    async fn recovery(&self) -> Result<(), Aborted> {
+        if self.shared.lock().model < SimulationModel::V2 {
+            return Ok(());
+        }
+        let mut deadline = None;
+        loop {
+            probe_programs(&self.shared);
+            self.check_programs()?;
+            let now = self.shared.now();
+            let Some(node) = recovering(&self.shared.lock(), now) else {
+                return Ok(());
+            };
+            let deadline = *deadline.get_or_insert_with(|| {
+                self.apply(heal_all);
+                nanoseconds(self.after(RECOVERY_MAX))
+            });
+            if now >= deadline {
+                let mut state = self.shared.lock();
+                let outage = describe_outage(&state, node);
+                fail_recovery(&mut state, now, &outage);
+                return Err(Aborted);
+            }
+            let next = self.after(RECOVERY_POLL_INTERVAL);
+            self.wait(next, |_| false).await?;
+        }
+    }
+
+    /// Ends the run if a program is down with an error and will not start again.
+    fn check_programs(&self) -> Result<(), Aborted> {
+        let now = self.shared.now();
+        let mut state = self.shared.lock();
+        let Some(outage) = outage(&state) else {
+            return Ok(());
+        };
+        fail_recovery(&mut state, now, &outage);
+        Err(Aborted)
+    }
+
+    /// Ends the run as stalled, unless the error of a program explains the stall.
+    fn stall(&self, bound: &str) -> Result<(), Aborted> {
+        self.check_programs()?;
+        self.shared.lock().stall(bound);
+        Err(Aborted)
+    }
+
+    async fn stop(&self) -> Result<(), Aborted> {
+        self.begin(Phase::Stop);
+        self.apply(heal_rest);
+        let now = self.shared.now();
+        let limit = self.shared.plan.limits.stop;
+        let mut stopping = 0;
+        let ids = {
+            let mut state = self.shared.lock();
+            state.is_stopping = true;
+            state.ids()
+        };
+        for id in ids {
+            let mut state = self.shared.lock();
+            let node = state.node(id);
+            let (Some(instance), Some(processes)) = (node.instance.clone(), node.processes.clone())
+            else {
+                continue;
+            };
+            let incarnation = instance.incarnation;
+            let event = TraceEvent::Node(NodeEvent::Stopping { incarnation });
+            state.record(now, Some(id), event);
+            drop(state);
+            stopping += 1;
+            self.spawn(stop_node(self.madsim.clone(), instance, processes, limit));
+        }
+        // The limit applies to each root process separately; a node usually has one.
+        let bound = self.after(limit.saturating_mul(2).saturating_add(BOOT_MAX));
+        if self.wait(bound, |state| state.stopped == stopping).await? {
+            return Ok(());
+        }
+        self.shared.lock().stall("stop");
+        Err(Aborted)
+    }
+
+    /// Waits until `holds` is true or the run's time reaches `until`, and returns whether
+    /// it held.
+    async fn wait(
+        &self,
+        until: Duration,
+        mut holds: impl FnMut(&mut State) -> bool,
+    ) -> Result<bool, Aborted> {
+        let deadline = nanoseconds(until);
+        let now = self.shared.now();
+        self.shared
+            .lock()
+            .event_queue
+            .push(now, deadline, QueuedEvent::PollPhases);
+        std::future::poll_fn(|_| {
+            let now = self.shared.now();
+            let mut state = self.shared.lock();
+            if state.journal.is_closed() {
+                Poll::Ready(Err(Aborted))
+            } else if holds(&mut state) {
+                Poll::Ready(Ok(true))
+            } else if now >= deadline {
+                Poll::Ready(Ok(false))
+            } else {
+                Poll::Pending
+            }
+        })
+        .await
+    }
+
+    /// Returns whether the workload has completed. If it failed, ends the run with a
+    /// violation.
+    fn take_workload_result(&self, checker: &str, invariant: &str) -> Result<bool, Aborted> {
+        let now = self.shared.now();
+        let mut state = self.shared.lock();
+        match state.workload.take() {
+            None => Ok(false),
+            Some(Ok(())) => Ok(true),
+            Some(Err(mut text)) => {
+                if let Some(outage) = outage(&state) {
+                    text = format!("{text}\n{outage}");
+                }
+                state.journal.violate(now, checker, invariant, text);
+                Err(Aborted)
+            }
+        }
+    }
+
+    /// Returns a quorum of nodes chosen by the seed.
+    fn choose_core(&self) -> Vec<NodeId> {
+        let plan = &self.shared.plan;
+        let key = Key::new(plan.seed, "core");
+        let mut nodes: Vec<NodeId> = plan.topology.ids().collect();
+        let quorum = nodes.len() / 2 + 1;
+        nodes.sort_by_key(|node| key.with(u64::from(node.0)).bits());
+        nodes.truncate(quorum);
+        nodes.sort_unstable();
+        nodes
+    }
+
+    fn begin(&self, phase: Phase) {
+        let now = self.shared.now();
+        let event = TraceEvent::Run(RunEvent::PhaseStarted { phase });
+        self.shared.lock().record(now, None, event);
+    }
+
+    /// Returns the run's time after `duration` from now.
+    fn after(&self, duration: Duration) -> Duration {
+        Duration::from_nanos(self.shared.now()).saturating_add(duration)
+    }
+
+    fn apply(&self, change: impl FnOnce(&mut State, u64, &mut Vec<NodeCommand>)) {
+        let now = self.shared.now();
+        let mut commands = Vec::new();
+        change(&mut self.shared.lock(), now, &mut commands);
+        commands
+            .into_iter()
+            .for_each(|command| self.execute(command));
+    }
+
+    /// Starts the workload of a phase.
+    fn start_workload(
+        &self,
+        make: impl FnOnce(World) -> BoxFuture<'static, Result<(), String>>,
+    ) -> Result<AbortHandle, Aborted> {
+        let world = World::new(self.shared.clone());
+        self.shared.lock().workload = None;
+        match run_on(&self.host, || catch(|| make(world))) {
+            Ok(future) => Ok(self.spawn(Workload {
+                host: self.host.clone(),
+                future,
+            })),
+            Err(caught) => {
+                self.shared.lock().end(caught.into());
+                Err(Aborted)
+            }
+        }
+    }
+
+    #[expect(
+        clippy::disallowed_methods,
+        reason = "the simulator's own tasks are not supervised"
+    )]
+    #[expect(
+        clippy::unused_self,
+        reason = "only a director may spawn on the world's node"
+    )]
+    fn spawn(&self, task: impl Future<Output = ()> + Send + 'static) -> AbortHandle {
+        madsim::task::spawn(task).abort_handle()
+    }
+
+    fn execute(&self, command: NodeCommand) {
+        match command {
+            NodeCommand::Kill { node, dead } => {
+                self.kill(node);
+                drop(dead);
+            }
+            NodeCommand::Start(node) => self.start(node),
+            NodeCommand::Pause(node) => self.madsim.pause(self.madsim_id(node)),
+            NodeCommand::Resume(node) => self.madsim.resume(self.madsim_id(node)),
+        }
+    }
+
+    fn kill(&self, node: NodeId) {
+        let id = self.madsim_id(node);
+        // Resume first: the tasks of a paused node would be dropped inside `kill`, under
+        // madsim's locks. Those of a running node are dropped when they are next scheduled.
+        self.madsim.resume(id);
+        self.madsim.kill(id);
+    }
+
+    fn start(&self, node: NodeId) {
+        let id = self.madsim_id(node);
+        let now = self.shared.now();
+        let incarnation = {
+            let mut state = self.shared.lock();
+            if state.journal.is_closed() {
+                return;
+            }
+            state.begin_incarnation(now, node)
+        };
+        if incarnation.0 > 1 {
+            self.madsim.restart(id);
+        }
+        let Some(handle) = self.madsim.get_node(id) else {
+            return;
+        };
+        let instance = Arc::new(NodeInstance::new(
+            node,
+            incarnation,
+            self.shared.clone(),
+            handle,
+        ));
+        let processes = Node::new(SimRuntime(instance.clone()));
+        let pauses = {
+            let mut state = self.shared.lock();
+            state.install(now, &instance, processes.clone());
+            pauses_at_start(&mut state, now, node)
+        };
+        if pauses {
+            self.madsim.pause(id);
+        }
+        let plan = self.shared.plan.clone();
+        match run_on(&instance, || catch(|| self.scenario.boot(processes, plan))) {
+            Ok(future) => {
+                let handle = instance.handle.clone();
+                // Dropping madsim's handle detaches the task.
+                drop(handle.spawn(Boot { instance, future }));
+            }
+            Err(caught) => self.shared.lock().end(caught.into()),
+        }
+    }
+
+    fn madsim_id(&self, node: NodeId) -> madsim::task::NodeId {
+        self.shared.lock().madsim(node)
+    }
+}
+
+/// Stops one node gracefully and records the result.
+async fn stop_node(
+    madsim: Handle,
+    instance: Arc<NodeInstance>,
+    processes: Node<SimRuntime>,
+    limit: Duration,
+) {
+    let shared = &instance.shared;
+    let has_exited = request_exit(&instance, limit).await;
+    if !instance.is_alive() {
+        let mut state = shared.lock();
+        state.stopped += 1;
+        state.wake_director();
+        return;
+    }
+    let orderly = processes.stop(limit).await && has_exited;
+    let now = shared.now();
+    let present = madsim.metrics().num_tasks_by_node();
+    let present = present
+        .get(&instance.node.to_string())
+        .copied()
+        .unwrap_or(0);
+    let mut state = shared.lock();
+    let known = state.node(instance.node).tasks.len()
+        + usize::from(state.node(instance.node).booting)
+        + usize::from(instance.tokio.get().is_some());
+    state.record_foreign_tasks(now, instance.node, present.saturating_sub(known) as u64);
+    let had_detached = end_detached(&mut state, now, instance.node);
+    let event = TraceEvent::Node(NodeEvent::Stopped {
+        incarnation: instance.incarnation,
+        orderly,
+    });
+    state.record(now, Some(instance.node), event);
+    if had_detached {
+        // Detached tasks are dropped later, and have no effect until then.
+        instance.die();
+    }
+    state.stopped += 1;
+    state.wake_director();
+}
+
+/// The interval at which the director checks the recovering programs, in simulated time.
+const RECOVERY_POLL_INTERVAL: Duration = Duration::from_millis(100);
+
+const REMEDY: &str = "if this is expected, restart it with `.restart_on_failure(…)` or allow it \
+                      with `.allow_failure(…)`";
+
+/// Terminates the programs that have failed without exiting, as their `main` would.
+fn probe_programs(shared: &Shared) {
+    let ids = shared.lock().ids();
+    for node in ids {
+        let probe = {
+            let state = shared.lock();
+            let node = state.node(node);
+            node.instance.as_ref().and(node.program.probe.clone())
+        };
+        if let Some(error) = probe.and_then(|probe| probe()) {
+            program_failed(&mut shared.lock(), shared.now(), node, error);
+        }
+    }
+}
+
+/// Describes the first program that is down with an error and will not start again.
+fn outage(state: &State) -> Option<String> {
+    let node = failed(state).filter(|_| state.model >= SimulationModel::V2)?;
+    Some(describe_outage(state, node))
+}
+
+/// Ends the run with the violation for a program that did not recover.
+fn fail_recovery(state: &mut State, now: u64, outage: &str) {
+    let invariant = "every program runs after the faults have healed";
+    let detail = format!("{outage}\n{REMEDY}");
+    state.journal.violate(now, "host", invariant, detail);
+}

@@ -1,0 +1,181 @@
+//! Runs a plan inside madsim and builds its report.
+//!
+//! `director` steps through the phases of the run, `hosted` polls the scenario's futures, and
+//! `hang` finds the task that keeps a run from finishing.
+
+mod director;
+mod hang;
+mod hosted;
+#[cfg(test)]
+mod tests;
+
+use std::cell::RefCell;
+use std::sync::Arc;
+use std::task::Waker;
+use std::time::Duration;
+
+use madsim::Config;
+use madsim::runtime::{Handle, Runtime};
+use madsim::time::TimeHandle;
+
+use self::director::Director;
+use super::panic::{Caught, Quiet, catch};
+use super::runtime::{Alarm, Journal, Reseed, Shared, State, WorldSimulator, crash};
+use super::scenario::Scenario;
+use crate::plan::{Plan, PlanError, SimulationModel};
+use crate::record::{Outcome, Run, Violation};
+use crate::trace::Capture;
+
+pub(crate) use hang::busy_tasks;
+
+/// madsim's panic message when no task can make progress.
+const NOTHING_CAN_RUN: &str = "no events, all tasks will block forever";
+
+/// A simulated duration after which all alarms have fired. Time is counted in 64-bit
+/// nanoseconds, which covers 584 years.
+const FAR_FUTURE: Duration = Duration::from_secs(500 * 365 * 24 * 60 * 60);
+
+/// Holds the world so that it is available after madsim has finished or panicked.
+type Slot = RefCell<Option<Arc<Shared>>>;
+
+/// Runs a plan on the current thread. The thread must be fresh, because the standard
+/// library seeds hash map order once per thread.
+///
+/// Never panics: every failure becomes an outcome. An invalid plan is reported as a
+/// violation by the checker "plan".
+#[must_use]
+pub fn run_plan(scenario: &dyn Scenario, plan: &Plan, capture: Capture) -> Run {
+    run_plan_reseeded(scenario, plan, capture, SimulationModel::default(), None)
+}
+
+/// Runs a plan like [`run_plan`], optionally switching to another seed partway through.
+#[must_use]
+pub(crate) fn run_plan_reseeded(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    capture: Capture,
+    model: SimulationModel,
+    reseed: Option<Reseed>,
+) -> Run {
+    if let Err(error) = plan.validate() {
+        return invalid_plan(&error);
+    }
+    let _quiet = Quiet::new();
+    let slot = Slot::default();
+    let simulated = catch(|| simulate(scenario, plan, capture, model, reseed, &slot));
+    let shared = slot.take();
+    let cleared = catch(|| {
+        if let Some(shared) = &shared {
+            shared.shared_state.clear();
+        }
+    });
+    let failure = simulated
+        .and(cleared)
+        .err()
+        .map(|caught| panic_outcome(caught, shared.as_deref()));
+    report(shared.as_deref(), failure)
+}
+
+/// Builds the world and runs it inside madsim.
+fn simulate(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    capture: Capture,
+    model: SimulationModel,
+    reseed: Option<Reseed>,
+    slot: &Slot,
+) {
+    let journal = Journal::new(capture, plan.limits.records_max, scenario.checkers());
+    let runtime = Runtime::with_seed_and_config(plan.scheduler_seed, Config::default());
+    // Dropped before the runtime, so that the destructors of remaining tasks have no
+    // effect.
+    let _end = TeardownGuard(slot);
+    runtime.add_simulator::<WorldSimulator>();
+    let nodes = plan.topology.ids();
+    let nodes = nodes.map(|node| runtime.create_node().name(node.to_string()).build().id());
+    let mut nodes: Vec<_> = nodes.collect();
+    nodes.push(runtime.create_node().name("workload").build().id());
+    runtime.block_on(async {
+        let time = TimeHandle::current();
+        let mut state = State::new(plan, journal, &time, &nodes);
+        state.model = model;
+        state.reseed = reseed;
+        state.ignores_lost_panics = scenario.ignores_lost_panics();
+        let shared = Arc::new(Shared::new(Arc::new(plan.clone()), time, state));
+        shared.lock().event_queue.set_alarm(Alarm::waker(&shared));
+        madsim::plugin::simulator::<WorldSimulator>().bind(&shared);
+        slot.replace(Some(shared.clone()));
+        hang::publish(&shared);
+        let director = Director::new(scenario, shared.clone(), Handle::current());
+        let director = director.expect("the workload's host was created in madsim");
+        director.run().await;
+        let now = shared.now();
+        shared.lock().conclude(now);
+        director.kill_all();
+        // A pending madsim alarm holds the world, and the world holds madsim's timers. Fire
+        // all alarms, to no effect, to break the reference cycle.
+        let wakers = shared.lock().event_queue.end();
+        drop(wakers);
+        TimeHandle::current().advance(FAR_FUTURE);
+        // madsim drops killed tasks when it runs next; without this they would leak.
+        madsim::time::sleep(Duration::from_millis(1)).await;
+    });
+}
+
+/// A guard that kills every incarnation, however the simulation exits.
+struct TeardownGuard<'a>(&'a Slot);
+
+impl Drop for TeardownGuard<'_> {
+    fn drop(&mut self) {
+        let Some(shared) = self.0.borrow().clone() else {
+            return;
+        };
+        let now = shared.now();
+        if std::thread::panicking() {
+            // Do not let the checkers evaluate an aborted run.
+            shared.lock().journal.close();
+        }
+        shared.lock().conclude(now);
+        shared.lock().event_queue.set_alarm(Waker::noop().clone());
+        let hosts = shared.lock().hosts();
+        for node in hosts {
+            let dead = crash(&mut shared.lock(), now, node, false);
+            drop(dead);
+        }
+    }
+}
+
+/// Converts a panic of the simulation into an outcome.
+fn panic_outcome(caught: Caught, shared: Option<&Shared>) -> Outcome {
+    if caught.text != NOTHING_CAN_RUN {
+        return caught.into();
+    }
+    Outcome::Stalled {
+        bound: "nothing can run".to_owned(),
+        live: shared.map_or_else(Vec::new, |shared| shared.lock().last_tasks.clone()),
+    }
+}
+
+fn invalid_plan(error: &PlanError) -> Run {
+    let violation = Violation {
+        checker: "plan".to_owned(),
+        invariant: "the plan can be run".to_owned(),
+        detail: error.to_string(),
+        index: 0,
+        time: 0,
+    };
+    report(None, Some(Outcome::Violated(violation)))
+}
+
+/// Builds the report. If there is no world, the run never started.
+fn report(shared: Option<&Shared>, failure: Option<Outcome>) -> Run {
+    let Some(mut state) = shared.map(Shared::lock) else {
+        return Journal::new(Capture::Nothing, 1, Vec::new()).into_run(failure);
+    };
+    let mut run = state.take_journal().into_run(failure);
+    run.report.simulated = Duration::from_nanos(state.concluded.unwrap_or(0));
+    run.report.messages = state.links.delivered;
+    run.report.tasks = state.tasks;
+    run.report.episodes = state.injector.reports();
+    run
+}

@@ -1,0 +1,407 @@
+//! Tracks the state of each episode and the set of active faults.
+//!
+//! The injector has no side effects. The simulated runtime and the controller of real processes
+//! each apply its results. `pattern` and `event_subject` match events against triggers, and
+//! `node_faults` combines the active episodes of one node.
+
+mod event_subject;
+mod node_faults;
+mod pattern;
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use self::event_subject::peer;
+use self::pattern::EventPattern;
+use crate::fault::{Episode, ExtendedFault, Fault, Placeholders, Start, Target};
+use crate::plan::event::{Kind, KindSet};
+use crate::plan::{Key, Plan};
+use crate::record::EpisodeReport;
+use crate::trace::{EventKind, TraceEvent};
+
+pub(crate) use node_faults::NodeFaults;
+
+/// An episode and its state.
+struct EpisodeState {
+    episode: Episode,
+    /// Identifies the episode in the keys of its decisions: a hash of the fault kind, the
+    /// target, and the number of earlier episodes with the same kind and target. It is
+    /// therefore stable when other episodes are removed, or when its own start, duration or
+    /// strength changes.
+    key: u64,
+    /// The event that starts the episode, if any.
+    start_event: Option<EventPattern>,
+    /// The event that ends the episode, if any.
+    end_event: Option<EventPattern>,
+    armed: bool,
+    /// The number of times that its trigger has occurred.
+    occurrences: u32,
+    /// The nodes of the event that started it.
+    placeholders: Placeholders,
+    fired: Option<u64>,
+    active: bool,
+    effective: bool,
+    /// Whether it had an effect that the trace does not record.
+    effective_untraced: bool,
+    healed: bool,
+}
+
+/// An active message fault on a link.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct LinkFault {
+    pub(crate) episode: u32,
+    pub(crate) key: u64,
+    pub(crate) fault: Fault,
+}
+
+/// The start or end of the episode with this index. Starts are ordered before ends.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) enum Transition {
+    Start(u32),
+    End(u32),
+}
+
+/// The state of all episodes. It has no side effects; callers apply the faults.
+pub(crate) struct Injector {
+    episodes: Vec<EpisodeState>,
+    /// The event kinds that any episode is waiting for.
+    awaited: KindSet,
+    /// The healed nodes. No faults apply to them or to the links between them.
+    healed: BTreeSet<NodeId>,
+    /// Whether times and triggers have stopped starting and ending episodes.
+    frozen: bool,
+    /// A counter of changes to the active link faults.
+    generation: u64,
+    /// The node that most recently became the leader of a replicated store.
+    leader: Option<NodeId>,
+    nodes: u32,
+}
+
+impl Injector {
+    pub(crate) fn new(plan: &Plan) -> Self {
+        let mut counts: BTreeMap<u64, u64> = BTreeMap::new();
+        let episodes = plan.episodes.iter().map(|episode| {
+            // This makes the `Debug` output of `Target` a stored format.
+            let identity = Key::new(plan.seed, episode.fault.word())
+                .with_text(&format!("{:?}", episode.target));
+            let before = counts.entry(identity.bits()).or_default();
+            let key = identity.with(*before).bits();
+            *before += 1;
+            let (start_event, end_event) = EventPattern::of(&episode.start);
+            EpisodeState {
+                start_event,
+                end_event,
+                placeholders: Placeholders::default(),
+                episode: episode.clone(),
+                key,
+                armed: false,
+                occurrences: 0,
+                fired: None,
+                active: false,
+                effective: false,
+                effective_untraced: false,
+                healed: false,
+            }
+        });
+        Self {
+            episodes: episodes.collect(),
+            awaited: KindSet::default(),
+            healed: BTreeSet::new(),
+            frozen: false,
+            generation: 1,
+            leader: None,
+            nodes: plan.topology.nodes,
+        }
+    }
+
+    /// Arms all episodes and returns each one with its start time, if it has one.
+    pub(crate) fn arm(&mut self) -> Vec<(u32, Option<Duration>)> {
+        let mut starts = Vec::new();
+        for (index, state) in (0..).zip(&mut self.episodes) {
+            state.armed = true;
+            starts.push(match &state.episode.start {
+                Start::At(at) => (index, Some(*at)),
+                Start::On { .. } => (index, None),
+            });
+        }
+        self.update_awaited_kinds();
+        starts
+    }
+
+    /// Returns whether a network event could start or end an episode.
+    pub(crate) fn awaits_messages(&self) -> bool {
+        self.awaited.intersects(KindSet::MESSAGES)
+    }
+
+    /// Recomputes the set of awaited event kinds, so that all other events are skipped
+    /// cheaply.
+    fn update_awaited_kinds(&mut self) {
+        let awaited = self.episodes.iter().filter_map(EpisodeState::awaited);
+        self.awaited = match self.frozen {
+            true => KindSet::default(),
+            false => awaited.fold(KindSet::default(), |all, one| all.union(one.kinds)),
+        };
+    }
+
+    /// Returns the episode starts and ends that this event triggers.
+    pub(crate) fn triggered(
+        &mut self,
+        node: Option<NodeId>,
+        event: &TraceEvent,
+    ) -> Vec<Transition> {
+        let kind = EventKind::of(event);
+        if kind == EventKind(Kind::StoreLed) {
+            self.leader = node;
+        }
+        if !self.awaited.contains(kind) {
+            return Vec::new();
+        }
+        let is_leader = node.is_some() && node == self.leader;
+        let mut transitions = Vec::new();
+        for (index, state) in (0..).zip(&mut self.episodes) {
+            let Some(awaited) = state.awaited() else {
+                continue;
+            };
+            if !awaited.kinds.contains(kind) || !awaited.matches(node, is_leader, event) {
+                continue;
+            }
+            if state.is_triggered() {
+                state.end_event = None;
+                transitions.push(Transition::End(index));
+                continue;
+            }
+            state.occurrences += 1;
+            if state.is_triggered() {
+                state.placeholders = Placeholders {
+                    leader: None,
+                    event_node: node,
+                    event_peer: node.and_then(|node| {
+                        peer(node, event).or_else(|| state.random_peer(node, self.nodes))
+                    }),
+                };
+                transitions.push(Transition::Start(index));
+            }
+        }
+        if !transitions.is_empty() {
+            self.update_awaited_kinds();
+        }
+        transitions
+    }
+
+    /// Starts an episode and returns it, or returns `None` if it cannot start.
+    pub(crate) fn begin(&mut self, now: u64, index: u32) -> Option<Episode> {
+        let frozen = self.frozen;
+        let state = self.episodes.get_mut(index as usize)?;
+        if frozen || state.fired.is_some() {
+            return None;
+        }
+        let placeholders = Placeholders {
+            leader: self.leader,
+            ..state.placeholders
+        };
+        state.episode.target = state.episode.target.resolve(placeholders)?;
+        state.fired = Some(now);
+        state.active = true;
+        self.generation += 1;
+        Some(state.episode.clone())
+    }
+
+    /// Ends an episode and returns how long it was active, or `None` if it is not active or the
+    /// injector is frozen.
+    pub(crate) fn end(&mut self, now: u64, index: u32) -> Option<Duration> {
+        if self.frozen {
+            return None;
+        }
+        self.finish(now, index)
+    }
+
+    /// Freezes the injector and heals the quorum `core`. Returns the episodes that affected
+    /// only the quorum, which have now ended.
+    pub(crate) fn heal_core(&mut self, now: u64, core: &[NodeId]) -> Vec<(u32, Duration)> {
+        self.freeze();
+        self.healed = core.iter().copied().collect();
+        self.generation += 1;
+        let within = |state: &EpisodeState| {
+            let nodes = state.episode.target.nodes();
+            !nodes.is_empty() && nodes.iter().all(|node| core.contains(node))
+        };
+        let ended: Vec<u32> = (0..)
+            .zip(&self.episodes)
+            .filter(|(_, state)| state.active && within(state))
+            .filter(|(_, state)| !reaches_outside(&state.episode))
+            .map(|(index, _)| index)
+            .collect();
+        self.finish_all(now, ended)
+    }
+
+    /// Heals all remaining episodes except crashes, so crashed nodes stay down.
+    pub(crate) fn heal_rest(&mut self, now: u64) -> Vec<(u32, Duration)> {
+        self.freeze();
+        let left = (0..)
+            .zip(&self.episodes)
+            .filter(|(_, state)| state.active)
+            .filter(|(_, state)| !matches!(state.episode.fault, Fault::Crash { .. }))
+            .map(|(index, _)| index)
+            .collect();
+        self.finish_all(now, left)
+    }
+
+    /// Heals all remaining episodes.
+    pub(crate) fn heal_all(&mut self, now: u64) -> Vec<(u32, Duration)> {
+        self.freeze();
+        self.finish_all(now, (0..self.episodes.len() as u32).collect())
+    }
+
+    /// Returns the healed nodes in ascending order. Empty before the healing.
+    pub(crate) fn core(&self) -> Vec<NodeId> {
+        self.healed.iter().copied().collect()
+    }
+
+    /// Marks an episode as effective in the report only.
+    pub(crate) fn mark_effective_untraced(&mut self, index: u32) {
+        if let Some(state) = self.episodes.get_mut(index as usize) {
+            state.effective_untraced = true;
+        }
+    }
+
+    /// Marks an episode as effective, and returns whether it was not already marked.
+    pub(crate) fn mark_effective(&mut self, index: u32) -> bool {
+        match self.episodes.get_mut(index as usize) {
+            Some(state) => !std::mem::replace(&mut state.effective, true),
+            None => false,
+        }
+    }
+
+    /// Returns an episode's contribution to the keys of its decisions.
+    pub(crate) fn key(&self, index: u32) -> u64 {
+        self.episodes[index as usize].key
+    }
+
+    /// Returns the active faults of a node.
+    pub(crate) fn node_faults(&self, node: NodeId) -> NodeFaults {
+        let mut faults = NodeFaults::default();
+        if self.healed.contains(&node) {
+            return faults;
+        }
+        for (index, state) in (0..).zip(&self.episodes) {
+            let Episode { fault, target, .. } = &state.episode;
+            if !state.active || !target.covers_node(node) {
+                continue;
+            }
+            if target.is_disk() {
+                faults.add_to_disk(index, state.key, fault);
+            } else {
+                faults.add(index, state.key, fault);
+            }
+        }
+        faults
+    }
+
+    /// Returns the active message faults on a link.
+    pub(crate) fn link_faults(&self, from: NodeId, to: NodeId) -> Vec<LinkFault> {
+        // The workload's host, whose id follows the last node's, is healed with the quorum.
+        let is_healed = |node: NodeId| self.healed.contains(&node) || node.0 > self.nodes;
+        if !self.healed.is_empty() && is_healed(from) && is_healed(to) {
+            return Vec::new();
+        }
+        let applies = |Episode { fault, target, .. }: &Episode| {
+            if matches!(
+                fault.extended(),
+                Some(ExtendedFault::UplinkBandwidth { .. })
+            ) {
+                return target.covers_node(from) && !is_healed(from);
+            }
+            fault.is_on_links() && target.covers_link(from, to)
+        };
+        let active = (0..)
+            .zip(&self.episodes)
+            .filter(|(_, state)| state.active && applies(&state.episode));
+        active
+            .map(|(episode, state)| LinkFault {
+                episode,
+                key: state.key,
+                fault: state.episode.fault,
+            })
+            .collect()
+    }
+
+    /// Returns a counter that changes whenever the result of [`link_faults`](Self::link_faults) may
+    /// change.
+    pub(crate) const fn generation(&self) -> u64 {
+        self.generation
+    }
+
+    pub(crate) fn reports(&self) -> Vec<EpisodeReport> {
+        let reports = self.episodes.iter().map(|state| EpisodeReport {
+            fault: (state.episode.fault)
+                .word_on(&state.episode.target)
+                .to_owned(),
+            armed: state.armed,
+            fired: state.fired.is_some(),
+            effective: state.effective || state.effective_untraced,
+            healed: state.healed,
+        });
+        reports.collect()
+    }
+
+    fn freeze(&mut self) {
+        self.frozen = true;
+        self.update_awaited_kinds();
+    }
+
+    fn finish(&mut self, now: u64, index: u32) -> Option<Duration> {
+        let state = self.episodes.get_mut(index as usize)?;
+        let fired = state.fired.filter(|_| state.active)?;
+        state.active = false;
+        state.healed = true;
+        self.generation += 1;
+        Some(Duration::from_nanos(now.saturating_sub(fired)))
+    }
+
+    fn finish_all(&mut self, now: u64, indexes: Vec<u32>) -> Vec<(u32, Duration)> {
+        let finish = |index| Some((index, self.finish(now, index)?));
+        indexes.into_iter().filter_map(finish).collect()
+    }
+}
+
+impl EpisodeState {
+    /// Returns whether the start trigger has occurred the required number of times.
+    const fn is_triggered(&self) -> bool {
+        match self.episode.start {
+            Start::At(_) => true,
+            Start::On { count, .. } => self.occurrences >= count,
+        }
+    }
+
+    /// Returns the event that the episode is currently waiting for.
+    const fn awaited(&self) -> Option<&EventPattern> {
+        if !self.armed {
+            None
+        } else if self.is_triggered() {
+            self.end_event.as_ref()
+        } else {
+            self.start_event.as_ref()
+        }
+    }
+
+    /// Returns a node other than `node`, chosen by the seed.
+    fn random_peer(&self, node: NodeId, nodes: u32) -> Option<NodeId> {
+        let others = u64::from(nodes).saturating_sub(1);
+        let chosen = Key::new(self.key, "peer").below(others) as u32 + 1;
+        (others > 0).then_some(NodeId(if chosen >= node.0 { chosen + 1 } else { chosen }))
+    }
+}
+
+/// Returns whether the episode also affects nodes or links that its target does not name.
+fn reaches_outside(episode: &Episode) -> bool {
+    match episode.target {
+        Target::All => true,
+        // Isolation affects the links to every other node.
+        Target::Node(_) => episode.fault.is_on_links(),
+        Target::Leader | Target::Link { .. } | Target::Between { .. } | Target::OneWay { .. } => {
+            false
+        }
+    }
+}

@@ -1,0 +1,97 @@
+//! Matching of trace events against episode triggers.
+
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent};
+use steadfast::runtime::NodeId;
+
+use super::event_subject::name;
+use crate::fault::{Start, Trigger, split_event};
+use crate::plan::event::{Kind, KindSet};
+use crate::trace::{NetEvent, TraceEvent};
+
+/// A pattern for an awaited event.
+#[derive(Debug, Clone, PartialEq)]
+pub(super) struct EventPattern {
+    pub(super) kinds: KindSet,
+    filter: Filter,
+}
+
+/// A filter on the events of a kind.
+#[derive(Debug, Clone, PartialEq)]
+enum Filter {
+    Any,
+    /// Events whose subject has this name.
+    Named(Label),
+    /// Events whose subject's name has this prefix.
+    Prefix(Label),
+    /// Events of this node.
+    OnNode(NodeId),
+    /// Events of the store's leader (`true`) or of all other nodes (`false`).
+    OfLeader(bool),
+    Abnormal,
+    OnLink(NodeId, NodeId),
+}
+
+impl EventPattern {
+    /// Returns the patterns of the events that start and end an episode.
+    pub(super) fn of(start: &Start) -> (Option<Self>, Option<Self>) {
+        let Start::On { event, .. } = start else {
+            return (None, None);
+        };
+        if let Some((start_event, end_event)) = event.events() {
+            return (Some(Self::named(start_event)), end_event.map(Self::named));
+        }
+        let (kind, filter) = match event {
+            Trigger::Restart => (Kind::ChildRestartScheduled, Filter::Any),
+            Trigger::ChildStarted(child) => (Kind::ChildStarted, Filter::Named(child.clone())),
+            Trigger::SupervisorStopping => (Kind::SupervisorStopping, Filter::Any),
+            Trigger::AbnormalExit => (Kind::ProcessExited, Filter::Abnormal),
+            Trigger::NodeStarted(node) => (Kind::NodeStarted, Filter::OnNode(*node)),
+            Trigger::MessageSent { from, to } => (Kind::MessageSent, Filter::OnLink(*from, *to)),
+            Trigger::Led => (Kind::StoreLed, Filter::Any),
+            Trigger::LeaderStored => (Kind::StoreStored, Filter::OfLeader(true)),
+            Trigger::FollowerStored => (Kind::StoreStored, Filter::OfLeader(false)),
+            Trigger::LeaderApplied => (Kind::StoreApplied, Filter::OfLeader(true)),
+            Trigger::Note(prefix) => (Kind::Note, Filter::Prefix(prefix.clone())),
+        };
+        let kinds = KindSet::of(&[kind]);
+        (Some(Self { kinds, filter }), None)
+    }
+
+    fn named(event: &str) -> Self {
+        let (name, prefix) = split_event(event);
+        let kinds = KindSet::named(name);
+        let filter = match prefix {
+            "" => Filter::Any,
+            prefix => Filter::Prefix(prefix.into()),
+        };
+        Self { kinds, filter }
+    }
+
+    /// Returns whether an event of a matching kind passes the filter. `is_leader` is whether
+    /// its node is the leader of a store.
+    pub(super) fn matches(
+        &self,
+        node: Option<NodeId>,
+        is_leader: bool,
+        event: &TraceEvent,
+    ) -> bool {
+        match &self.filter {
+            Filter::Any => true,
+            Filter::Named(whole) => name(event) == Some(whole),
+            Filter::Prefix(prefix) => name(event).is_some_and(|name| name.starts_with(&**prefix)),
+            Filter::OnNode(named) => node == Some(*named),
+            Filter::OfLeader(wanted) => is_leader == *wanted,
+            Filter::Abnormal => matches!(
+                event,
+                TraceEvent::Core(Event::Process(ProcessEvent::Exited { reason, .. }))
+                    if reason.is_abnormal()
+            ),
+            Filter::OnLink(from, to) => matches!(
+                event,
+                TraceEvent::Net(NetEvent::Sent { message, .. })
+                    if (message.from, message.to) == (*from, *to)
+            ),
+        }
+    }
+}

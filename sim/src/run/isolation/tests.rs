@@ -1,0 +1,122 @@
+//! Tests of isolated and relayed closures.
+
+use std::process;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use super::child::ForkError;
+use super::isolate::{Ending, IsolationError, isolate};
+use super::relay::{Separation, relay};
+use crate::isolation::Stopwatch;
+
+const LONG: Duration = Duration::from_secs(60);
+
+/// Runs a test's assertions in a process that can fork.
+fn in_forkable_process(assertions: impl FnOnce()) {
+    relay(|separation| {
+        assert_eq!(separation, Separation::Process);
+        assertions();
+    })
+    .unwrap();
+}
+
+#[test]
+fn isolated_closure_returns_its_result() {
+    in_forkable_process(|| {
+        let long = "x".repeat(1_000_000);
+        let response = isolate(LONG, || (17_u64, long.clone())).unwrap();
+        assert_eq!(response, Ending::Returned((17, long)));
+    });
+}
+
+#[test]
+fn panic_affects_only_its_own_run() {
+    in_forkable_process(|| {
+        let response = isolate(LONG, || panic!("by design {}", 1)).unwrap();
+        assert_eq!(response, Ending::<()>::Panicked("by design 1".to_owned()));
+        assert_eq!(isolate(LONG, || 2).unwrap(), Ending::Returned(2));
+    });
+}
+
+#[test]
+fn hang_is_killed_at_the_timeout() {
+    in_forkable_process(|| {
+        let response = isolate(Duration::from_millis(50), || {
+            loop {
+                std::hint::spin_loop();
+            }
+        });
+        assert_eq!(response.unwrap(), Ending::<()>::TimedOut);
+        assert_eq!(isolate(LONG, || 2).unwrap(), Ending::Returned(2));
+    });
+}
+
+#[test]
+fn abort_reports_its_signal_and_exit_its_code() {
+    in_forkable_process(|| {
+        let response = isolate(LONG, || -> u8 { process::abort() }).unwrap();
+        let aborted = Ending::Signalled {
+            signal: "SIGABRT".to_owned(),
+            last_panics: String::new(),
+        };
+        assert_eq!(response, aborted);
+        let response = isolate(LONG, || -> u8 { process::exit(3) }).unwrap();
+        assert_eq!(response, Ending::Exited(3));
+    });
+}
+
+#[test]
+fn process_state_does_not_leak_between_runs() {
+    static RUNS: AtomicU64 = AtomicU64::new(0);
+    in_forkable_process(|| {
+        for _ in 0..3 {
+            let count = isolate(LONG, || RUNS.fetch_add(1, Ordering::SeqCst)).unwrap();
+            assert_eq!(count, Ending::Returned(0));
+        }
+        assert_eq!(RUNS.load(Ordering::SeqCst), 0);
+    });
+}
+
+#[test]
+fn multi_threaded_process_cannot_fork() {
+    let refused = isolate(LONG, || ());
+    let threads = matches!(
+        refused,
+        Err(IsolationError::Fork(ForkError::Threads { threads: 2.. }))
+    );
+    assert!(threads, "{refused:?}");
+}
+
+#[test]
+fn each_relayed_call_gets_its_own_result() {
+    let responses: Vec<u64> = (1..=3).map(|n| relay(|_| n * 10).unwrap()).collect();
+    assert_eq!(responses, [10, 20, 30]);
+}
+
+#[test]
+fn each_relayed_call_runs_once() {
+    let process = || relay(|_| process::id()).unwrap();
+    let (first, second) = (process(), process());
+    assert_ne!(first, second);
+    // The third call sees the recorded results of the first two, not recomputed ones.
+    let seen = [first, second];
+    assert_eq!(relay(|_| seen).unwrap(), seen);
+}
+
+#[test]
+fn panic_reaches_the_outer_test() {
+    let outer = std::panic::catch_unwind(|| relay(|_| -> u8 { panic!("inside") }));
+    let payload = outer.unwrap_err();
+    assert_eq!(payload.downcast_ref::<String>().unwrap(), "inside");
+}
+
+#[test]
+fn stopwatch_measures_real_time_outside_a_simulation() {
+    in_forkable_process(|| {
+        let since = Stopwatch::start();
+        while since.elapsed() < Duration::from_millis(2) {
+            std::hint::spin_loop();
+        }
+        assert_eq!(since.left(Duration::from_millis(1)), Duration::ZERO);
+    });
+}

@@ -1,0 +1,446 @@
+//! The storage of a simulated node.
+
+use std::path::Path;
+use std::sync::atomic::Ordering;
+use std::task::Poll;
+use std::time::Duration;
+
+use nix::errno::Errno;
+use steadfast::Label;
+use steadfast::runtime::{Clock, FileName, NodeId, Storage, StorageError, StorageOperation};
+use xxhash_rust::xxh3::xxh3_64;
+
+use super::Disk;
+use super::file_content::SyncPoint;
+use super::file_tree::FileTree;
+use crate::plan::Key;
+use crate::run::runtime::faults::is_disk_stalled;
+use crate::run::runtime::network::{NOTES_PAYLOADS, transfer_time};
+use crate::run::runtime::{NodeInstance, SimRuntime, State, delay_time};
+use crate::trace::{DiskEvent, TraceEvent};
+
+/// The latency of an operation on a healthy disk.
+pub(super) const OPERATION_TIME: Duration = Duration::from_micros(50);
+
+/// The latency of a sync on a healthy disk.
+pub(super) const SYNC_TIME: Duration = Duration::from_micros(500);
+
+/// The reason in the trace for a path that is missing because of a crash.
+const UNDONE: &str = "lost in a crash, because a directory on its path was not synced";
+
+impl Storage for SimRuntime {
+    async fn read(&self, file: &FileName) -> Result<Vec<u8>, StorageError> {
+        let operation = StorageOperation::Read;
+        if let Some(real) = self.0.shared.real() {
+            let work = real.runtime.read(file);
+            let len = |content: &Vec<u8>| content.len() as u64;
+            return real.perform(self, operation, file, work, len).await;
+        }
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            match disk.injected_error() {
+                Some(error) => Err(error),
+                None => {
+                    let content = disk.disk().read(file);
+                    let missing = || StorageError::NotFound { file: file.clone() };
+                    let content = content.map(<[u8]>::to_vec).ok_or_else(missing);
+                    content.map(|content| (content.len() as u64, content))
+                }
+            }
+        });
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        self.wait_for_transfer(result.as_ref().map_or(0, |content| content.len() as u64))
+            .await;
+        result
+    }
+
+    async fn append(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
+        let operation = StorageOperation::Append;
+        if let Some(real) = self.0.shared.real() {
+            let (work, len) = (real.runtime.append(file, data), data.len() as u64);
+            return real.perform(self, operation, file, work, |()| len).await;
+        }
+        self.note_write(file.as_str(), data);
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            let error = disk.injected_error().or_else(|| disk.full_error());
+            let taken = match error {
+                // A prefix may have been written.
+                Some(_) => disk.key.with(1).below(data.len() as u64 + 1) as usize,
+                None => data.len(),
+            };
+            if taken > 0 || error.is_none() {
+                disk.disk().content(file).append(&data[..taken]);
+            }
+            error.map_or(Ok((data.len() as u64, ())), Err)
+        });
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        self.wait_for_transfer(data.len() as u64).await;
+        result
+    }
+
+    async fn replace(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
+        let operation = StorageOperation::Replace;
+        if let Some(real) = self.0.shared.real() {
+            let (work, len) = (real.runtime.replace(file, data), data.len() as u64);
+            return real.perform(self, operation, file, work, |()| len).await;
+        }
+        self.note_write(file.as_str(), data);
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            if let Some(error) = disk.injected_error().or_else(|| disk.full_error()) {
+                return Err(error);
+            }
+            disk.disk().content(file).replace(data);
+            Ok((data.len() as u64, ()))
+        });
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        self.wait_for_transfer(data.len() as u64).await;
+        result
+    }
+
+    async fn append_synced(&self, file: &FileName, data: &[u8]) -> Result<(), StorageError> {
+        if let Some(real) = self.0.shared.real() {
+            let operation = StorageOperation::Append;
+            let (work, len) = (real.runtime.append_synced(file, data), data.len() as u64);
+            return real.perform(self, operation, file, work, |()| len).await;
+        }
+        self.append(file, data).await?;
+        self.sync(file).await
+    }
+
+    async fn sync(&self, file: &FileName) -> Result<(), StorageError> {
+        if let Some(real) = self.0.shared.real() {
+            let (operation, work) = (StorageOperation::Sync, real.runtime.sync(file));
+            return real.perform(self, operation, file, work, |()| 0).await;
+        }
+        let (point, len) = self.begin_sync(file)?;
+        // The sync takes effect when it completes, so a crash in the meantime may lose all
+        // of the data.
+        self.wait_for_transfer(len).await;
+        self.wait_for_latency(SYNC_TIME, file.as_str(), Some(file))
+            .await;
+        let operation = StorageOperation::Sync;
+        self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            let error = disk.injected_error();
+            let files = disk.disk();
+            match error {
+                Some(error) => {
+                    files.content(file).fail_sync(point);
+                    Err(error)
+                }
+                None => Ok((files.content(file).finish_sync(point), ())),
+            }
+        })
+    }
+
+    async fn list(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
+        if let Some(real) = self.0.shared.real() {
+            let (operation, work) = (StorageOperation::List, real.runtime.list(prefix));
+            let len = |files: &Vec<FileName>| files.len() as u64;
+            return real
+                .perform_at(self, operation, prefix, None, work, len)
+                .await;
+        }
+        let result = self.list_now(prefix);
+        self.wait_for_latency(OPERATION_TIME, prefix, None).await;
+        result
+    }
+
+    async fn remove(&self, file: &FileName) -> Result<(), StorageError> {
+        let operation = StorageOperation::Remove;
+        if let Some(real) = self.0.shared.real() {
+            let work = real.runtime.remove(file);
+            return real.perform(self, operation, file, work, |()| 0).await;
+        }
+        let result = self.with_disk(operation, file.as_str(), Some(file), |disk| {
+            let error = disk.injected_error();
+            // After an error, the file may or may not have been removed.
+            if error.is_none() || disk.key.with(1).chance(0.5) {
+                disk.disk().content(file).remove();
+            }
+            error.map_or(Ok((0, ())), Err)
+        });
+        self.wait_for_latency(OPERATION_TIME, file.as_str(), Some(file))
+            .await;
+        result
+    }
+}
+
+/// Returns a node's path-based file system at time `now`.
+fn tree_at(state: &mut State, node: NodeId, now: u64) -> &mut FileTree {
+    let model = state.model;
+    state.node_mut(node).disk.tree.at(now, model)
+}
+
+/// A disk operation in progress.
+struct Operation<'a> {
+    node: NodeId,
+    state: &'a mut State,
+    now: u64,
+    /// The key for fault decisions about this operation.
+    key: Key,
+    kind: StorageOperation,
+    file: &'a str,
+    name: Option<&'a FileName>,
+}
+
+impl Operation<'_> {
+    fn disk(&mut self) -> &mut Disk {
+        &mut self.state.node_mut(self.node).disk
+    }
+
+    /// Returns an I/O error if a disk fault fails this operation.
+    fn injected_error(&mut self) -> Option<StorageError> {
+        let errors = self.state.node(self.node).faults.disk_error.clone();
+        let mut failed = false;
+        for fault in errors {
+            if self.key.with(fault.key).chance(fault.probability) {
+                failed = true;
+                self.state.mark_effective(self.now, fault.episode);
+            }
+        }
+        failed.then(|| self.io_error("the disk failed"))
+    }
+
+    /// Returns whether the disk is full.
+    fn is_full(&mut self) -> bool {
+        self.state
+            .mark_effective_on(self.now, self.node, |faults| &faults.disk_full)
+    }
+
+    /// Returns an error if the disk is full.
+    fn full_error(&mut self) -> Option<StorageError> {
+        let file = self.name?.clone();
+        let operation = self.kind;
+        self.is_full()
+            .then_some(StorageError::Full { operation, file })
+    }
+
+    fn io_error(&self, reason: &str) -> StorageError {
+        StorageError::Io {
+            operation: self.kind,
+            file: self.file.to_owned(),
+            reason: reason.to_owned(),
+        }
+    }
+
+    /// Records the result of the operation.
+    fn record_result<T>(
+        &mut self,
+        result: Result<(u64, T), StorageError>,
+    ) -> Result<T, StorageError> {
+        let (operation, file) = (self.kind, Label::from(self.file));
+        let (event, result) = match result {
+            Ok((len, result)) => {
+                let event = DiskEvent::Done {
+                    operation,
+                    file,
+                    len,
+                };
+                (event, Ok(result))
+            }
+            Err(error) => {
+                let reason = error.to_string().into();
+                let event = DiskEvent::Failed {
+                    operation,
+                    file,
+                    reason,
+                };
+                (event, Err(error))
+            }
+        };
+        self.state
+            .record(self.now, Some(self.node), TraceEvent::Disk(event));
+        result
+    }
+}
+
+impl SimRuntime {
+    /// Waits for the latency of an operation that takes `usual` on a healthy disk.
+    pub(super) async fn wait_for_latency(
+        &self,
+        usual: Duration,
+        file: &str,
+        name: Option<&FileName>,
+    ) {
+        self.sleep(usual + self.disk_delay(file, name)).await;
+        let instance = &self.0;
+        std::future::poll_fn(|task| {
+            let now = instance.shared.now();
+            let mut state = instance.shared.lock();
+            // An operation of a dead incarnation never completes.
+            if !instance.is_alive() || is_disk_stalled(&mut state, now, instance.node, task.waker())
+            {
+                return Poll::Pending;
+            }
+            Poll::Ready(())
+        })
+        .await;
+    }
+
+    /// Waits until the disk has transferred `len` bytes. Completes immediately while its
+    /// throughput is unlimited.
+    pub(super) async fn wait_for_transfer(&self, mut len: u64) {
+        while let Some((transferred, time)) = reserve_turn(&self.0, len) {
+            len -= transferred;
+            self.sleep(time).await;
+        }
+    }
+
+    /// Returns the additional latency of a slow disk for the last operation on a file, or
+    /// for the next one if that is a sync.
+    fn disk_delay(&self, file: &str, name: Option<&FileName>) -> Duration {
+        let instance = &self.0;
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        let delays = state.node(instance.node).faults.disk_delay.clone();
+        if delays.is_empty() || !instance.is_alive() {
+            return Duration::ZERO;
+        }
+        let ordinal = state.node(instance.node).disk.operations(file, name);
+        let key = Key::new(state.seed, "disk delay")
+            .with(u64::from(instance.node.0))
+            .with_text(file)
+            .with(ordinal);
+        let mut extra: u64 = 0;
+        for fault in delays {
+            let longer = delay_time(key.with(fault.key), fault.delay);
+            if longer > 0 {
+                state.mark_effective(now, fault.episode);
+            }
+            extra = extra.saturating_add(longer);
+        }
+        Duration::from_nanos(extra)
+    }
+
+    fn list_now(&self, prefix: &str) -> Result<Vec<FileName>, StorageError> {
+        self.with_disk(StorageOperation::List, prefix, None, |disk| {
+            if let Some(error) = disk.injected_error() {
+                return Err(error);
+            }
+            let files = disk.disk().list(prefix);
+            Ok((files.len() as u64, files))
+        })
+    }
+
+    /// Starts a sync, and returns its extent and the number of bytes that it covers.
+    fn begin_sync(&self, file: &FileName) -> Result<(SyncPoint, u64), StorageError> {
+        let instance = &self.0;
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Err(self.dead_error(StorageOperation::Sync, file.as_str()));
+        }
+        let disk = &mut state.node_mut(instance.node).disk;
+        let content = disk.content(file);
+        Ok((content.begin_sync(), content.unsynced_len()))
+    }
+
+    /// Performs and records an operation on the path-based file system.
+    pub(super) fn on_tree<T>(
+        &self,
+        kind: StorageOperation,
+        path: &str,
+        work: impl FnOnce(&mut FileTree) -> Result<(u64, T), Errno>,
+    ) -> Result<T, Errno> {
+        let needs_space = matches!(kind, StorageOperation::Append | StorageOperation::Replace);
+        let mut errno = Errno::EIO;
+        let result = self.with_disk(kind, path, None, |disk| {
+            if let Some(error) = disk.injected_error() {
+                return Err(error);
+            }
+            let is_full = needs_space && disk.is_full();
+            let tree = tree_at(disk.state, self.0.node, disk.now);
+            let result = if is_full {
+                Err(Errno::ENOSPC)
+            } else {
+                work(tree)
+            };
+            let is_undone = matches!(result, Err(Errno::ENOENT)) && tree.is_undone(Path::new(path));
+            result.map_err(|error| {
+                errno = error;
+                disk.io_error(if is_undone { UNDONE } else { error.desc() })
+            })
+        });
+        result.map_err(|_| errno)
+    }
+
+    /// Records the hash of written data during a determinism check. Disk events hold only
+    /// its length.
+    pub(super) fn note_write(&self, file: &str, data: &[u8]) {
+        if NOTES_PAYLOADS.load(Ordering::Relaxed) {
+            let (len, hash) = (data.len(), xxh3_64(data));
+            self.note(format!("write of {len} bytes to {file}, hash {hash:016x}"));
+        }
+    }
+
+    /// Accesses the path-based file system without faults, latency or a trace record.
+    pub(super) fn with_tree<T>(&self, work: impl FnOnce(&mut FileTree) -> T) -> T {
+        let now = self.0.shared.now();
+        work(tree_at(&mut self.0.shared.lock(), self.0.node, now))
+    }
+
+    fn with_disk<T>(
+        &self,
+        kind: StorageOperation,
+        file: &str,
+        name: Option<&FileName>,
+        work: impl FnOnce(&mut Operation<'_>) -> Result<(u64, T), StorageError>,
+    ) -> Result<T, StorageError> {
+        let instance = &self.0;
+        let now = instance.shared.now();
+        let mut state = instance.shared.lock();
+        if !instance.is_alive() {
+            return Err(self.dead_error(kind, file));
+        }
+        let disk = &mut state.node_mut(instance.node).disk;
+        let ordinal = match name {
+            Some(name) => disk.next_operation(name),
+            None => disk.next_listing(file),
+        };
+        let key = Key::new(state.seed, "disk")
+            .with(u64::from(instance.node.0))
+            .with_text(file)
+            .with(ordinal);
+        let mut operation = Operation {
+            node: instance.node,
+            state: &mut state,
+            now,
+            key,
+            kind,
+            file,
+            name,
+        };
+        let result = work(&mut operation);
+        operation.record_result(result)
+    }
+
+    fn dead_error(&self, operation: StorageOperation, file: &str) -> StorageError {
+        StorageError::Io {
+            operation,
+            file: file.to_owned(),
+            reason: format!("{}.{} is dead", self.0.node, self.0.incarnation),
+        }
+    }
+}
+
+/// The number of turns per second that concurrent operations take on a disk. A small
+/// operation waits for one turn of each other operation, not for all of its data.
+const TURNS_PER_SECOND: u64 = 250;
+
+/// Reserves the disk's next turn for up to `len` bytes. Returns their number and the
+/// time until the turn ends, or `None` if there is nothing to wait for.
+fn reserve_turn(instance: &NodeInstance, len: u64) -> Option<(u64, Duration)> {
+    if len == 0 || !instance.is_alive() {
+        return None;
+    }
+    let now = instance.shared.now();
+    let mut state = instance.shared.lock();
+    let node = state.node_mut(instance.node);
+    let limit = node.faults.disk_throughput?;
+    let len = len.min(limit.bytes_per_second.div_ceil(TURNS_PER_SECOND));
+    let end = now.max(node.disk.busy_until) + transfer_time(len, limit.bytes_per_second);
+    node.disk.busy_until = end;
+    state.mark_effective(now, limit.episode);
+    Some((len, Duration::from_nanos(end - now)))
+}

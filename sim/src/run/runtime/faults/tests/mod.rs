@@ -1,0 +1,49 @@
+//! Each fault has its documented effect and no other.
+
+mod clocks;
+mod composition;
+mod corruption;
+mod disks;
+mod events;
+mod extended;
+mod messages;
+mod nodes;
+mod observed;
+mod rates;
+
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use crate::fault::{Episode, Fault, Target};
+use crate::plan::Plan;
+
+const MILLISECOND: u64 = 1_000_000;
+
+const fn ms(milliseconds: u64) -> Duration {
+    Duration::from_millis(milliseconds)
+}
+
+/// Three nodes, one second of faults.
+fn plan(episodes: impl IntoIterator<Item = Episode>) -> Plan {
+    let mut plan = Plan::new("script", 23, 3);
+    plan.limits.safety = ms(1_000);
+    plan.episodes.extend(episodes);
+    plan
+}
+
+/// A fault from one time to another, in milliseconds.
+fn episode(fault: Fault, target: Target, from: u64, to: u64) -> Episode {
+    Episode::during(fault, target, ms(from)..ms(to))
+}
+
+const fn link(from: u32, to: u32) -> Target {
+    Target::Link {
+        from: NodeId(from),
+        to: NodeId(to),
+    }
+}
+
+const fn node(node: u32) -> Target {
+    Target::Node(NodeId(node))
+}

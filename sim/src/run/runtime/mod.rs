@@ -1,0 +1,61 @@
+//! The Steadfast runtime capabilities, implemented on madsim.
+//!
+//! madsim schedules tasks in an order determined by the scheduler seed, and owns simulated
+//! time. This module implements the rest: timers on drifting clocks, a network of directed
+//! links, and disks that lose unsynced data. All pending events are in one queue, and a
+//! single pump task dispatches them.
+//!
+//! | module | contents |
+//! |---|---|
+//! | `shared`, `state` | one simulated world, and its mutable state behind one lock |
+//! | `event_queue`, `dispatch` | the pending timers, messages and episodes, and their dispatch |
+//! | `journal` | the recorded events, the checkers and the outcome |
+//! | `faults` | the effects of episodes on nodes |
+//! | `node` | incarnations, their programs, and restarts |
+//! | `task` | Steadfast and tokio tasks |
+//! | `clock` | node clocks, timers, and the clocks of `std::time` |
+//! | `network`, `sockets` | links and messages; TCP and UDP over those links |
+//! | `disk` | storage, path-based files, and durability |
+//! | `real_node` | the backend of a node that runs as an operating-system process |
+
+mod clock;
+mod disk;
+mod dispatch;
+mod event_queue;
+mod faults;
+mod journal;
+mod network;
+mod node;
+mod real_node;
+mod shared;
+mod slab;
+pub mod sockets;
+mod state;
+mod task;
+
+pub(crate) use clock::{WorldSleep, check_std_clocks};
+pub use disk::{FileStatus, OpenFlags, SimFile, SimFiles};
+pub(crate) use dispatch::{Alarm, Reseed, WorldSimulator, dispatch_due};
+pub(crate) use event_queue::QueuedEvent;
+pub(crate) use faults::{
+    NodeCommand, arm_episodes, crash, heal_all, heal_core, heal_rest, pauses_at_start,
+};
+pub(crate) use journal::Journal;
+pub(crate) use network::{delay_time, noting_payloads};
+pub(crate) use node::{
+    NodeInstance, RECOVERY_MAX, Recovered, RestartPolicy, Service, boot_failed, describe_outage,
+    end_detached, failed, name_main_task, program_failed, recovering, request_exit, run_program,
+};
+pub use node::{SimRuntime, asked_to_end, violate};
+pub(crate) use real_node::{
+    DiskFault, DiskFaults, ForwardingChecker, RealNode, Report, Reporter, machine_time,
+};
+pub(crate) use shared::Shared;
+pub(crate) use state::{State, nanoseconds};
+pub(crate) use task::{WakerId, polled_tasks, run_on, start_detached, with_libraries};
+
+/// Support for running plain tokio code on a node.
+pub mod tokio_support {
+    pub use super::node::asked_to_end;
+    pub use super::task::{Interest, SimulatedFuture, model, panic_is_seen, spawn};
+}

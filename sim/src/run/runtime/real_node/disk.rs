@@ -1,0 +1,113 @@
+//! Disk faults and tracing for a node that runs as an operating-system process.
+
+use std::time::Duration;
+
+use steadfast::runtime::{Clock as _, FileName, StorageError, StorageOperation};
+
+use super::reporter::{DiskFault, Report};
+use super::{RealNode, machine_time};
+use crate::plan::Key;
+use crate::run::runtime::{SimRuntime, delay_time};
+use crate::trace::{DiskEvent, TraceEvent};
+
+/// The polling interval while the disk is stalled.
+const POLL_INTERVAL: Duration = Duration::from_millis(10);
+
+/// The operating system's message for exceeding the file size limit, which emulates a full
+/// disk.
+const TOO_LARGE: &str = "File too large";
+
+impl RealNode {
+    /// Performs an operation on a file under the active disk faults and records its result.
+    /// `len` returns the number of bytes read or written.
+    pub(crate) async fn perform<T>(
+        &self,
+        runtime: &SimRuntime,
+        operation: StorageOperation,
+        file: &FileName,
+        work: impl Future<Output = Result<T, StorageError>> + Send,
+        len: impl FnOnce(&T) -> u64 + Send,
+    ) -> Result<T, StorageError> {
+        self.perform_at(runtime, operation, file.as_str(), Some(file), work, len)
+            .await
+    }
+
+    /// Like [`perform`](Self::perform), for a `file` that may be a prefix instead of a `name`.
+    pub(crate) async fn perform_at<T>(
+        &self,
+        runtime: &SimRuntime,
+        operation: StorageOperation,
+        file: &str,
+        name: Option<&FileName>,
+        work: impl Future<Output = Result<T, StorageError>> + Send,
+        len: impl FnOnce(&T) -> u64 + Send,
+    ) -> Result<T, StorageError> {
+        let result = if fails(self) {
+            self.reporter.send(&Report::DiskFaultHit(DiskFault::Error));
+            Err(StorageError::Io {
+                operation,
+                file: file.to_owned(),
+                reason: "the disk failed".to_owned(),
+            })
+        } else {
+            work.await.map_err(|error| full(self, error, name))
+        };
+        wait(self).await;
+        let file = file.into();
+        let event = match &result {
+            Ok(result) => DiskEvent::Done {
+                operation,
+                file,
+                len: len(result),
+            },
+            Err(error) => DiskEvent::Failed {
+                operation,
+                file,
+                reason: error.to_string().into(),
+            },
+        };
+        runtime.record(TraceEvent::Disk(event));
+        result
+    }
+}
+
+/// Returns whether the next operation fails.
+fn fails(real: &RealNode) -> bool {
+    let errors = real.disk().errors;
+    errors > 0.0 && Key::new(machine_time(), "disk error").chance(errors)
+}
+
+/// Waits for the active disk delays and stalls.
+async fn wait(real: &RealNode) {
+    let delays = real.disk().delays.clone();
+    let delays = delays.into_iter();
+    let delay = delays.map(|delay| delay_time(Key::new(machine_time(), "disk delay"), delay));
+    let delay = Duration::from_nanos(delay.fold(0, u64::saturating_add));
+    if !delay.is_zero() {
+        real.reporter.send(&Report::DiskFaultHit(DiskFault::Delay));
+        real.runtime.sleep(delay).await;
+    }
+    if real.disk().stalled {
+        real.reporter.send(&Report::DiskFaultHit(DiskFault::Stall));
+    }
+    while real.disk().stalled {
+        real.runtime.sleep(POLL_INTERVAL).await;
+    }
+}
+
+/// Maps a file size limit error to a full-disk error while that fault is active.
+fn full(real: &RealNode, error: StorageError, name: Option<&FileName>) -> StorageError {
+    match (error, name) {
+        (
+            StorageError::Io {
+                operation, reason, ..
+            },
+            Some(file),
+        ) if real.disk().full && reason.contains(TOO_LARGE) => {
+            real.reporter.send(&Report::DiskFaultHit(DiskFault::Full));
+            let file = file.clone();
+            StorageError::Full { operation, file }
+        }
+        (error, _) => error,
+    }
+}

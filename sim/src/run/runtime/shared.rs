@@ -1,0 +1,133 @@
+//! The state shared by all parts of a simulated world.
+
+use std::any::{Any, TypeId};
+use std::collections::BTreeMap;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::sync::{Arc, MutexGuard, OnceLock};
+
+use madsim::time::TimeHandle;
+
+use super::real_node::RealNode;
+use super::state::State;
+use super::task::TokioRuntimes;
+use crate::plan::Plan;
+use crate::sync::Mutex;
+
+/// A simulated world. Its mutable state is behind one lock, which is never held while code
+/// under test runs, or during a call to madsim to kill, restart, pause or resume a node,
+/// because madsim calls back.
+pub(crate) struct Shared {
+    pub(crate) plan: Arc<Plan>,
+    pub(crate) shared_state: TypeMap,
+    /// The tokio runtimes of the incarnations that started one.
+    pub(crate) tokio: TokioRuntimes,
+    time: TimeHandle,
+    /// The cached time during a task poll, when time does not advance; otherwise 0.
+    cached_time: AtomicU64,
+    /// The replacement for madsim when the only node is an operating-system process.
+    real: OnceLock<RealNode>,
+    state: Mutex<State>,
+}
+
+impl Shared {
+    pub(crate) fn new(plan: Arc<Plan>, time: TimeHandle, state: State) -> Self {
+        Self {
+            plan,
+            shared_state: TypeMap::default(),
+            tokio: TokioRuntimes::default(),
+            time,
+            cached_time: AtomicU64::new(0),
+            real: OnceLock::new(),
+            state: Mutex::new(state),
+        }
+    }
+
+    /// Returns the operating-system backend, if it replaces madsim.
+    pub(crate) fn real(&self) -> Option<&RealNode> {
+        self.real.get()
+    }
+
+    /// Sets the operating-system backend. Call it before anything runs; later calls have no
+    /// effect.
+    pub(crate) fn set_real(&self, real: RealNode) {
+        self.real.get_or_init(|| real);
+    }
+
+    /// Returns the simulated time since the start of the run, in nanoseconds.
+    pub(crate) fn now(&self) -> u64 {
+        match self.cached_time.load(Ordering::Relaxed) {
+            0 => self.read_time(),
+            cached_time => cached_time,
+        }
+    }
+
+    /// Caches the time before a task is polled; madsim only advances it between polls. Pass
+    /// the return value to [`restore_time`](Self::restore_time).
+    pub(crate) fn cache_time(&self) -> u64 {
+        // Plain loads and stores suffice because a run is single-threaded.
+        let outer = self.cached_time.load(Ordering::Relaxed);
+        self.cached_time.store(self.read_time(), Ordering::Relaxed);
+        outer
+    }
+
+    /// Restores the previous cached time after a poll.
+    pub(crate) fn restore_time(&self, outer: u64) {
+        self.cached_time.store(outer, Ordering::Relaxed);
+    }
+
+    /// Returns the current time as a standard `Instant` that no clock fault affects.
+    #[expect(
+        clippy::disallowed_types,
+        clippy::disallowed_methods,
+        reason = "a node on an operating-system process reads the machine's clock"
+    )]
+    pub(crate) fn instant(&self) -> std::time::Instant {
+        match self.real() {
+            Some(_) => std::time::Instant::now(),
+            None => self.time.now_instant(),
+        }
+    }
+
+    fn read_time(&self) -> u64 {
+        if let Some(real) = self.real() {
+            return real.now();
+        }
+        let elapsed = self.time.elapsed();
+        elapsed.as_secs() * 1_000_000_000 + u64::from(elapsed.subsec_nanos())
+    }
+
+    /// Tries to lock the state, for other threads that must not block on the run.
+    pub(crate) fn try_lock(&self) -> Option<MutexGuard<'_, State>> {
+        self.state.try_lock()
+    }
+
+    pub(crate) fn lock(&self) -> MutexGuard<'_, State> {
+        self.state.lock()
+    }
+}
+
+/// A map with one lazily created value per type.
+///
+/// For scenarios and tests only: code on the nodes uses it to report observations to the
+/// workload. It survives crashes and is unaffected by faults, so code under test must not
+/// rely on it.
+#[derive(Default)]
+pub(crate) struct TypeMap(Mutex<BTreeMap<TypeId, Arc<dyn Any + Send + Sync>>>);
+
+impl TypeMap {
+    pub(crate) fn get<T: Default + Send + Sync + 'static>(&self) -> Arc<T> {
+        let mut values = self.0.lock();
+        let value = values
+            .entry(TypeId::of::<T>())
+            .or_insert_with(|| Arc::<T>::default());
+        // The key is the type, so the downcast always succeeds.
+        value.clone().downcast().unwrap_or_default()
+    }
+
+    /// Drops all values, which may form a reference cycle with the map.
+    pub(crate) fn clear(&self) {
+        let values = std::mem::take(&mut *self.0.lock());
+        // Drop outside the lock, because scenario destructors may run.
+        drop(values);
+    }
+}

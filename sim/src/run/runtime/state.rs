@@ -1,0 +1,449 @@
+//! The mutable state of a simulated world, and the recording of its events.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::sync::atomic::Ordering;
+use std::task::Waker;
+use std::time::Duration;
+
+use madsim::task::NodeId as MadsimId;
+use madsim::time::TimeHandle;
+use steadfast::Label;
+use steadfast::process::Node;
+use steadfast::runtime::{InboxSender, Incarnation, NodeId, Port};
+
+use super::clock::NodeClock;
+use super::disk::Disk;
+use super::dispatch::Reseed;
+use super::event_queue::{EventQueue, QueuedEvent};
+use super::faults::apply_clock_faults;
+use super::journal::Journal;
+use super::network::{Bandwidth, Links};
+use super::node::{NodeInstance, Program, SimRuntime};
+use super::sockets::Sockets;
+use super::task::{LiveTask, LocationLabels, TaskPanic, WakerId, describe_workload, live_tasks};
+use crate::plan::{Key, Plan, SimulationModel};
+use crate::record::Outcome;
+use crate::run::injector::{Injector, NodeFaults, Transition};
+use crate::run::panic::unseen_panic;
+use crate::trace::{Capture, FaultEvent, NetEvent, NodeEvent, TaskEvent, TraceEvent};
+
+/// The state of one node. Per-incarnation fields are empty while the node is down.
+pub(crate) struct NodeState {
+    pub(crate) instance: Option<Arc<NodeInstance>>,
+    /// The processes of the incarnation.
+    pub(crate) processes: Option<Node<SimRuntime>>,
+    /// The most recently started incarnation, or 0 before the first start.
+    pub(crate) incarnation: u32,
+    pub(crate) clock: NodeClock,
+    pub(crate) ports: BTreeMap<Port, InboxSender>,
+    pub(crate) tasks: BTreeMap<u64, LiveTask>,
+    pub(crate) tasks_started: u64,
+    pub(crate) booting: bool,
+    pub(crate) disk: Disk,
+    /// The tasks waiting for a stalled disk.
+    pub(crate) disk_waiting: Vec<Waker>,
+    pub(crate) faults: NodeFaults,
+    pub(crate) program: Program,
+    madsim: MadsimId,
+}
+
+/// The resources of a dead incarnation. They must be dropped outside the world's lock,
+/// because destructors of the code under test may run.
+#[expect(dead_code, reason = "held only to be dropped")]
+pub(crate) struct DeadIncarnation {
+    pub(crate) processes: Option<Node<SimRuntime>>,
+    pub(crate) ports: BTreeMap<Port, InboxSender>,
+    pub(crate) wakers: Vec<Waker>,
+}
+
+/// The state of one world.
+pub(crate) struct State {
+    pub(crate) journal: Journal,
+    pub(crate) event_queue: EventQueue,
+    /// The nodes of the plan, followed by the workload's host.
+    pub(crate) nodes: Vec<NodeState>,
+    pub(crate) links: Links,
+    pub(super) bandwidth: Bandwidth,
+    pub(crate) sockets: Sockets,
+    pub(crate) injector: Injector,
+    /// The world's own clock, which reads simulated time.
+    pub(crate) clock: NodeClock,
+    pub(crate) locations: LocationLabels,
+    /// The number of tasks spawned on all nodes.
+    pub(crate) tasks: u64,
+    /// Whether the director must poll the phases of the run.
+    pub(crate) must_poll_phases: bool,
+    /// Whether the run continues after unobserved panics.
+    pub(crate) ignores_lost_panics: bool,
+    /// Task panics that were still unobserved when last checked.
+    panics: Vec<TaskPanic>,
+    /// The result of the current phase's workload.
+    pub(crate) workload: Option<Result<(), String>>,
+    /// The waker that the workload was last polled with.
+    pub(crate) workload_waker: WakerId,
+    /// A reusable buffer for the wakers of fired timers.
+    pub(crate) fired: Vec<Waker>,
+    /// Wakers of tasks whose disk has recovered, to be woken by the pump.
+    pub(crate) released: Vec<Waker>,
+    /// Whether nodes are being stopped, in which case a boot in progress may fail.
+    pub(crate) is_stopping: bool,
+    /// The number of nodes that have stopped in the stop phase.
+    pub(crate) stopped: u32,
+    /// The time at which the run concluded.
+    pub(crate) concluded: Option<u64>,
+    /// The tasks that were alive at that time.
+    pub(crate) last_tasks: Vec<String>,
+    pub(crate) seed: u64,
+    pub(crate) model: SimulationModel,
+    /// The pending switch to another seed.
+    pub(crate) reseed: Option<Reseed>,
+}
+
+impl State {
+    /// The maximum number of unobserved task panics.
+    const PANICS_MAX: usize = 1_000;
+
+    pub(crate) fn new(plan: &Plan, journal: Journal, time: &TimeHandle, ids: &[MadsimId]) -> Self {
+        let node = |madsim: &MadsimId| NodeState {
+            instance: None,
+            processes: None,
+            incarnation: 0,
+            clock: NodeClock::new(0, 0),
+            ports: BTreeMap::new(),
+            tasks: BTreeMap::new(),
+            tasks_started: 0,
+            booting: false,
+            disk: Disk::new(),
+            disk_waiting: Vec::new(),
+            faults: NodeFaults::default(),
+            program: Program::default(),
+            madsim: *madsim,
+        };
+        Self {
+            journal,
+            event_queue: EventQueue::new(time),
+            nodes: ids.iter().map(node).collect(),
+            links: Links::new(plan),
+            bandwidth: Bandwidth::default(),
+            sockets: Sockets::new(ids.len()),
+            injector: Injector::new(plan),
+            clock: NodeClock::new(0, 0),
+            locations: LocationLabels::default(),
+            tasks: 0,
+            must_poll_phases: true,
+            ignores_lost_panics: false,
+            panics: Vec::new(),
+            workload: None,
+            workload_waker: WakerId::default(),
+            fired: Vec::new(),
+            released: Vec::new(),
+            is_stopping: false,
+            stopped: 0,
+            concluded: None,
+            last_tasks: Vec::new(),
+            seed: plan.seed,
+            model: SimulationModel::default(),
+            reseed: None,
+        }
+    }
+
+    /// Returns the state of a node, which must exist.
+    pub(crate) fn node(&self, node: NodeId) -> &NodeState {
+        &self.nodes[node.0 as usize - 1]
+    }
+
+    pub(crate) fn node_mut(&mut self, node: NodeId) -> &mut NodeState {
+        &mut self.nodes[node.0 as usize - 1]
+    }
+
+    /// Returns the state of a node, if it exists.
+    pub(crate) fn find(&self, node: NodeId) -> Option<&NodeState> {
+        let (_, nodes) = self.nodes.split_last()?;
+        nodes.get((node.0 as usize).checked_sub(1)?)
+    }
+
+    /// Returns the host on which the workload runs.
+    pub(crate) const fn workload_host(&self) -> NodeId {
+        NodeId(self.nodes.len() as u32)
+    }
+
+    pub(crate) fn find_madsim(&self, madsim: MadsimId) -> Option<NodeId> {
+        let index = self.nodes.iter().position(|node| node.madsim == madsim)?;
+        Some(NodeId(index as u32 + 1))
+    }
+
+    pub(crate) fn madsim(&self, node: NodeId) -> MadsimId {
+        self.node(node).madsim
+    }
+
+    /// Returns the name of the task that is currently running on a host.
+    pub(crate) fn polled_task(&self, host: NodeId) -> Label {
+        let state = self.node(host);
+        let polled = state.instance.as_ref();
+        let polled = polled.map_or(0, |instance| instance.polled.load(Ordering::Relaxed));
+        let task = state.tasks.get(&polled).map(|task| task.name.clone());
+        let other = if state.booting { "boot" } else { "workload" };
+        task.unwrap_or_else(|| other.into())
+    }
+
+    /// Records an event and schedules the episode starts and ends that it triggers.
+    pub(crate) fn record(&mut self, now: u64, node: Option<NodeId>, event: TraceEvent) {
+        if self.journal.is_closed() {
+            return;
+        }
+        // Workload events belong to the world, because its host is not a node.
+        let node = node.filter(|node| *node != self.workload_host());
+        let transitions = self.injector.triggered(node, &event);
+        if self.journal.record(now, node, event) {
+            self.on_run_ended();
+        }
+        for transition in transitions {
+            let due = match transition {
+                Transition::Start(episode) => QueuedEvent::EpisodeStart(episode),
+                Transition::End(episode) => QueuedEvent::EpisodeEnd(episode),
+            };
+            self.event_queue.push(now, now, due);
+        }
+    }
+
+    /// Records an event of a raw task. Tasks on the workload's host are skipped, because
+    /// they belong to no node and the task invariants do not apply to them.
+    pub(crate) fn record_task(&mut self, now: u64, node: NodeId, event: TaskEvent) {
+        if node != self.workload_host() {
+            self.record(now, Some(node), TraceEvent::Task(event));
+        }
+    }
+
+    /// Records a network event, like [`record`](Self::record).
+    #[inline]
+    pub(crate) fn record_message(&mut self, now: u64, node: NodeId, event: NetEvent) {
+        if self.injector.awaits_messages() {
+            self.record(now, Some(node), TraceEvent::Net(event));
+        } else if self.journal.record_message(now, node, event) {
+            self.on_run_ended();
+        }
+    }
+
+    /// Handles a record that ended the run.
+    #[cold]
+    fn on_run_ended(&mut self) {
+        if self.journal.is_full() {
+            self.stall("records_max");
+        }
+        self.wake_director();
+    }
+
+    /// Marks an episode as effective.
+    pub(crate) fn mark_effective(&mut self, now: u64, episode: u32) {
+        if self.injector.mark_effective(episode) {
+            let event = TraceEvent::Fault(FaultEvent::Effective { episode });
+            self.record(now, None, event);
+        }
+    }
+
+    /// Marks one kind of a node's active episodes as effective. Returns whether there are any.
+    #[inline]
+    pub(crate) fn mark_effective_on(
+        &mut self,
+        now: u64,
+        node: NodeId,
+        episodes: impl FnOnce(&NodeFaults) -> &Vec<u32>,
+    ) -> bool {
+        let episodes = episodes(&self.node(node).faults);
+        if episodes.is_empty() {
+            return false;
+        }
+        for episode in episodes.clone() {
+            self.mark_effective(now, episode);
+        }
+        true
+    }
+
+    /// Makes the director poll the phases of the run.
+    pub(crate) fn wake_director(&mut self) {
+        self.must_poll_phases = true;
+        self.event_queue.wake_pump();
+    }
+
+    /// Ends the run as stalled.
+    pub(crate) fn stall(&mut self, bound: &str) {
+        let mut live = live_tasks(self);
+        if bound == "safety"
+            && let Some(workload) = describe_workload(self)
+        {
+            live.insert(0, workload);
+            live.truncate(Outcome::TASKS_MAX);
+        }
+        let bound = bound.to_owned();
+        self.journal.end(Outcome::Stalled { bound, live });
+        self.wake_director();
+    }
+
+    /// Ends the run.
+    pub(crate) fn end(&mut self, outcome: Outcome) {
+        self.journal.end(outcome);
+        self.wake_director();
+    }
+
+    /// Records a task panic. It is tolerated if the task's result is observed before the
+    /// run ends.
+    pub(crate) fn panicked(&mut self, panic: TaskPanic) {
+        self.panics.retain(|earlier| !(earlier.is_seen)());
+        self.panics.push(panic);
+        if self.panics.len() > Self::PANICS_MAX {
+            self.end_on_unseen_panic();
+            self.wake_director();
+        }
+    }
+
+    /// Ends the run if a task panic is still unobserved. Panics of dead incarnations are
+    /// ignored.
+    fn end_on_unseen_panic(&mut self) {
+        let panics = std::mem::take(&mut self.panics);
+        let unseen = panics.iter().find(|panic| {
+            let node = self.node(panic.task.node);
+            let is_present =
+                node.incarnation == panic.task.incarnation.0 && node.instance.is_some();
+            is_present && !(panic.is_seen)()
+        });
+        let unseen = unseen.filter(|_| !self.ignores_lost_panics);
+        if let Some(TaskPanic {
+            task, name, text, ..
+        }) = unseen
+        {
+            let whose = format!("task {task} ({name}), which was never joined");
+            self.journal.end(unseen_panic(text, &whose));
+        }
+    }
+
+    /// Concludes the run. Later calls have no effect.
+    pub(crate) fn conclude(&mut self, now: u64) {
+        if self.concluded.is_none() {
+            self.end_on_unseen_panic();
+            self.concluded = Some(now);
+            self.last_tasks = live_tasks(self);
+            self.journal.conclude(now);
+        }
+    }
+
+    /// Takes the journal, leaving a closed one in its place.
+    pub(crate) fn take_journal(&mut self) -> Journal {
+        let mut closed = Journal::new(Capture::Nothing, 1, Vec::new());
+        closed.close();
+        std::mem::replace(&mut self.journal, closed)
+    }
+
+    /// Allocates the next incarnation of a node. The caller creates and installs its
+    /// instance.
+    pub(crate) fn begin_incarnation(&mut self, now: u64, node: NodeId) -> Incarnation {
+        let seed = self.seed;
+        let state = self.node_mut(node);
+        state.incarnation += 1;
+        let incarnation = state.incarnation;
+        // Each incarnation gets its own epoch of less than an hour, so that code that
+        // wrongly compares readings of different clocks fails.
+        let epoch = Key::new(seed, "epoch")
+            .with(u64::from(node.0))
+            .with(u64::from(incarnation))
+            .below(3_600_000_000_000);
+        state.clock = NodeClock::new(now, epoch);
+        state.tasks_started = 0;
+        state.program.begin(now);
+        state.booting = true;
+        Incarnation(incarnation)
+    }
+
+    /// Starts the workload's host, which never restarts.
+    pub(crate) fn start_workload_host(&mut self, instance: &Arc<NodeInstance>) {
+        let state = self.node_mut(instance.node);
+        state.booting = false;
+        instance.set_clock_offset(state.clock.ahead());
+        state.instance = Some(instance.clone());
+    }
+
+    /// Installs `instance` as the node's running incarnation.
+    pub(crate) fn install(
+        &mut self,
+        now: u64,
+        instance: &Arc<NodeInstance>,
+        processes: Node<SimRuntime>,
+    ) {
+        let state = self.node_mut(instance.node);
+        state.instance = Some(instance.clone());
+        state.processes = Some(processes);
+        let incarnation = instance.incarnation;
+        let event = TraceEvent::Node(NodeEvent::Started { incarnation });
+        self.record(now, Some(instance.node), event);
+        apply_clock_faults(self, now, instance.node);
+    }
+
+    /// Discards a node's in-memory state. The caller must close its sockets. Returns `None`
+    /// if the node was down.
+    pub(crate) fn take_incarnation(
+        &mut self,
+        node: NodeId,
+    ) -> Option<(Incarnation, DeadIncarnation)> {
+        let state = self.node_mut(node);
+        let instance = state.instance.take()?;
+        instance.die();
+        let processes = state.processes.take();
+        let ports = std::mem::take(&mut state.ports);
+        let waiting = std::mem::take(&mut state.disk_waiting);
+        state.tasks.clear();
+        state.booting = false;
+        let mut wakers = self.event_queue.cancel_node_timers(node);
+        wakers.extend(waiting);
+        self.wake_director();
+        let dead = DeadIncarnation {
+            processes,
+            ports,
+            wakers,
+        };
+        Some((instance.incarnation, dead))
+    }
+
+    /// Records tasks that were spawned on a node without going through the runtime.
+    pub(crate) fn record_foreign_tasks(&mut self, now: u64, node: NodeId, count: u64) {
+        if count > 0 {
+            let event = TraceEvent::Task(TaskEvent::Foreign { count });
+            self.record(now, Some(node), event);
+        }
+    }
+
+    /// Marks slowdown and drift episodes as effective when a node's timer is set or moved.
+    pub(crate) fn note_timer_set(&mut self, now: u64, node: NodeId) {
+        self.mark_effective_on(now, node, |faults| &faults.slow);
+        self.mark_effective_on(now, node, |faults| &faults.drift);
+    }
+
+    /// Marks drift episodes as effective when a node's monotonic clock is read.
+    pub(crate) fn note_clock_read(&mut self, now: u64, node: NodeId) {
+        self.mark_effective_on(now, node, |faults| &faults.drift);
+    }
+
+    /// Marks drift and offset episodes as effective when a node's wall clock is read.
+    pub(crate) fn note_wall_read(&mut self, now: u64, node: NodeId) {
+        self.note_clock_read(now, node);
+        self.mark_effective_on(now, node, |faults| &faults.offset);
+    }
+
+    /// Marks pause episodes as effective when a task of the node becomes runnable.
+    pub(crate) fn note_runnable(&mut self, now: u64, node: NodeId) {
+        self.mark_effective_on(now, node, |faults| &faults.pause);
+    }
+
+    /// Returns the nodes of the plan.
+    pub(crate) fn ids(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..self.nodes.len() as u32).map(NodeId)
+    }
+
+    /// Returns the nodes of the plan and the workload's host.
+    pub(crate) fn hosts(&self) -> impl Iterator<Item = NodeId> + use<> {
+        (1..=self.nodes.len() as u32).map(NodeId)
+    }
+}
+
+pub(crate) fn nanoseconds(duration: Duration) -> u64 {
+    u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX)
+}

@@ -1,0 +1,222 @@
+//! Runs a scenario once in its own process.
+
+use std::time::Duration;
+
+use super::driver::{busy_tasks, run_plan_reseeded};
+use super::isolation::{Ending, IsolationError, Separation, isolate, on_fresh_thread};
+use super::runtime::Reseed;
+use super::scenario::Scenario;
+use crate::explain::explain;
+use crate::plan::{Plan, SimulationModel};
+use crate::record::{Outcome, PlannedRun, Run, RunReport, WALL_CLOCK};
+use crate::report::story_lines_max;
+use crate::trace::Capture;
+use crate::trace::render::{Options, Renderer};
+
+/// The source of a run's plan.
+#[derive(Debug, Clone, Copy)]
+pub enum Source<'a> {
+    /// The scenario generates the plan from this seed.
+    Seed(u64),
+    /// The plan is given.
+    Plan(&'a Plan),
+}
+
+impl Source<'_> {
+    pub(crate) fn plan(self, scenario: &dyn Scenario) -> Plan {
+        match self {
+            Self::Seed(seed) => scenario.plan(seed),
+            Self::Plan(plan) => plan.clone(),
+        }
+    }
+}
+
+/// The data to keep from a run.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Keep {
+    /// Only the report.
+    Report,
+    /// The report, with up to this many lines in its tail: the end of the event log if the
+    /// run passed, and otherwise the events that [led to the failure](crate::explain()).
+    Tail(usize),
+    /// The report and the whole trace.
+    Trace,
+}
+
+/// The isolation mode and timeout of runs.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Watchdog {
+    /// The wall-clock timeout of a run.
+    pub limit: Duration,
+    pub(crate) separation: Separation,
+    pub(crate) model: SimulationModel,
+}
+
+impl Watchdog {
+    /// Creates a watchdog that gives each run its own process and kills it after `limit`.
+    #[must_use]
+    pub const fn new(limit: Duration) -> Self {
+        Self {
+            limit,
+            separation: Separation::Process,
+            model: SimulationModel::V2,
+        }
+    }
+
+    /// Runs under `model` instead of the latest one, to replay a
+    /// [capsule](crate::Capsule::model) of an earlier release.
+    #[must_use]
+    pub const fn with_model(self, model: SimulationModel) -> Self {
+        Self { model, ..self }
+    }
+
+    pub(crate) const fn with(self, separation: Separation) -> Self {
+        Self { separation, ..self }
+    }
+}
+
+/// Runs a scenario once in isolation. Hangs, crashes and panics are reported as an
+/// [`Outcome`].
+///
+/// # Errors
+///
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
+pub fn run_isolated(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_in_isolation(scenario, source, None, keep, watchdog)
+}
+
+/// Runs a plan like [`run_isolated`], optionally switching to another seed partway through.
+pub(crate) fn run_reseeded(
+    scenario: &dyn Scenario,
+    plan: &Plan,
+    reseed: Option<Reseed>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_in_isolation(scenario, Source::Plan(plan), reseed, keep, watchdog)
+}
+
+fn run_in_isolation(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    reseed: Option<Reseed>,
+    keep: Keep,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    let work = || run_on_this_thread(scenario, source, watchdog.model, reseed, keep);
+    let ending = match watchdog.separation {
+        Separation::Process => isolate(watchdog.limit, work)?,
+        Separation::Thread => on_fresh_thread(work)?,
+    };
+    let outcome = match ending {
+        Ending::Returned(planned) => return Ok(planned),
+        Ending::Panicked(text) => Outcome::Panicked { text, place: None },
+        Ending::TimedOut => Outcome::Stalled {
+            bound: WALL_CLOCK.to_owned(),
+            // Diagnosing the hang takes as long again.
+            live: match keep {
+                Keep::Report => Vec::new(),
+                Keep::Tail(_) | Keep::Trace => diagnose_hang(scenario, source, watchdog)?,
+            },
+        },
+        Ending::Signalled {
+            signal,
+            last_panics,
+        } => Outcome::Panicked {
+            text: match last_panics.as_str() {
+                "" => format!("the run's process was terminated by {signal}"),
+                panics => format!("the run's process was terminated by {signal} after {panics}"),
+            },
+            place: None,
+        },
+        Ending::Exited(code) => Outcome::Panicked {
+            text: format!("the run's process terminated with exit code {code}"),
+            place: None,
+        },
+    };
+    Ok(PlannedRun {
+        plan: recover_plan(scenario, source, watchdog)?,
+        run: Run {
+            report: RunReport::lost(outcome),
+            trace: Vec::new(),
+            prefix_digests: Vec::new(),
+        },
+    })
+}
+
+/// Reruns a hung run and returns the tasks that it is stuck in.
+pub(crate) fn diagnose_hang(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<Vec<String>, IsolationError> {
+    busy_tasks(watchdog.limit, || {
+        run_on_this_thread(scenario, source, watchdog.model, None, Keep::Report);
+    })
+}
+
+fn run_on_this_thread(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    model: SimulationModel,
+    reseed: Option<Reseed>,
+    keep: Keep,
+) -> PlannedRun {
+    let plan = source.plan(scenario);
+    let capture = match keep {
+        Keep::Report => Capture::Nothing,
+        // The last lines of the event log may be far apart in the trace.
+        Keep::Tail(_) | Keep::Trace => Capture::All,
+    };
+    let mut run = run_plan_reseeded(scenario, &plan, capture, model, reseed);
+    if let Keep::Tail(lines) = keep {
+        run.report.tail = if run.report.outcome == Outcome::Passed {
+            event_log_tail(&run, lines)
+        } else {
+            let lines = lines.min(story_lines_max(&plan, &run.report));
+            explain(&run.trace, &run.report.outcome).lines(lines)
+        };
+        run.trace = Vec::new();
+    }
+    PlannedRun { plan, run }
+}
+
+/// Returns the last lines of the run's event log.
+fn event_log_tail(run: &Run, lines: usize) -> Vec<String> {
+    let mut renderer = Renderer::new(Options::STORY);
+    let mut all: Vec<_> = run
+        .trace
+        .iter()
+        .filter_map(|record| renderer.line(record))
+        .collect();
+    all.split_off(all.len().saturating_sub(lines))
+}
+
+/// Recovers the plan of a run whose process died. If generating the plan is what killed it,
+/// returns an empty plan with the seed.
+fn recover_plan(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<Plan, IsolationError> {
+    let seed = match source {
+        Source::Seed(seed) => seed,
+        Source::Plan(plan) => return Ok(plan.clone()),
+    };
+    let generated = match watchdog.separation {
+        Separation::Process => isolate(watchdog.limit, || scenario.plan(seed))?,
+        Separation::Thread => on_fresh_thread(|| scenario.plan(seed))?,
+    };
+    Ok(match generated {
+        Ending::Returned(plan) => plan,
+        Ending::Panicked(_) | Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
+            Plan::new(scenario.name(), seed, 1)
+        }
+    })
+}

@@ -1,0 +1,135 @@
+//! Repeats failed runs, and checks whether two runs of one plan were identical.
+
+use super::capsule::Capsule;
+use crate::isolation::{IsolationError, Separation};
+use crate::record::{Outcome, PlannedRun, RunReport, WALL_CLOCK};
+use crate::run::{Keep, Scenario, Source, Watchdog, diagnose_hang, run_isolated};
+use crate::trace::{Digest, Recorder, first_difference, first_differing_prefix};
+
+/// The number of explanation lines for a failed run.
+const TAIL_LINES: usize = 30;
+
+/// Runs one seed. If it fails, runs it again to capture an explanation and to check that
+/// the failure is deterministic.
+///
+/// # Errors
+///
+/// Returns an [`IsolationError`] if the run cannot be started or its result cannot be
+/// received.
+pub fn run_seed(
+    scenario: &dyn Scenario,
+    seed: u64,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    run_source(scenario, Source::Seed(seed), watchdog)
+}
+
+/// Runs a seed or a plan like [`run_seed`].
+pub(crate) fn run_source(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<PlannedRun, IsolationError> {
+    let mut first = run_isolated(scenario, source, Keep::Report, watchdog)?;
+    let report = &mut first.run.report;
+    if let Outcome::Stalled { bound, live } = &mut report.outcome
+        && bound == WALL_CLOCK
+    {
+        *live = diagnose_hang(scenario, source, watchdog)?;
+    }
+    // A run that was killed or crashed would do the same again, and take as long.
+    if report.outcome == Outcome::Passed || report.known_digest().is_none() {
+        return Ok(first);
+    }
+    let mut second = run_isolated(scenario, source, Keep::Tail(TAIL_LINES), watchdog)?;
+    match compare(&first, &second) {
+        None => Ok(second),
+        // On threads, process-wide state may legitimately differ in the second run.
+        Some(_) if watchdog.separation == Separation::Thread => Ok(first),
+        Some(diverged) => {
+            second.run.report.outcome = diverged;
+            Ok(second)
+        }
+    }
+}
+
+/// Compares two runs. Returns `None` if they have the same digest and outcome, and
+/// [`Outcome::Diverged`] otherwise. The outcome identifies the first differing event if
+/// both traces are available, or else the first differing block of records.
+#[must_use]
+pub fn compare(expected: &PlannedRun, found: &PlannedRun) -> Option<Outcome> {
+    let (left, right) = (&expected.run.report, &found.run.report);
+    if left.known_digest() == right.known_digest() && left.outcome.key() == right.outcome.key() {
+        return None;
+    }
+    let traces = (&expected.run.trace, &found.run.trace);
+    if !traces.0.is_empty()
+        && !traces.1.is_empty()
+        && let Some(difference) = first_difference(traces.0, traces.1)
+    {
+        return Some(Outcome::Diverged {
+            index: difference.index,
+            expected: difference.expected,
+            found: difference.found,
+        });
+    }
+    let prefixes = (
+        expected.run.prefix_digests.as_slice(),
+        found.run.prefix_digests.as_slice(),
+    );
+    Some(diverged(
+        prefixes,
+        left.records.min(right.records),
+        summary(left),
+        summary(right),
+    ))
+}
+
+/// Compares a run with the one recorded in a capsule. Returns `None` if they are identical.
+#[must_use]
+pub fn compare_with_capsule(capsule: &Capsule, found: &PlannedRun) -> Option<Outcome> {
+    let report = &found.run.report;
+    if capsule.digest == report.known_digest() && capsule.outcome == report.outcome.key() {
+        return None;
+    }
+    let prefixes = (
+        capsule.prefix_digests.as_slice(),
+        found.run.prefix_digests.as_slice(),
+    );
+    Some(diverged(
+        prefixes,
+        capsule.records.min(report.records),
+        format!(
+            "{}, according to the capsule",
+            text(&capsule.outcome, capsule.digest, capsule.records)
+        ),
+        summary(report),
+    ))
+}
+
+fn diverged(
+    (left, right): (&[Digest], &[Digest]),
+    shorter: u64,
+    expected: String,
+    found: String,
+) -> Outcome {
+    // If no block differs, the runs diverge in the final block, which has no digest.
+    let common = left.len().min(right.len()) as u64 * Recorder::PREFIX_RECORDS;
+    let index = first_differing_prefix(left, right).unwrap_or(common.min(shorter));
+    Outcome::Diverged {
+        index,
+        expected,
+        found,
+    }
+}
+
+fn summary(report: &RunReport) -> String {
+    text(&report.outcome.key(), report.known_digest(), report.records)
+}
+
+fn text(outcome: &str, digest: Option<Digest>, records: u64) -> String {
+    match digest {
+        Some(digest) => format!("{outcome}, {records} records, digest {digest}"),
+        None => format!("{outcome}, process killed or crashed"),
+    }
+}

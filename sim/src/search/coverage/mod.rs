@@ -1,0 +1,15 @@
+//! Coverage of runs: which faults hit which protocol phases, which events occurred, and
+//! which features the traces have.
+
+mod features;
+mod node_phases;
+mod protocol_phase;
+mod run_coverage;
+#[cfg(test)]
+mod tests;
+mod total;
+
+pub use protocol_phase::ProtocolPhase;
+pub use run_coverage::{RunCoverage, run_covered};
+
+pub use total::{Cell, Coverage};

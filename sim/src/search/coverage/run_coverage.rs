@@ -1,0 +1,228 @@
+//! The coverage of one run.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+use steadfast::runtime::NodeId;
+
+use super::features::Features;
+use super::node_phases::NodePhases;
+use super::protocol_phase::ProtocolPhase;
+use crate::fault::{ExtendedFault, Fault, Target};
+use crate::isolation::{Ending, IsolationError, isolate};
+use crate::record::{Outcome, PlannedRun};
+use crate::run::{Scenario, Source, Watchdog, run_plan};
+use crate::search::comparison::run_source;
+use crate::trace::{Capture, EventKind, FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
+
+/// The coverage of one run, computed from its trace.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[non_exhaustive]
+pub struct RunCoverage {
+    /// The effective faults, as episode, fault name and the phase of an affected node. Each
+    /// episode counts once per phase, at its first effect.
+    pub struck: BTreeSet<(u32, String, ProtocolPhase)>,
+    /// The phases that any node was in while faults could start.
+    pub phases: BTreeSet<ProtocolPhase>,
+    /// The names of the event kinds that occurred.
+    pub events: BTreeSet<String>,
+    /// The trace's feature IDs, ascending. An ID that no earlier run had indicates new
+    /// coverage.
+    pub features: Vec<u16>,
+}
+
+/// An active episode.
+struct ActiveEpisode {
+    fault: Fault,
+    target: Target,
+    /// The phases of its nodes when it started. A crash clears them before it becomes
+    /// effective.
+    phases: BTreeSet<ProtocolPhase>,
+}
+
+impl RunCoverage {
+    /// Computes the coverage of a complete trace.
+    #[must_use]
+    pub fn of(trace: &[Record]) -> Self {
+        let mut reader = Reader {
+            coverage: Self::default(),
+            features: Features::new(),
+            nodes: BTreeMap::new(),
+            active: BTreeMap::new(),
+            fault_classes: BTreeMap::new(),
+            is_healed: false,
+        };
+        let mut events = BTreeSet::new();
+        for record in trace {
+            events.insert(EventKind::of(&record.event));
+            match record.node {
+                Some(node) => reader.observe_node(node, &record.event),
+                None => reader.observe_world(&record.event),
+            }
+        }
+        let Reader {
+            mut coverage,
+            features,
+            ..
+        } = reader;
+        coverage.events = events.iter().map(EventKind::to_string).collect();
+        coverage.features = features.into_list();
+        coverage
+    }
+}
+
+/// The state of a pass over a trace.
+struct Reader {
+    coverage: RunCoverage,
+    features: Features,
+    nodes: BTreeMap<NodeId, NodePhases>,
+    active: BTreeMap<u32, ActiveEpisode>,
+    /// The bit set of active fault classes for each node.
+    fault_classes: BTreeMap<NodeId, u64>,
+    is_healed: bool,
+}
+
+impl Reader {
+    fn observe_node(&mut self, node: NodeId, event: &TraceEvent) {
+        let faults = self.fault_classes.get(&node).copied().unwrap_or(0);
+        self.features.observe(Some(node), event, faults);
+        // These events make up most of a trace and change no phase.
+        if matches!(event, TraceEvent::Net(_) | TraceEvent::Task(_)) {
+            return;
+        }
+        let phases = self.nodes.entry(node).or_default();
+        phases.observe(event);
+        if !self.is_healed {
+            self.coverage.phases.extend(phases.now());
+        }
+        if matches!(event, TraceEvent::Node(NodeEvent::Started { .. })) {
+            self.fault_classes
+                .insert(node, faults_on(node, &self.active));
+        }
+    }
+
+    fn observe_world(&mut self, event: &TraceEvent) {
+        self.features.observe(None, event, 0);
+        match event {
+            // No fault starts after this point.
+            TraceEvent::Run(RunEvent::CoreHealed { .. }) => self.is_healed = true,
+            TraceEvent::Fault(FaultEvent::Fired {
+                episode,
+                fault,
+                target,
+            }) => {
+                let begun = ActiveEpisode {
+                    fault: *fault,
+                    target: target.clone(),
+                    phases: phases_of(target, &self.nodes),
+                };
+                self.active.insert(*episode, begun);
+                self.update_fault_classes();
+            }
+            TraceEvent::Fault(FaultEvent::Effective { episode }) => self.record_effect(*episode),
+            TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
+                self.active.remove(episode);
+                self.update_fault_classes();
+            }
+            TraceEvent::Fault(FaultEvent::Armed { .. })
+            | TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => {}
+        }
+    }
+
+    /// Records the first effect of an episode.
+    fn record_effect(&mut self, episode: u32) {
+        let Some(episode_state) = self.active.get(&episode) else {
+            return;
+        };
+        let phases = if matches!(episode_state.fault, Fault::Crash { .. }) {
+            episode_state.phases.clone()
+        } else {
+            phases_of(&episode_state.target, &self.nodes)
+        };
+        let word = episode_state.fault.word_on(&episode_state.target);
+        let struck = phases.into_iter();
+        let struck = struck.map(|phase| (episode, word.to_owned(), phase));
+        self.coverage.struck.extend(struck);
+    }
+
+    fn update_fault_classes(&mut self) {
+        let nodes = self.nodes.keys();
+        let fault_classes = nodes.map(|node| (*node, faults_on(*node, &self.active)));
+        self.fault_classes = fault_classes.collect();
+    }
+}
+
+/// Returns the phases of the nodes that a fault targets.
+fn phases_of(target: &Target, nodes: &BTreeMap<NodeId, NodePhases>) -> BTreeSet<ProtocolPhase> {
+    let named = target.nodes();
+    let struck = nodes
+        .iter()
+        .filter(|(node, _)| *target == Target::All || named.contains(node));
+    struck.flat_map(|(_, phases)| phases.now()).collect()
+}
+
+/// Returns a bit set of the fault classes that are active on a node.
+fn faults_on(node: NodeId, active: &BTreeMap<u32, ActiveEpisode>) -> u64 {
+    let on_node = active.values().filter(|episode_state| {
+        episode_state.target == Target::All || episode_state.target.nodes().contains(&node)
+    });
+    on_node.fold(0, |bits, episode_state| {
+        bits | 1
+            << match episode_state.fault {
+                _ if episode_state.target.is_disk() => 0,
+                _ if episode_state
+                    .fault
+                    .extended()
+                    .is_some_and(ExtendedFault::is_on_disk) =>
+                {
+                    0
+                }
+                Fault::Cut { .. } | Fault::Drop { .. } => 1,
+                Fault::Delay(_) | Fault::Hold | Fault::Duplicate { .. } | Fault::Reorder { .. } => {
+                    2
+                }
+                Fault::Crash { .. } => 3,
+                Fault::Pause | Fault::Slow { .. } => 4,
+                Fault::ClockOffset { .. } | Fault::ClockDrift { .. } => 5,
+                Fault::TornTail | Fault::DiskError { .. } | Fault::DiskFull => 0,
+            }
+    })
+}
+
+/// Runs a scenario once in a separate process and computes its coverage there. A failing
+/// run is repeated as in [`run_seed`](crate::sweep::run_seed), to produce the same report.
+///
+/// # Errors
+///
+/// See [`IsolationError`].
+pub fn run_covered(
+    scenario: &dyn Scenario,
+    source: Source<'_>,
+    watchdog: Watchdog,
+) -> Result<(PlannedRun, RunCoverage), IsolationError> {
+    let ending = isolate(watchdog.limit, || {
+        let plan = source.plan(scenario);
+        let mut run = run_plan(scenario, &plan, Capture::All);
+        let coverage = RunCoverage::of(&run.trace);
+        run.trace = Vec::new();
+        (PlannedRun { plan, run }, coverage)
+    })?;
+    let coverage = match ending {
+        Ending::Returned((planned, coverage)) => {
+            if planned.run.report.outcome == Outcome::Passed {
+                return Ok((planned, coverage));
+            }
+            coverage
+        }
+        // The second run reports the failure.
+        Ending::Panicked(_) | Ending::TimedOut | Ending::Signalled { .. } | Ending::Exited(_) => {
+            RunCoverage::default()
+        }
+    };
+    Ok((run_source(scenario, source, watchdog)?, coverage))
+}

@@ -1,0 +1,27 @@
+//! Sweeps: parallel runs of many scenarios with many seeds.
+//!
+//! Workers are forked at the start. Each receives seeds over a pipe and forks a child for
+//! every run. Results are delivered in scenario and seed order regardless of the number of
+//! workers. The reorder buffer is bounded, so memory use does not grow with the number of
+//! seeds.
+
+mod driver;
+mod figures;
+mod guided;
+mod pool;
+mod seeds;
+#[cfg(test)]
+mod tests;
+
+pub use figures::{FaultFigures, Figures, ScenarioFigures, SweepDigest};
+pub use guided::{CoveredResult, Exploration, Explored};
+pub(crate) use pool::Pool;
+pub use pool::PoolError;
+pub use seeds::{Seeds, SeedsError};
+
+pub use driver::{Hunt, SeedResult, Sweep};
+
+pub(crate) use super::comparison::run_source;
+pub use super::comparison::{compare, compare_with_capsule, run_seed};
+pub use crate::record::{PlannedRun, WALL_CLOCK};
+pub use crate::run::{Keep, Source, Watchdog, run_isolated};

@@ -1,0 +1,114 @@
+//! Every way a run can terminate produces an outcome and affects only that run.
+
+use std::time::Duration;
+
+use super::scripted::{Behavior, scripted};
+use crate::isolation::{Separation, relay};
+use crate::plan::Plan;
+use crate::record::{Outcome, PlannedRun, WALL_CLOCK};
+use crate::run::{Keep, Source, Watchdog, run_isolated};
+use crate::sweep::run_seed;
+
+const LIMIT: Duration = Duration::from_secs(60);
+
+/// Runs one seed in a separate process and returns the result.
+fn run(behavior: Behavior, keep: Keep, limit: Duration) -> PlannedRun {
+    relay(|separation| {
+        assert_eq!(separation, Separation::Process);
+        let source = Source::Seed(17);
+        run_isolated(&*scripted(behavior), source, keep, Watchdog::new(limit)).unwrap()
+    })
+    .unwrap()
+}
+
+fn outcome(behavior: Behavior) -> Outcome {
+    run(behavior, Keep::Report, LIMIT).run.report.outcome
+}
+
+#[test]
+fn passing_run_returns_the_requested_data() {
+    let report = run(Behavior::Pass, Keep::Report, LIMIT);
+    let tail = run(Behavior::Pass, Keep::Tail(3), LIMIT);
+    let trace = run(Behavior::Pass, Keep::Trace, LIMIT);
+    for planned in [&report, &tail, &trace] {
+        assert_eq!(planned.run.report.outcome, Outcome::Passed);
+        assert_eq!(planned.plan.seed, 17);
+        assert_eq!(planned.run.report.digest, report.run.report.digest);
+    }
+    assert!(report.run.trace.is_empty() && report.run.report.tail.is_empty());
+    assert!(tail.run.trace.is_empty());
+    assert_eq!(tail.run.report.tail.len(), 3);
+    assert_eq!(trace.run.trace.len() as u64, trace.run.report.records);
+}
+
+#[test]
+fn hung_run_is_stalled_by_the_wall_clock() {
+    let planned = run(Behavior::Hang, Keep::Report, Duration::from_millis(300));
+    let stalled = matches!(
+        &planned.run.report.outcome,
+        Outcome::Stalled { bound, .. } if bound == WALL_CLOCK
+    );
+    assert!(stalled, "{:?}", planned.run.report.outcome);
+    assert_eq!(planned.run.report.known_digest(), None);
+    assert_eq!(planned.plan.topology.nodes, 2);
+}
+
+#[test]
+fn run_that_waits_forever_stalls_at_its_liveness_limit() {
+    let outcome = outcome(Behavior::Wait);
+    let stalled = matches!(&outcome, Outcome::Stalled { bound, .. } if bound == "liveness");
+    assert!(stalled, "{outcome:?}");
+}
+
+#[test]
+fn process_crash_is_reported_with_its_signal_or_exit_code() {
+    let text = |outcome: Outcome| {
+        let Outcome::Panicked { text, .. } = outcome else {
+            panic!("{outcome:?}");
+        };
+        text
+    };
+    assert!(text(outcome(Behavior::Abort)).contains("SIGABRT"));
+    assert!(text(outcome(Behavior::Exit)).contains("exit code 7"));
+    let twice = text(outcome(Behavior::PanicTwice));
+    for part in ["SIGABRT", "the first panic at ", "the second panic at "] {
+        assert!(twice.contains(part), "{twice}");
+    }
+}
+
+#[test]
+fn panic_is_reported_with_its_message_and_location() {
+    let outcome = outcome(Behavior::Panic);
+    let is_expected = matches!(
+        &outcome,
+        Outcome::Panicked { text, place: Some(place) }
+            if text == "seed 17 by design" && place.contains("scripted.rs")
+    );
+    assert!(is_expected, "{outcome:?}");
+}
+
+#[test]
+fn panic_during_plan_generation_is_an_outcome() {
+    let planned = run(Behavior::PanicInPlan, Keep::Report, LIMIT);
+    let is_expected = matches!(
+        &planned.run.report.outcome,
+        Outcome::Panicked { text, .. } if text == "no plan for seed 17"
+    );
+    assert!(is_expected, "{:?}", planned.run.report.outcome);
+    assert_eq!(planned.plan, Plan::new("scripted", 17, 1));
+}
+
+#[test]
+fn nondeterministic_failure_is_reported_as_diverged() {
+    let outcome = relay(|_| {
+        let planned = run_seed(
+            &*scripted(Behavior::RecordProcessId),
+            17,
+            Watchdog::new(LIMIT),
+        )
+        .unwrap();
+        planned.run.report.outcome
+    });
+    let outcome = outcome.unwrap();
+    assert!(matches!(outcome, Outcome::Diverged { .. }), "{outcome:?}");
+}
