@@ -1,75 +1,50 @@
 //! Checkers. Each one verifies one guarantee, using only the trace.
 
-mod books;
-mod boots;
-mod checker;
-mod child_failures;
-mod child_list;
-mod child_order;
-mod clock_tolerance;
+// Each domain has a directory with its checkers and their tests. All of them build on
+// `framework`, and `standard` lists the checkers that every scenario uses.
 mod cluster;
 mod coordination;
-mod deadlines;
-mod ended;
-mod exits;
-pub mod linearizability;
-mod liveness;
-mod membership;
-mod node_contents;
-mod note;
-mod orphans;
-mod owners;
-mod raft;
-mod real_time;
-mod receipts;
-mod registry;
-mod restart;
-mod shutdown;
-mod signals;
-mod standard;
-mod supervisors;
 #[cfg(test)]
-mod tests;
+mod fixture;
+mod framework;
+pub mod linearizability;
+mod process;
+mod raft;
+mod registry;
+mod run;
+mod standard;
+mod supervision;
 
-pub use books::ErrorAccounting;
-pub use boots::Boots;
-pub use checker::{Checker, Findings};
-pub use child_failures::ChildFailures;
-pub use child_order::ChildOrder;
-pub use cluster::{ClusterChildren, RemoteMessages, RemoteTasks};
+pub use cluster::{ClusterChildren, Membership, RemoteMessages, RemoteTasks};
 pub use coordination::{
     Barriers, CounterBounds, CounterFacts, Decisions, DoubleBarriers, Fencing, Leaderships,
     LockHolders, Observers, RequestLifecycle, Use,
 };
-pub use exits::Exits;
-pub use liveness::Liveness;
-pub use membership::Membership;
-pub use note::{Claims, NoteChecker};
-pub use orphans::Orphans;
+pub(crate) use framework::REAL_TIME;
+pub use framework::{Checker, Findings};
+pub use process::{ErrorAccounting, Exits, Orphans, Signals};
 pub use raft::{RaftLogs, RaftTerms};
-pub(crate) use real_time::REAL_TIME;
 pub use registry::{
     Agreement, Answers, Conflicts, Exclusive, Handover, Holders, NoDeadHolders, Refusals, Reports,
     Watchers,
 };
-pub use restart::RestartBudget;
-pub use shutdown::Shutdown;
-pub use signals::Signals;
+pub use run::{Claims, Liveness, NoteChecker};
 pub use standard::standard;
-pub use supervisors::{Significance, Supervisors};
+pub use supervision::{
+    Boots, ChildFailures, ChildOrder, RestartBudget, Shutdown, Significance, Supervisors,
+};
 
 // The notes that the built-in scenarios write for these checkers.
 #[doc(hidden)]
-pub use boots::{BootNote, BootStateNote, ServiceNote, ServiceRules, ServiceStateNote, StatusNote};
-#[doc(hidden)]
 pub use coordination::{Leaving, ProposalAnswer, RequestAnswer};
+#[doc(hidden)]
+pub use process::{SignalNote, ToldSignal};
 #[doc(hidden)]
 pub use registry::{Asked, Heard, Reading, Row};
 #[doc(hidden)]
-pub use signals::{SignalNote, ToldSignal};
-#[doc(hidden)]
-pub use supervisors::{
-    BackoffRules, ChildRules, LimitRules, SupervisorAnswer, SupervisorCall, SupervisorNote,
+pub use supervision::{
+    BackoffRules, BootNote, BootStateNote, ChildRules, LimitRules, ServiceNote, ServiceRules,
+    ServiceStateNote, StatusNote, SupervisorAnswer, SupervisorCall, SupervisorNote,
     SupervisorRefusal, SupervisorRules,
 };
 

@@ -1,21 +1,12 @@
 //! The checkers that every scenario uses.
 
-use super::books::ErrorAccounting;
-use super::checker::Checker;
-use super::child_order::ChildOrder;
-use super::cluster::{ClusterChildren, RemoteMessages, RemoteTasks};
-use super::coordination::{
-    Barriers, DoubleBarriers, Fencing, Leaderships, LockHolders, PerNamespace,
+use super::coordination::PerNamespace;
+use super::{
+    Answers, Barriers, Checker, ChildOrder, Claims, ClusterChildren, Conflicts, DoubleBarriers,
+    ErrorAccounting, Exits, Fencing, Handover, Holders, Leaderships, Liveness, LockHolders,
+    Membership, NoDeadHolders, Orphans, RaftLogs, RaftTerms, Refusals, RemoteMessages, RemoteTasks,
+    RestartBudget, Shutdown, Watchers,
 };
-use super::exits::Exits;
-use super::liveness::Liveness;
-use super::membership::Membership;
-use super::note::Claims;
-use super::orphans::Orphans;
-use super::raft::{RaftLogs, RaftTerms};
-use super::registry::{Answers, Conflicts, Handover, Holders, NoDeadHolders, Refusals, Watchers};
-use super::restart::RestartBudget;
-use super::shutdown::Shutdown;
 
 /// Returns the checkers for Steadfast's guarantees, in a fixed order.
 ///

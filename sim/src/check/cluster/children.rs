@@ -11,9 +11,7 @@ use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ClusterEvidence, CoordinationEvidence, Evidence};
 use steadfast::store::LeaseId;
 
-use super::super::checker::{Checker, Findings};
-use super::super::clock_tolerance::ClockTolerance;
-use super::super::ended::remove_ended;
+use crate::check::framework::{Checker, ClockTolerance, Findings, remove_ended};
 use crate::fault::Fault;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 

@@ -6,8 +6,7 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use super::super::checker::{Checker, Findings};
-use super::super::ended::remove_ended;
+use crate::check::framework::{Checker, Findings, remove_ended};
 use crate::trace::Record;
 
 /// The number of recent requests that are remembered for each sender.

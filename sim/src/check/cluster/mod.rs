@@ -1,9 +1,13 @@
-//! Checkers for messages, tasks and children across nodes.
+//! Checkers for membership, and for messages, tasks and children across nodes.
 
 mod children;
+mod membership;
 mod messages;
 mod tasks;
+#[cfg(test)]
+mod tests;
 
 pub use children::ClusterChildren;
+pub use membership::Membership;
 pub use messages::RemoteMessages;
 pub use tasks::RemoteTasks;

@@ -7,9 +7,7 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use super::super::checker::{Checker, Findings};
-use super::super::clock_tolerance::ClockTolerance;
-use super::super::ended::remove_ended;
+use crate::check::framework::{Checker, ClockTolerance, Findings, remove_ended};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The documented time within which an abandoned task is killed.

@@ -4,8 +4,7 @@ use std::collections::BTreeMap;
 
 use steadfast::Label;
 
-use super::super::checker::{Checker, Findings};
-use super::super::note;
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
 
@@ -141,7 +140,7 @@ impl Checker for CounterBounds {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let entry = note::text(record).and_then(|text| event_of_note(text, self.history));
+        let entry = note_text(record).and_then(|text| event_of_note(text, self.history));
         let read = match entry {
             Some(Ok(entry)) if entry.is_invocation() => self.invoked(&entry),
             Some(Ok(entry)) => self.ended(&entry, findings),

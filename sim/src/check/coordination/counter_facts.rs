@@ -7,8 +7,7 @@ use steadfast::event::{CoordinationEvent, CounterEvent};
 use steadfast::runtime::NodeId;
 
 use super::step::Step;
-use crate::check::note;
-use crate::check::{Checker, Findings};
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
 
@@ -140,7 +139,7 @@ impl Checker for CounterFacts {
         if let Some(Step::Fact(node, CoordinationEvent::Counter(event))) = Step::of(record) {
             return self.fact(node, event, findings);
         }
-        let entry = note::text(record).and_then(|text| event_of_note(text, self.history));
+        let entry = note_text(record).and_then(|text| event_of_note(text, self.history));
         // Other checkers report malformed entries.
         if let (Some(Ok(entry)), Some(node)) = (entry, record.node) {
             self.entry(node, entry, findings);

@@ -8,9 +8,8 @@ use steadfast::event::{ConsensusEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
-use super::super::checker::{Checker, Findings};
-use super::super::note;
 use super::step::Step;
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::Record;
 
 /// The result of a proposal, noted by a workload when the call returns:
@@ -147,7 +146,7 @@ impl Checker for Decisions {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let (Some(node), Some(answer)) =
-            (record.node, note::text(record).and_then(ProposalAnswer::of))
+            (record.node, note_text(record).and_then(ProposalAnswer::of))
         {
             return self.answered(node, answer, findings);
         }

@@ -6,9 +6,8 @@ use std::fmt;
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
-use super::super::checker::{Checker, Findings};
-use super::super::note;
 use super::step::Step;
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::Record;
 
 /// An access to a guarded resource, noted by a workload: `used NAME with TOKEN`.
@@ -64,7 +63,7 @@ impl Fencing {
 
     /// Creates a checker for resources that are named after a lock or an election, so that
     /// an unrelated note is not taken for a [`Use`].
-    pub(in crate::check) const fn of_granted_names() -> Self {
+    pub(crate) const fn of_granted_names() -> Self {
         Self {
             highest: BTreeMap::new(),
             granted: Some(BTreeSet::new()),
@@ -96,7 +95,7 @@ impl Checker for Fencing {
                 .as_ref()
                 .is_none_or(|it| it.contains(used.name))
         };
-        let Some(used) = note::text(record).and_then(Use::of).filter(is_checked) else {
+        let Some(used) = note_text(record).and_then(Use::of).filter(is_checked) else {
             return;
         };
         let highest = self.highest.entry(used.name.to_owned()).or_default();

@@ -5,9 +5,8 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::super::clock_tolerance::ClockTolerance;
-use super::super::real_time::begins_real_time;
 use super::step::Step;
+use crate::check::framework::{ClockTolerance, begins_real_time};
 use crate::trace::Record;
 
 /// Grants that were taken over before the previous holder emitted its loss.

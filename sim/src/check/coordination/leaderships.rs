@@ -8,9 +8,9 @@ use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
-use super::super::checker::{Checker, Findings};
 use super::late_losses::LateLosses;
 use super::step::Step;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 #[derive(Debug, Clone, Copy)]

@@ -8,9 +8,9 @@ use steadfast::event::{CoordinationEvent, LockEvent, SessionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
-use super::super::checker::{Checker, Findings};
 use super::late_losses::LateLosses;
 use super::step::Step;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 /// A group of lock kinds that exclude each other.

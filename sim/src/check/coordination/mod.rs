@@ -1,29 +1,31 @@
 //! Checkers for coordination. Each builds its own model of ownership from the events that
 //! nodes emit.
 
-mod assemblies;
+mod barriers;
 mod counter_bounds;
 mod counter_facts;
 mod decisions;
+mod double_barriers;
 mod fencing;
-mod gates;
 mod generation;
 mod late_losses;
 mod leaderships;
 mod lock_holders;
 mod namespaces;
 mod observers;
-mod places;
+mod request_lifecycle;
 mod step;
+#[cfg(test)]
+mod tests;
 
-pub use assemblies::{DoubleBarriers, Leaving};
+pub use barriers::Barriers;
 pub use counter_bounds::CounterBounds;
 pub use counter_facts::CounterFacts;
 pub use decisions::{Decisions, ProposalAnswer};
+pub use double_barriers::{DoubleBarriers, Leaving};
 pub use fencing::{Fencing, Use};
-pub use gates::Barriers;
 pub use leaderships::Leaderships;
 pub use lock_holders::LockHolders;
 pub(super) use namespaces::PerNamespace;
 pub use observers::Observers;
-pub use places::{RequestAnswer, RequestLifecycle};
+pub use request_lifecycle::{RequestAnswer, RequestLifecycle};

@@ -7,7 +7,7 @@ use steadfast::event::{CoordinationEvent, ElectionEvent, Event, LockEvent, Sessi
 use steadfast::runtime::audit::{CoordinationEvidence, Evidence, Namespace};
 use steadfast::store::LeaseId;
 
-use super::super::checker::{Checker, Findings};
+use crate::check::framework::{Checker, Findings};
 use crate::fault::Fault;
 use crate::outcome::Violation;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
@@ -19,7 +19,7 @@ use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 /// revoked session, deleted keys or a leadership that was taken over ends it for one
 /// namespace. If the store is unidentified, violations are withheld until the end of the
 /// run, because later events may show a second store or a revocation.
-pub(in crate::check) struct PerNamespace<C> {
+pub(crate) struct PerNamespace<C> {
     new: fn() -> C,
     name: &'static str,
     /// The key is `None` for the events of runtimes that are not audited.
@@ -104,7 +104,7 @@ impl<C: Checker> Part<C> {
 }
 
 impl<C: Checker> PerNamespace<C> {
-    pub(in crate::check) fn new(new: fn() -> C) -> Self {
+    pub(crate) fn new(new: fn() -> C) -> Self {
         let checker = new();
         Self {
             new,

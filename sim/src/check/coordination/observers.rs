@@ -8,8 +8,8 @@ use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
-use super::super::checker::{Checker, Findings};
 use super::step::Step;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 /// An observer's latest observation.

@@ -22,3 +22,18 @@ impl Default for Bounds {
         }
     }
 }
+
+/// A resource limit that a search hit.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub enum Bound {
+    /// The memory limit.
+    Memory {
+        /// The limit, in bytes.
+        bytes: usize,
+    },
+    /// The step limit.
+    Steps {
+        /// The limit, in steps.
+        steps: u64,
+    },
+}

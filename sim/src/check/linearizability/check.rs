@@ -5,16 +5,14 @@ use std::collections::BTreeMap;
 use steadfast::Label;
 
 use super::bounds::Bounds;
-use super::causal_order::has_caused_order;
-use super::contradiction::{STEPS_MAX, refute};
-use super::explain::explain;
 use super::model::Model;
-use super::problem::{Item, NEVER, Operations, whole};
-use super::search::{Found, Search};
-use super::stale_answers::first_stale;
-use super::sweep::Sweep;
+use super::search::{
+    Found, Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, Sweep, first_stale, has_caused_order,
+    refute, whole,
+};
 use super::verdict::{CheckResult, UnknownReason, Verdict};
 use super::witness::Witness;
+use super::witness::explain;
 use crate::history::{HistoryOf, Operation, Outcome, Vocabulary};
 
 /// Step limit of the fast search, per operation.
@@ -180,7 +178,7 @@ fn look<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>, bounds: Boun
         return looked;
     }
     let contradicts = |farthest| {
-        let mut left = STEPS_MAX;
+        let mut left = REFUTE_STEPS_MAX;
         refute(model, operations, farthest, bounds, &mut left).is_some()
     };
     if contradicts(looked.farthest) {

@@ -6,7 +6,7 @@ use super::bounds::Bounds;
 use super::check::check;
 use super::model::Model;
 use super::verdict::Verdict;
-use crate::check::checker::{Checker, Findings};
+use crate::check::framework::{Checker, Findings};
 use crate::history::{History, HistoryOf, Moment, enter, event_of_note};
 use crate::trace::{Record, RunEvent, TraceEvent};
 

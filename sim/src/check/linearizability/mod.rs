@@ -43,43 +43,27 @@
 //! more operations of unknown outcome than another. The long search runs last.
 
 mod bounds;
-mod causal_order;
 mod check;
-mod contradiction;
-mod counter;
-mod decide;
-mod explain;
 mod initial_state;
-mod kv;
 mod linearizable;
-mod lock;
-mod memo;
-mod minimal_conflict;
 mod model;
-mod optional;
-mod optional_by_effect;
-mod pending;
-mod problem;
-mod register;
+mod models;
 mod search;
-mod stale_answers;
-mod states;
-mod sweep;
 #[cfg(test)]
 mod tests;
 mod verdict;
 mod witness;
 
-pub use bounds::Bounds;
+pub use bounds::{Bound, Bounds};
 pub use check::{EveryKey, check, check_every_key};
-pub use counter::{Counter, CounterAnswer, CounterCall};
 pub use initial_state::WithInitialState;
-pub use kv::{ExactKv, Kv, KvAnswer, KvCall, KvState};
 pub use linearizable::Linearizable;
-pub use lock::{Lock, LockAnswer, LockCall, LockState};
 pub use model::{Fits, Model};
-pub use register::{Register, RegisterAnswer, RegisterCall};
-pub use verdict::{Bound, CheckResult, UnknownReason, Verdict};
+pub use models::{
+    Counter, CounterAnswer, CounterCall, ExactKv, Kv, KvAnswer, KvCall, KvState, Lock, LockAnswer,
+    LockCall, LockState, Register, RegisterAnswer, RegisterCall,
+};
+pub use verdict::{CheckResult, UnknownReason, Verdict};
 pub use witness::{Fact, Placement, Witness};
 
 /// Renamed to [`WithInitialState`].

@@ -4,6 +4,7 @@ use std::fmt;
 
 use steadfast::Label;
 
+use super::bounds::Bound;
 use super::witness::Witness;
 
 /// Whether a history is linearizable.
@@ -27,21 +28,6 @@ impl Verdict {
             Self::Unknown(_) => "unknown",
         }
     }
-}
-
-/// A resource limit that a search hit.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Bound {
-    /// The memory limit.
-    Memory {
-        /// The limit, in bytes.
-        bytes: usize,
-    },
-    /// The step limit.
-    Steps {
-        /// The limit, in steps.
-        steps: u64,
-    },
 }
 
 /// The reason that a check was inconclusive.

@@ -6,9 +6,9 @@ use steadfast::Label;
 use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
 use super::disk::Disk;
 use super::step::Step;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 /// The voter sets. A quorum requires a majority of each.

@@ -4,6 +4,8 @@ mod disk;
 mod logs;
 mod step;
 mod terms;
+#[cfg(test)]
+mod tests;
 
 pub use logs::RaftLogs;
 pub use terms::RaftTerms;

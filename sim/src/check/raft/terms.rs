@@ -6,8 +6,8 @@ use steadfast::Label;
 use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
 use super::step::Step;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 /// A term and a candidate in it. Later candidacies compare greater.

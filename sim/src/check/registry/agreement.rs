@@ -9,9 +9,9 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, RegistryKey};
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::super::checker::{Checker, Findings};
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// Checks that a replicated registry has converged at the end of the liveness phase, when

@@ -4,12 +4,11 @@ use std::collections::BTreeSet;
 
 use steadfast::registry::{Metadata, RegistryKey};
 
-use super::super::checker::{Checker, Findings};
-use super::super::note::text;
-use super::asked::Asked;
+use super::query::Asked;
 use super::reading::{Reading, Row};
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::Record;
 
 /// Checks the results that workloads note as [`Reading`]s against a scan of the model.
@@ -107,7 +106,7 @@ impl Checker for Answers {
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         self.views.observe(record);
-        match text(record).and_then(Reading::parse) {
+        match note_text(record).and_then(Reading::parse) {
             Some(Ok(reading)) => self.reading(record, &reading, findings),
             Some(Err(error)) => findings.violated("a_reading_can_be_read", error),
             None => {}

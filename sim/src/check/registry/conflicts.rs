@@ -9,9 +9,8 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, RegistryKey};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
-use super::super::note::text;
 use super::reading::Reading;
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 
 /// A name in a registry.
@@ -252,7 +251,7 @@ impl Checker for Conflicts {
                     registry,
                     process,
                     key,
-                })) = text(record).and_then(Reading::parse)
+                })) = note_text(record).and_then(Reading::parse)
                 {
                     self.lost.remove(&(process, (registry, key)));
                 }

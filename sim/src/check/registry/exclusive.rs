@@ -8,11 +8,10 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
-use super::super::note::text;
 use super::reading::Reading;
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The backend that provides this guarantee.
@@ -136,7 +135,7 @@ impl Checker for Exclusive {
                     registry,
                     process,
                     key,
-                })) = text(record).and_then(Reading::parse)
+                })) = note_text(record).and_then(Reading::parse)
                 {
                     self.leaving.insert((process, registry, key));
                 }

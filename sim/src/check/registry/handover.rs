@@ -6,8 +6,8 @@ use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
-use super::super::checker::{Checker, Findings};
 use super::views::Views;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// Checks that a supervisor never reports a restart while the child's previous process

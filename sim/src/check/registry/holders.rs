@@ -1,7 +1,7 @@
 //! Checks that a name has one holder at a time and that its events are consistent.
 
-use super::super::checker::{Checker, Findings};
 use super::views::Views;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 /// Checks that each node's registry events form a valid history.

@@ -3,27 +3,29 @@
 
 mod agreement;
 mod answers;
-mod asked;
 mod conflicts;
-mod endings;
 mod exclusive;
 mod handover;
 mod holders;
+mod no_dead_holders;
+mod query;
 mod reading;
 mod refusals;
 mod reports;
+#[cfg(test)]
+mod tests;
 mod view;
 mod views;
 mod watchers;
 
 pub use agreement::Agreement;
 pub use answers::Answers;
-pub use asked::Asked;
 pub use conflicts::Conflicts;
-pub use endings::NoDeadHolders;
 pub use exclusive::Exclusive;
 pub use handover::Handover;
 pub use holders::Holders;
+pub use no_dead_holders::NoDeadHolders;
+pub use query::Asked;
 pub use reading::{Heard, Reading, Row};
 pub use refusals::Refusals;
 pub use reports::Reports;

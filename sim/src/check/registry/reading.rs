@@ -7,7 +7,7 @@ use steadfast::Label;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Metadata, RegistryKey};
 
-use super::asked::Asked;
+use super::query::Asked;
 
 /// A registration as the workload observed it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

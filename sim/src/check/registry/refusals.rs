@@ -6,8 +6,8 @@ use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 
-use super::super::checker::{Checker, Findings};
 use super::views::Views;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::{Record, TraceEvent};
 
 /// Checks that rejections of registrations are accurate.

@@ -6,9 +6,9 @@ use steadfast::Label;
 use steadfast::event::{Event, HealthStatus, RegistryEvent};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
 use super::view::View;
 use super::views::Views;
+use crate::check::framework::{Checker, Findings};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// Checks a registry's summary events.

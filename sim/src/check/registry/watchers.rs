@@ -8,13 +8,12 @@ use steadfast::process::ProcessId;
 use steadfast::registry::{Metadata, RegistryKey};
 use steadfast::runtime::NodeId;
 
-use super::super::checker::{Checker, Findings};
-use super::super::note::text;
 use super::answers::{list, scan};
-use super::asked::Asked;
+use super::query::Asked;
 use super::reading::{Heard, Reading, Row};
 use super::view::Held;
 use super::views::{Views, registry};
+use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// Checks the subscription results that workloads note as [`Reading`]s against the node's
@@ -154,7 +153,7 @@ impl Checker for Watchers {
         self.views.observe(record);
         match (record.node, &record.event) {
             (Some(node), TraceEvent::Run(_)) => {
-                if let Some(Ok(reading)) = text(record).and_then(Reading::parse) {
+                if let Some(Ok(reading)) = note_text(record).and_then(Reading::parse) {
                     self.reading(node, reading, findings);
                 }
             }

@@ -1,8 +1,7 @@
 //! Tests of the bounds on checks that would otherwise not finish.
 
 use super::fixture::history;
-use crate::check::linearizability::problem::whole;
-use crate::check::linearizability::search::{Found, Search};
+use crate::check::linearizability::search::{Found, Search, whole};
 use crate::check::linearizability::{
     Bound, Bounds, CheckResult, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
 };

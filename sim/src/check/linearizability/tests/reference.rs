@@ -1,7 +1,7 @@
 //! Linearizability by its definition: every order is tried.
 
 use crate::check::linearizability::Model;
-use crate::check::linearizability::problem::Item;
+use crate::check::linearizability::search::Item;
 
 /// Returns whether some order of all required items and any of the others respects real
 /// time and is valid in the model.

@@ -2,8 +2,8 @@
 
 use steadfast::runtime::NodeId;
 
+use crate::check::fixture::History;
 use crate::check::linearizability::{Bounds, Linearizable, Lock, Register};
-use crate::check::tests::history::History;
 use crate::history::HistoryRecorder;
 use crate::isolation::Ending;
 use crate::outcome::Violation;

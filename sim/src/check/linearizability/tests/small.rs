@@ -6,14 +6,13 @@ use proptest::test_runner::TestRunner;
 use steadfast::Label;
 
 use super::reference::has_order;
-use crate::check::linearizability::contradiction::{STEPS_MAX, refute};
-use crate::check::linearizability::explain::explain;
-use crate::check::linearizability::minimal_conflict::core;
-use crate::check::linearizability::problem::{Item, NEVER, Operations, of_use, until, whole};
-use crate::check::linearizability::search::{Found, Search};
-use crate::check::linearizability::stale_answers::first_stale;
-use crate::check::linearizability::sweep::Sweep;
+use crate::check::linearizability::search::{
+    Found, Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, Sweep, first_stale, of_use, refute,
+    until, whole,
+};
 use crate::check::linearizability::witness::SHOWN_MAX;
+use crate::check::linearizability::witness::core;
+use crate::check::linearizability::witness::explain;
 use crate::check::linearizability::{
     Bounds, Counter, CounterAnswer, CounterCall, Kv, KvAnswer, KvCall, Lock, LockAnswer, LockCall,
     Model, Register, RegisterAnswer, RegisterCall,
@@ -168,7 +167,7 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
         .filter_map(|operation| operation.completed);
     if let Some(end) = last.map(|moment| moment.position).max() {
         let refuted = refute(model, &operations, end, Bounds::default(), &mut {
-            STEPS_MAX
+            REFUTE_STEPS_MAX
         });
         assert!(refuted.is_none() || !order);
     }

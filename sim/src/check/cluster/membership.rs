@@ -1,0 +1,278 @@
+//! Checks that each node's membership events are consistent.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::event::{Event, MembershipEvent, ProcessEvent};
+use steadfast::runtime::{Incarnation, NodeId};
+
+use crate::check::framework::{Checker, Findings};
+use crate::fault::Fault;
+use crate::trace::{FaultEvent, NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+/// Checks the membership events of each node. A node may wrongly declare a live member
+/// dead; the checker only requires its events to be self-consistent.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `up_and_gone_alternate` | a member that is up comes up again, or one that is not up goes down or leaves |
+/// | `a_member_is_no_older_than_before` | a node reports an incarnation as up after a later one |
+/// | `only_members_are_suspected` | a suspected member is not up or already suspected, or a cleared member was not suspected |
+/// | `no_member_is_invented` | an incarnation that never started is reported as up |
+/// | `nobody_is_suspected_for_nothing` | a member is suspected or declared dead after 3 s without a fault; only if [enabled](Self::punctual) |
+/// | `the_dead_are_noticed` | a node that is down is still a member after 4 s without another fault; only if [enabled](Self::punctual) |
+/// | `the_core_agrees` | after the liveness phase, a node of the healed quorum does not see the latest incarnations of the others as up and unsuspected; only if [enabled](Self::agreeing) |
+#[derive(Debug, Default)]
+pub struct Membership {
+    agreeing: bool,
+    punctual: bool,
+    /// The active faults, and the time of the last fault or deliberate change.
+    faults: BTreeSet<u32>,
+    disturbed: u64,
+    down: BTreeSet<NodeId>,
+    started: BTreeMap<NodeId, Incarnation>,
+    core: Vec<NodeId>,
+    views: BTreeMap<NodeId, View>,
+}
+
+/// The membership view of one incarnation of a node.
+#[derive(Debug, Default)]
+struct View {
+    up: BTreeMap<NodeId, Up>,
+    latest: BTreeMap<NodeId, Incarnation>,
+}
+
+#[derive(Debug, Clone, Copy)]
+struct Up {
+    incarnation: Incarnation,
+    suspected: bool,
+}
+
+impl Membership {
+    /// Creates the checker.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    /// Also checks that the healed quorum agrees. For runs in which all nodes are in one
+    /// cluster.
+    #[must_use]
+    pub const fn agreeing(mut self) -> Self {
+        self.agreeing = true;
+        self
+    }
+
+    /// Also checks that no member is suspected without a fault and that dead members are
+    /// detected. Assumes the timing of
+    /// [`MembershipConfig::fast`](steadfast::membership::MembershipConfig::fast).
+    #[must_use]
+    pub const fn punctual(mut self) -> Self {
+        self.punctual = true;
+        self
+    }
+
+    /// Returns whether there has been no disturbance for the given duration.
+    fn is_calm(&self, now: u64, since: Duration) -> bool {
+        let since = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
+        self.punctual && self.faults.is_empty() && now > self.disturbed.saturating_add(since)
+    }
+
+    /// Records events that may disrupt communication between members.
+    fn disturb(&mut self, record: &Record) {
+        match &record.event {
+            TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) => {
+                // A crash is instantaneous; nodes that are down are tracked separately.
+                if !matches!(fault, Fault::Crash { .. }) {
+                    self.faults.insert(*episode);
+                }
+            }
+            TraceEvent::Fault(FaultEvent::Healed { episode, .. }) => {
+                self.faults.remove(episode);
+            }
+            TraceEvent::Node(event) => {
+                if let (Some(node), NodeEvent::Crashed { .. } | NodeEvent::Stopping { .. }) =
+                    (record.node, event)
+                {
+                    self.down.insert(node);
+                }
+                if let (Some(node), NodeEvent::Started { .. }) = (record.node, event) {
+                    self.down.remove(&node);
+                }
+            }
+            TraceEvent::Core(
+                Event::Membership(MembershipEvent::Departed { .. })
+                | Event::Process(ProcessEvent::Exited { .. }),
+            )
+            | TraceEvent::Run(RunEvent::CoreHealed { .. }) => {}
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Fault(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => return,
+        }
+        self.disturbed = record.time;
+    }
+
+    fn check_dead(&self, findings: &mut Findings) {
+        let up = |node: &NodeId| !self.down.contains(node);
+        for (observer, view) in self.views.iter().filter(|(observer, _)| up(observer)) {
+            if let Some((dead, seen)) = view.up.iter().find(|(node, _)| !up(node)) {
+                let detail = format!("{observer} sees {dead} as {seen:?}");
+                findings.violated("the_dead_are_noticed", detail);
+            }
+        }
+    }
+
+    fn hear(&mut self, observer: NodeId, event: &MembershipEvent, findings: &mut Findings) {
+        let view = self.views.entry(observer).or_default();
+        match event {
+            MembershipEvent::MemberUp { member } => {
+                let (node, incarnation) = (member.node, member.incarnation);
+                if self.started.get(&node) < Some(&incarnation) {
+                    let detail = format!("{observer}: {member} was never started");
+                    findings.violated("no_member_is_invented", detail);
+                }
+                view.come(observer, node, incarnation, findings);
+            }
+            MembershipEvent::MemberSuspected { member } => {
+                view.suspect(observer, (member.node, member.incarnation), true, findings);
+            }
+            MembershipEvent::MemberRefuted { member } => {
+                view.suspect(observer, (member.node, member.incarnation), false, findings);
+            }
+            MembershipEvent::MemberDown { member } | MembershipEvent::MemberLeft { member } => {
+                let gone = view.up.remove(&member.node);
+                if gone.map(|up| up.incarnation) != Some(member.incarnation) {
+                    let detail = format!("{observer}: {member} is removed, but {gone:?} was up");
+                    findings.violated("up_and_gone_alternate", detail);
+                }
+            }
+            // A departed node has no members in its view.
+            MembershipEvent::Departed { .. } => view.up.clear(),
+            MembershipEvent::IdentityRenewed { .. } | MembershipEvent::ForeignCluster { .. } => {}
+        }
+    }
+
+    fn check_agreement(&self, findings: &mut Findings) {
+        let nobody = View::default();
+        for observer in &self.core {
+            let view = self.views.get(observer).unwrap_or(&nobody);
+            for node in self.core.iter().filter(|node| *node != observer) {
+                let seen = view.up.get(node);
+                let started = self.started.get(node);
+                let agrees = seen.is_some_and(|up| !up.suspected)
+                    && seen.map(|up| up.incarnation) == started.copied();
+                if !agrees {
+                    let detail = format!("{observer} sees {node} as {seen:?}, not {started:?}");
+                    findings.violated("the_core_agrees", detail);
+                }
+            }
+        }
+    }
+}
+
+impl View {
+    fn come(
+        &mut self,
+        observer: NodeId,
+        node: NodeId,
+        incarnation: Incarnation,
+        findings: &mut Findings,
+    ) {
+        if let Some(latest) = self
+            .latest
+            .get(&node)
+            .filter(|latest| incarnation < **latest)
+        {
+            let detail = format!("{observer}: {node}.{incarnation} is up after {node}.{latest}");
+            findings.violated("a_member_is_no_older_than_before", detail);
+        }
+        let latest = self.latest.entry(node).or_insert(incarnation);
+        *latest = incarnation.max(*latest);
+        let up = Up {
+            incarnation,
+            suspected: false,
+        };
+        if let Some(before) = self.up.insert(node, up) {
+            let detail = format!("{observer}: {node}.{incarnation} joins, but {before:?} is up");
+            findings.violated("up_and_gone_alternate", detail);
+        }
+    }
+
+    fn suspect(
+        &mut self,
+        observer: NodeId,
+        (node, incarnation): (NodeId, Incarnation),
+        suspected: bool,
+        findings: &mut Findings,
+    ) {
+        let up = self
+            .up
+            .get_mut(&node)
+            .filter(|up| up.incarnation == incarnation);
+        match up {
+            Some(up) if up.suspected != suspected => up.suspected = suspected,
+            other => {
+                let word = if suspected { "suspected" } else { "cleared" };
+                let detail = format!("{observer}: {node}.{incarnation} is {word}, was {other:?}");
+                findings.violated("only_members_are_suspected", detail);
+            }
+        }
+    }
+}
+
+impl Checker for Membership {
+    fn name(&self) -> &'static str {
+        "membership"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let TraceEvent::Core(Event::Membership(
+            MembershipEvent::MemberSuspected { member } | MembershipEvent::MemberDown { member },
+        )) = &record.event
+            && self.is_calm(record.time, Duration::from_secs(3))
+            && !self.down.contains(&member.node)
+        {
+            let detail = format!("{:?} reports {member} as unresponsive", record.node);
+            findings.violated("nobody_is_suspected_for_nothing", detail);
+        }
+        if let TraceEvent::Run(RunEvent::PhaseStarted { .. }) = &record.event
+            && self.is_calm(record.time, Duration::from_secs(4))
+        {
+            self.check_dead(findings);
+        }
+        self.disturb(record);
+        match (&record.event, record.node) {
+            (TraceEvent::Core(Event::Membership(event)), Some(observer)) => {
+                self.hear(observer, event, findings);
+            }
+            (TraceEvent::Node(NodeEvent::Started { incarnation }), Some(node)) => {
+                // A new incarnation starts with an empty view.
+                self.views.remove(&node);
+                self.started.insert(node, *incarnation);
+            }
+            (TraceEvent::Run(RunEvent::CoreHealed { core }), _) => self.core.clone_from(core),
+            (TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }), _) => {
+                if self.agreeing {
+                    self.check_agreement(findings);
+                }
+            }
+            (
+                TraceEvent::Core(_)
+                | TraceEvent::Run(_)
+                | TraceEvent::Node(_)
+                | TraceEvent::Task(_)
+                | TraceEvent::Net(_)
+                | TraceEvent::Disk(_)
+                | TraceEvent::Fault(_),
+                _,
+            ) => {}
+        }
+    }
+}

@@ -1,0 +1,149 @@
+//! Checks that no waiter passes a held barrier.
+
+use std::collections::BTreeMap;
+
+use steadfast::Label;
+use steadfast::event::{BarrierEvent, CoordinationEvent};
+use steadfast::runtime::NodeId;
+use steadfast::store::{LeaseId, Revision};
+
+use super::step::Step;
+use crate::check::framework::{Checker, Findings};
+use crate::trace::Record;
+
+#[derive(Debug, Clone, Copy)]
+struct Hold {
+    node: NodeId,
+    session: LeaseId,
+    generation: Revision,
+}
+
+#[derive(Debug, Default)]
+struct Gate {
+    held: Option<Hold>,
+    /// The highest generation so far.
+    highest: Option<Revision>,
+}
+
+/// Checks barriers that one session holds while others wait. Assumes that no node is paused
+/// and that clock drift is small.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `one_holds_a_barrier` | a session acquires a barrier that another session holds |
+/// | `generations_grow` | a barrier's new generation is not higher than all earlier ones |
+/// | `nobody_passes_a_held_barrier` | a waiter passes a generation that is still held |
+///
+/// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
+#[derive(Debug, Default)]
+pub struct Barriers {
+    gates: BTreeMap<Label, Gate>,
+}
+
+impl Barriers {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            gates: BTreeMap::new(),
+        }
+    }
+
+    fn held(&mut self, name: &Label, hold: Hold, findings: &mut Findings) {
+        let gate = self.gates.entry(name.clone()).or_default();
+        let Hold {
+            node,
+            session,
+            generation,
+        } = hold;
+        let who = format!("{session} on {node} holds {name} in generation {generation}");
+        if let Some(other) = gate.held {
+            let (session, generation) = (other.session, other.generation);
+            let detail = format!("{who}, and so does {session} in generation {generation}");
+            findings.violated("one_holds_a_barrier", detail);
+        }
+        if let Some(before) = gate.highest.filter(|before| *before >= generation) {
+            findings.violated("generations_grow", format!("{who}, after {before}"));
+        }
+        gate.highest = gate.highest.max(Some(generation));
+        gate.held = Some(hold);
+    }
+
+    fn lifted(&mut self, name: &Label, generation: Revision) {
+        if let Some(gate) = self.gates.get_mut(name) {
+            gate.held = gate.held.filter(|hold| hold.generation != generation);
+        }
+    }
+
+    fn observe_barrier(&mut self, node: NodeId, event: &BarrierEvent, findings: &mut Findings) {
+        use BarrierEvent as E;
+        match event {
+            E::Held {
+                barrier,
+                session,
+                generation,
+            } => {
+                let (session, generation) = (*session, *generation);
+                let hold = Hold {
+                    node,
+                    session,
+                    generation,
+                };
+                self.held(barrier, hold, findings);
+            }
+            E::Lifted {
+                barrier,
+                generation,
+            }
+            | E::Withdrawn {
+                barrier,
+                generation: Some(generation),
+                ..
+            } => self.lifted(barrier, *generation),
+            E::Passed {
+                barrier,
+                session,
+                generation,
+            } => {
+                let held = self.gates.get(barrier).and_then(|gate| gate.held);
+                if held.is_some_and(|hold| hold.generation == *generation) {
+                    let detail = format!(
+                        "{session} on {node} passes {barrier}, held in generation {generation}"
+                    );
+                    findings.violated("nobody_passes_a_held_barrier", detail);
+                }
+            }
+            E::Arrived { .. }
+            | E::Left { .. }
+            | E::Withdrawn {
+                generation: None, ..
+            }
+            | E::Reset { .. }
+            | E::Refused { .. } => {}
+        }
+    }
+}
+
+impl Checker for Barriers {
+    fn name(&self) -> &'static str {
+        "gates"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match Step::of(record) {
+            Some(Step::Fact(node, CoordinationEvent::Barrier(event))) => {
+                self.observe_barrier(node, event, findings);
+            }
+            Some(Step::Over(node)) => {
+                for gate in self.gates.values_mut() {
+                    gate.held = gate.held.filter(|hold| hold.node != node);
+                }
+            }
+            Some(Step::Fact(..)) | None => {}
+        }
+    }
+}

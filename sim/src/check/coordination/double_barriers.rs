@@ -1,0 +1,416 @@
+//! Checks that no participant enters a double barrier before all have arrived, or leaves
+//! before all are leaving.
+
+use std::collections::BTreeMap;
+use std::fmt;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{BarrierEvent, CoordinationEvent, SessionEvent};
+use steadfast::runtime::NodeId;
+use steadfast::store::{LeaseId, Revision};
+
+use super::generation::{Generation, Standing};
+use super::step::Step;
+use crate::check::framework::{Checker, Findings, note_text};
+use crate::trace::Record;
+
+/// A note that a workload records before a participant starts to leave:
+/// `leaves BARRIER as SESSION`.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Leaving<'a> {
+    /// The barrier.
+    pub barrier: &'a str,
+    /// The participant's session.
+    pub session: LeaseId,
+}
+
+impl fmt::Display for Leaving<'_> {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        write!(f, "leaves {} as {}", self.barrier, self.session.0)
+    }
+}
+
+impl<'a> Leaving<'a> {
+    /// Parses a note. Returns `None` if it is of another kind.
+    #[must_use]
+    pub fn of(note: &'a str) -> Option<Self> {
+        let (barrier, session) = note.strip_prefix("leaves ")?.rsplit_once(" as ")?;
+        let session = LeaseId(session.parse().ok()?);
+        Some(Self { barrier, session })
+    }
+}
+
+/// How long a participant may still be counted after its node crashed or it withdrew
+/// without a response. In these scenarios, no session outlives its lease by more than this.
+const GONE_BY: Duration = Duration::from_secs(10);
+
+/// Time after a reset within which every waiter must receive a result.
+const TOLD_BY: Duration = Duration::from_secs(5);
+
+/// Number of most recent generations kept per barrier.
+const GENERATIONS_MAX: usize = 1_024;
+
+/// Checks double barriers. Assumes that no node is paused, that clock drift is small, that
+/// a session has one call at a time, and that it does not rejoin a barrier after a call was
+/// dropped.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `nobody_passes_before_all_are_there` | a participant passes a generation that cannot have reached the expected count |
+/// | `whoever_passes_was_counted` | a participant passes a generation in which it was not counted |
+/// | `no_more_than_expected_pass` | more participants than expected pass in one generation |
+/// | `nobody_leaves_before_all_do` | a participant leaves while another is present and has not started to leave |
+/// | `a_reset_answers_all_who_wait` | a participant waiting at a reset receives no result within 5 s |
+///
+/// A pass may be emitted before the last arrival, so attendance is checked at the end of
+/// the run. A participant whose withdrawal was confirmed does not count. One whose node
+/// crashed or whose call was dropped may have been counted without emitting an event.
+/// Memory is bounded by 1,024 generations per barrier, their participants, and the sessions
+/// of the run.
+#[derive(Debug, Default)]
+pub struct DoubleBarriers {
+    barriers: BTreeMap<Label, BTreeMap<Revision, Generation>>,
+    /// The live sessions and their nodes.
+    sessions: BTreeMap<LeaseId, NodeId>,
+    /// Sessions that may have been counted without an event, and when each was last seen.
+    vanished: BTreeMap<LeaseId, u64>,
+    /// The time of the latest record.
+    now: u64,
+    /// Whether the workload is unknown, so that only attendance can be checked.
+    is_lenient: bool,
+}
+
+impl DoubleBarriers {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            barriers: BTreeMap::new(),
+            sessions: BTreeMap::new(),
+            vanished: BTreeMap::new(),
+            now: 0,
+            is_lenient: false,
+        }
+    }
+
+    /// Creates a checker that needs no [`Leaving`] notes, and assumes nothing about session
+    /// TTLs, partitions or dropped calls.
+    pub(crate) fn for_any_workload() -> Self {
+        Self {
+            is_lenient: true,
+            ..Self::new()
+        }
+    }
+
+    /// Returns a generation of a barrier, creating it if necessary.
+    fn generation(
+        &mut self,
+        barrier: &Label,
+        generation: Revision,
+        findings: &mut Findings,
+    ) -> &mut Generation {
+        let generations = self.barriers.entry(barrier.clone()).or_default();
+        if !generations.contains_key(&generation)
+            && generations.len() >= GENERATIONS_MAX
+            && let Some((oldest, over)) = generations.pop_first()
+        {
+            judge(
+                (barrier, oldest),
+                &over,
+                &self.vanished,
+                self.is_lenient,
+                findings,
+            );
+        }
+        generations.entry(generation).or_default()
+    }
+
+    /// Returns a session's state and the reset time for each generation that it is part of.
+    fn of_session(
+        &mut self,
+        barrier: &str,
+        session: LeaseId,
+    ) -> impl Iterator<Item = (&mut Standing, Option<u64>)> {
+        let generations = self.barriers.get_mut(barrier);
+        let generations = generations.into_iter().flat_map(BTreeMap::values_mut);
+        generations.filter_map(move |generation| {
+            let reset = generation.reset;
+            let standing = generation.members.get_mut(&session)?;
+            Some((standing, reset))
+        })
+    }
+
+    fn passed(
+        &mut self,
+        (barrier, generation): (&Label, Revision),
+        session: LeaseId,
+        now: u64,
+        findings: &mut Findings,
+    ) {
+        // A barrier without arrivals is not a double barrier. An unknown workload may use one
+        // name for both kinds, so there the same holds for each generation.
+        let generations = self.barriers.get(barrier);
+        if !generations.is_some_and(|all| !self.is_lenient || all.contains_key(&generation)) {
+            return;
+        }
+        let known = self.generation(barrier, generation, findings);
+        let who = format!("{session} passes {barrier} in {generation}");
+        match known.members.get_mut(&session) {
+            Some(standing) => *standing = Standing::Inside,
+            None => findings.violated("whoever_passes_was_counted", who.as_str()),
+        }
+        if let Some(detail) = known.left_behind.remove(&session) {
+            findings.violated("nobody_leaves_before_all_do", detail);
+        }
+        known.passed += 1;
+        known.last_passed = Some(now);
+        if known.passed > known.expected {
+            let detail = format!("{who}, as one of {}", known.passed);
+            findings.violated("no_more_than_expected_pass", detail);
+        }
+    }
+
+    fn left(
+        &mut self,
+        (barrier, generation): (&Label, Revision),
+        session: LeaseId,
+        findings: &mut Findings,
+    ) {
+        let is_lenient = self.is_lenient;
+        let known = self.generation(barrier, generation, findings);
+        known.members.insert(session, Standing::Gone);
+        if is_lenient {
+            return;
+        }
+        let counted = known.members.values();
+        let counted = counted.filter(|standing| **standing != Standing::GaveUp);
+        // If the count exceeds the expected number, some participant has withdrawn without
+        // confirmation yet, possibly one that appears to be waiting.
+        let certain = counted.count() as u64 <= known.expected;
+        for (other, standing) in known.members.iter().filter(|(_, it)| it.blocks()) {
+            let detail = format!("{session} left {barrier} {generation}, {other} {standing}");
+            if *standing == Standing::Inside {
+                return findings.violated("nobody_leaves_before_all_do", detail);
+            }
+            // The waiter may have been replaced, with neither change confirmed yet. Only its
+            // pass shows that it was still there.
+            if certain {
+                known.left_behind.entry(*other).or_insert(detail);
+            }
+        }
+    }
+
+    /// Handles a participant that receives a result or withdraws.
+    fn answered(&mut self, barrier: &str, session: LeaseId, findings: &mut Findings) {
+        if self.is_lenient {
+            return;
+        }
+        let now = self.now;
+        for (standing, reset) in self.of_session(barrier, session) {
+            told((barrier, session), *standing, reset, now, findings);
+        }
+    }
+
+    fn observe_barrier(
+        &mut self,
+        node: NodeId,
+        event: &BarrierEvent,
+        now: u64,
+        findings: &mut Findings,
+    ) {
+        use BarrierEvent as E;
+        match event {
+            E::Arrived {
+                barrier,
+                session,
+                generation,
+                expected,
+                ..
+            } => {
+                self.sessions.insert(*session, node);
+                let known = self.generation(barrier, *generation, findings);
+                known.expected = *expected;
+                known.members.insert(*session, Standing::Waiting);
+            }
+            E::Passed {
+                barrier,
+                session,
+                generation,
+            } => {
+                self.answered(barrier, *session, findings);
+                self.passed((barrier, *generation), *session, now, findings);
+            }
+            E::Left {
+                barrier,
+                session,
+                generation,
+            } => self.left((barrier, *generation), *session, findings),
+            E::Withdrawn {
+                barrier,
+                session,
+                generation,
+            } => {
+                self.answered(barrier, *session, findings);
+                if generation.is_none() {
+                    self.vanished.insert(*session, now);
+                }
+                for (standing, _) in self.of_session(barrier, *session) {
+                    standing.withdraws();
+                }
+                // A participant that saw the reset before its arrival was confirmed may
+                // have been counted.
+                if let Some(generation) = generation {
+                    let known = self.generation(barrier, *generation, findings);
+                    if known.reset.is_some() {
+                        known.members.entry(*session).or_insert(Standing::Gone);
+                    }
+                }
+            }
+            E::Reset {
+                barrier,
+                generation,
+            } => {
+                let known = self.generation(barrier, *generation, findings);
+                known.reset.get_or_insert(now);
+            }
+            E::Refused {
+                barrier, session, ..
+            } => {
+                self.answered(barrier, *session, findings);
+                for (standing, _) in self.of_session(barrier, *session) {
+                    standing.refused();
+                }
+            }
+            E::Held { .. } | E::Lifted { .. } => {}
+        }
+    }
+
+    fn observe_session(&mut self, node: NodeId, event: &SessionEvent) {
+        match event {
+            SessionEvent::Opened { session, .. } => {
+                self.sessions.insert(*session, node);
+            }
+            SessionEvent::Ended { session, .. } => {
+                // A crash can still come before a waiter is notified of the session's end.
+                let mut generations = self.barriers.values().flat_map(BTreeMap::values);
+                if !generations.any(|it| it.members.get(session) == Some(&Standing::Waiting)) {
+                    self.sessions.remove(session);
+                }
+            }
+            SessionEvent::Removed { .. } => {}
+        }
+    }
+
+    /// Handles a node crash, after which no events are emitted for its sessions.
+    fn over(&mut self, node: NodeId, now: u64) {
+        let lost = self.sessions.extract_if(.., |_, home| *home == node);
+        let lost: Vec<_> = lost.map(|(session, _)| session).collect();
+        for session in lost {
+            self.vanished.insert(session, now);
+            let generations = self.barriers.values_mut();
+            for generation in generations.flat_map(BTreeMap::values_mut) {
+                if let Some(standing) = generation.members.get_mut(&session) {
+                    standing.vanishes();
+                }
+            }
+        }
+    }
+}
+
+/// Checks that a participant waiting at a reset is notified in time.
+fn told(
+    (barrier, session): (&str, LeaseId),
+    standing: Standing,
+    reset: Option<u64>,
+    now: u64,
+    findings: &mut Findings,
+) {
+    let waits = reset.filter(|_| standing == Standing::Waiting);
+    let late = waits.map(|reset| Duration::from_nanos(now.saturating_sub(reset)));
+    if let Some(late) = late.filter(|late| *late > TOLD_BY) {
+        let detail = format!("{session} waits {late:?} after the reset of {barrier}");
+        findings.violated("a_reset_answers_all_who_wait", detail);
+    }
+}
+
+/// Checks that a passed generation can have reached the expected count.
+fn judge(
+    (barrier, name): (&Label, Revision),
+    generation: &Generation,
+    vanished: &BTreeMap<LeaseId, u64>,
+    is_lenient: bool,
+    findings: &mut Findings,
+) {
+    let Some(passed) = generation.last_passed else {
+        return;
+    };
+    let oldest = passed.saturating_sub(GONE_BY.as_nanos() as u64);
+    let counted = generation.members.iter();
+    let counted = counted.filter(|(_, standing)| is_lenient || **standing != Standing::GaveUp);
+    let counted = counted.count() as u64;
+    let silent = vanished.iter();
+    let silent = silent.filter(|(session, heard)| {
+        (is_lenient || **heard >= oldest) && !generation.members.contains_key(session)
+    });
+    let silent = silent.count() as u64;
+    if counted + silent < generation.expected {
+        let expected = generation.expected;
+        let detail = format!(
+            "{barrier} passed in {name} with {counted} (+{silent} possible) of {expected} arrivals"
+        );
+        findings.violated("nobody_passes_before_all_are_there", detail);
+    }
+}
+
+impl Checker for DoubleBarriers {
+    fn name(&self) -> &'static str {
+        "assemblies"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        let now = record.time;
+        self.now = now;
+        if let Some(leaving) = note_text(record).and_then(Leaving::of) {
+            for (standing, _) in self.of_session(leaving.barrier, leaving.session) {
+                standing.leaves();
+            }
+            return;
+        }
+        match Step::of(record) {
+            Some(Step::Fact(node, CoordinationEvent::Barrier(event))) => {
+                self.observe_barrier(node, event, now, findings);
+            }
+            Some(Step::Fact(node, CoordinationEvent::Session(event))) => {
+                self.observe_session(node, event);
+            }
+            Some(Step::Over(node)) => self.over(node, now),
+            Some(Step::Fact(..)) | None => {}
+        }
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        for (barrier, generations) in &self.barriers {
+            for (name, generation) in generations {
+                judge(
+                    (barrier, *name),
+                    generation,
+                    &self.vanished,
+                    self.is_lenient,
+                    findings,
+                );
+                if self.is_lenient {
+                    continue;
+                }
+                for (session, standing) in &generation.members {
+                    let who = (barrier.as_str(), *session);
+                    told(who, *standing, generation.reset, self.now, findings);
+                }
+            }
+        }
+    }
+}

@@ -1,0 +1,362 @@
+//! Bounds on a node's local time under clock faults.
+//!
+//! Trace times are world times. Without clock faults, a timeout on a node's clock is exact
+//! in world time. With them, the bounds widen only as far as the faults allow: drift scales
+//! a timeout by the clock rate, a slow node lengthens it by its factor, and time spent
+//! paused is added.
+//!
+//! In a run on operating-system processes, a due task runs when the machine schedules it,
+//! and concurrent events on different nodes are ordered only by the clock, so the bounds
+//! are wider.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use steadfast::runtime::NodeId;
+
+use super::records::note_text;
+use crate::fault::{Fault, Target};
+use crate::trace::{FaultEvent, NodeEvent, Record, RunEvent, TraceEvent};
+
+/// The note in the first record of a run on operating-system processes.
+pub(crate) const REAL_TIME: &str = "real time: every node is an operating-system process";
+
+/// Allowed lateness of a node on a machine that also runs other programs.
+pub(crate) const REAL_SLACK: Duration = Duration::from_secs(5);
+
+/// Maximum delay between an event and its record, since the thread may be descheduled.
+const REAL_DELAY: Duration = Duration::from_millis(250);
+
+/// Returns whether the record marks a run on real processes.
+pub(crate) fn begins_real_time(record: &Record) -> bool {
+    note_text(record) == Some(REAL_TIME)
+}
+
+/// Allowed lateness of a fault-free simulated node: the time needed to poll all its tasks.
+const SLACK: Duration = Duration::from_millis(50);
+
+/// Rounding error of converting between world time and node time, in nanoseconds.
+const ROUNDING: u64 = 1_000;
+
+/// The lowest clock rate that the simulator allows.
+const RATE_MIN: f64 = 0.001;
+
+/// A fault that changes the rate at which time passes on some nodes.
+#[derive(Debug)]
+struct Influence {
+    episode: u32,
+    target: Target,
+    /// The factor by which timers fire later; 1 for no slowdown.
+    slow: f64,
+    /// The drift added to the clock rate; 0 for no drift.
+    drift: f64,
+    from: u64,
+    until: u64,
+    /// The time at which some nodes were healed early, and those nodes.
+    spared: Option<(u64, Vec<NodeId>)>,
+}
+
+impl Influence {
+    fn touches(&self, node: NodeId, from: u64, to: u64) -> bool {
+        let until = match &self.spared {
+            Some((healed, nodes)) if nodes.contains(&node) => self.until.min(*healed),
+            Some(_) | None => self.until,
+        };
+        self.from <= to && until >= from && self.target.covers_node(node)
+    }
+}
+
+/// The intervals during which a node was paused. The last one may still be open.
+#[derive(Debug, Default)]
+struct Pauses {
+    since: Option<u64>,
+    past: Vec<(u64, u64)>,
+}
+
+/// Tracks current and past clock faults. Memory is bounded by the number of episodes in the
+/// plan.
+#[derive(Debug)]
+pub(crate) struct ClockTolerance {
+    influences: Vec<Influence>,
+    pauses: BTreeMap<NodeId, Pauses>,
+    /// Allowed lateness of a fault-free node.
+    slack: Duration,
+    /// Maximum delay between an event and its record.
+    delay: Duration,
+}
+
+impl ClockTolerance {
+    /// Creates a tracker with no faults.
+    pub(crate) const fn new() -> Self {
+        Self {
+            influences: Vec::new(),
+            pauses: BTreeMap::new(),
+            slack: SLACK,
+            delay: Duration::ZERO,
+        }
+    }
+
+    /// Updates the tracker from a record.
+    pub(crate) fn observe(&mut self, record: &Record) {
+        match &record.event {
+            TraceEvent::Fault(event) => self.fault(record.time, event),
+            TraceEvent::Node(event) => {
+                if let Some(node) = record.node {
+                    self.node(record.time, node, event);
+                }
+            }
+            TraceEvent::Run(RunEvent::CoreHealed { core }) => {
+                for influence in &mut self.influences {
+                    influence.spared = Some((record.time, core.clone()));
+                }
+            }
+            TraceEvent::Run(_) if begins_real_time(record) => {
+                self.slack = REAL_SLACK;
+                self.delay = REAL_DELAY;
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_) => {}
+        }
+    }
+
+    /// Returns the earliest world time at which `local` may have elapsed on the node's
+    /// clock since world time `from`, given the faults up to `now`.
+    pub(crate) fn earliest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
+        let (_, _, fastest) = self.rates(node, from, now);
+        let passed = scaled(local.saturating_sub(self.delay), 1.0 / fastest);
+        from.saturating_add(passed).saturating_sub(ROUNDING)
+    }
+
+    /// Returns the latest world time by which the node must have handled a timer of `local`
+    /// set at world time `from`, given the faults up to `now`. Grows while the node is
+    /// paused.
+    pub(crate) fn latest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
+        let (slow, slowest, _) = self.rates(node, from, now);
+        let passed = scaled(local.saturating_add(self.slack), slow / slowest);
+        from.saturating_add(passed)
+            .saturating_add(self.stood_still(node, from, now))
+            .saturating_add(ROUNDING)
+    }
+
+    /// Returns the minimum and maximum time elapsed on the node's clock between two world
+    /// times.
+    pub(crate) fn elapsed(&self, node: NodeId, from: u64, to: u64) -> (Duration, Duration) {
+        let (_, slowest, fastest) = self.rates(node, from, to);
+        let world = Duration::from_nanos(to.saturating_sub(from));
+        if slowest == 1.0 && fastest == 1.0 && self.delay.is_zero() {
+            return (world, world);
+        }
+        let (shortest, longest) = (world.saturating_sub(self.delay), world + self.delay);
+        let least = scaled(shortest, slowest).saturating_sub(ROUNDING);
+        let most = scaled(longest, fastest).saturating_add(ROUNDING);
+        (Duration::from_nanos(least), Duration::from_nanos(most))
+    }
+
+    /// Returns whether a clock fault or a pause affected the node between two world times.
+    pub(crate) fn is_disturbed(&self, node: NodeId, from: u64, to: u64) -> bool {
+        let mut influences = self.influences.iter();
+        influences.any(|influence| influence.touches(node, from, to))
+            || self.stood_still(node, from, to) > 0
+    }
+
+    /// Returns the slowdown factor and the lowest and highest clock rates.
+    fn rates(&self, node: NodeId, from: u64, to: u64) -> (f64, f64, f64) {
+        let (mut slow, mut behind, mut ahead) = (1.0, 0.0, 0.0);
+        let touching = self.influences.iter();
+        for influence in touching.filter(|influence| influence.touches(node, from, to)) {
+            slow *= influence.slow;
+            behind += influence.drift.min(0.0);
+            ahead += influence.drift.max(0.0);
+        }
+        (slow, f64::max(1.0 + behind, RATE_MIN), 1.0 + ahead)
+    }
+
+    fn stood_still(&self, node: NodeId, from: u64, now: u64) -> u64 {
+        let Some(pauses) = self.pauses.get(&node) else {
+            return 0;
+        };
+        let open = pauses.since.map(|since| (since, now));
+        let within = |(start, end): (u64, u64)| end.min(now).saturating_sub(start.max(from));
+        pauses.past.iter().copied().chain(open).map(within).sum()
+    }
+
+    fn fault(&mut self, time: u64, event: &FaultEvent) {
+        match event {
+            FaultEvent::Fired {
+                episode,
+                fault,
+                target,
+            } => {
+                let (slow, drift) = match *fault {
+                    Fault::Slow { factor } => (factor.max(1.0), 0.0),
+                    Fault::ClockDrift { rate_ppm } => (1.0, rate_ppm as f64 / 1e6),
+                    Fault::Drop { .. }
+                    | Fault::Delay(_)
+                    | Fault::Duplicate { .. }
+                    | Fault::Reorder { .. }
+                    | Fault::Hold
+                    | Fault::Cut { .. }
+                    | Fault::Crash { .. }
+                    | Fault::Pause
+                    | Fault::ClockOffset { .. }
+                    | Fault::TornTail
+                    | Fault::DiskError { .. }
+                    | Fault::DiskFull => return,
+                };
+                self.influences.push(Influence {
+                    episode: *episode,
+                    target: target.clone(),
+                    slow,
+                    drift,
+                    from: time,
+                    until: u64::MAX,
+                    spared: None,
+                });
+            }
+            FaultEvent::Healed { episode, .. } => {
+                let influences = self.influences.iter_mut();
+                for influence in influences.filter(|influence| influence.episode == *episode) {
+                    influence.until = influence.until.min(time);
+                }
+            }
+            FaultEvent::Armed { .. } | FaultEvent::Effective { .. } => {}
+        }
+    }
+
+    fn node(&mut self, time: u64, node: NodeId, event: &NodeEvent) {
+        let pauses = self.pauses.entry(node).or_default();
+        match event {
+            NodeEvent::Paused => {
+                pauses.since.get_or_insert(time);
+            }
+            NodeEvent::Started { .. } | NodeEvent::Crashed { .. } | NodeEvent::Resumed => {
+                if let Some(since) = pauses.since.take() {
+                    pauses.past.push((since, time));
+                }
+            }
+            NodeEvent::Stopping { .. } | NodeEvent::Stopped { .. } => {}
+        }
+    }
+}
+
+/// Multiplies a duration by a factor and returns nanoseconds.
+fn scaled(duration: Duration, factor: f64) -> u64 {
+    let nanoseconds = u64::try_from(duration.as_nanos()).unwrap_or(u64::MAX);
+    if factor == 1.0 {
+        // Avoid the precision loss of floats when there is no fault.
+        return nanoseconds;
+    }
+    // The cast saturates, which is correct for a bound.
+    (nanoseconds as f64 * factor) as u64
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::check::fixture::{History, MS};
+
+    const N1: NodeId = NodeId(1);
+    const N2: NodeId = NodeId(2);
+    const SECOND: Duration = Duration::from_secs(1);
+    const LATE: u64 = 50 * MS + ROUNDING;
+
+    fn clocks(history: History) -> ClockTolerance {
+        let mut clocks = ClockTolerance::new();
+        history
+            .into_records()
+            .iter()
+            .for_each(|record| clocks.observe(record));
+        clocks
+    }
+
+    #[test]
+    fn limits_are_exact_when_nothing_is_wrong() {
+        let clocks = clocks(History::new());
+        assert_eq!(
+            clocks.earliest(N1, 5, 9_000 * MS, SECOND),
+            1_000 * MS + 5 - ROUNDING
+        );
+        assert_eq!(
+            clocks.latest(N1, 5, 9_000 * MS, SECOND),
+            1_000 * MS + 5 + LATE
+        );
+        let (least, most) = clocks.elapsed(N1, 0, 1_000 * MS);
+        assert_eq!((least, most), (SECOND, SECOND));
+    }
+
+    #[test]
+    fn a_drift_widens_the_bounds_of_its_node_while_it_holds() {
+        let drift = Fault::ClockDrift { rate_ppm: -500_000 };
+        let history = History::new().at(100).fired(0, drift, Target::Node(N1));
+        let clocks = clocks(history.at(400).healed(0));
+        assert_eq!(
+            clocks.latest(N1, 0, 9_000 * MS, SECOND),
+            2 * (1_050 * MS) + ROUNDING
+        );
+        assert_eq!(
+            clocks.earliest(N1, 0, 9_000 * MS, SECOND),
+            1_000 * MS - ROUNDING
+        );
+        assert_eq!(clocks.latest(N2, 0, 9_000 * MS, SECOND), 1_000 * MS + LATE);
+        let after = 500 * MS;
+        assert_eq!(
+            clocks.latest(N1, after, 9_000 * MS, SECOND),
+            after + 1_000 * MS + LATE
+        );
+    }
+
+    #[test]
+    fn a_fast_clock_makes_limits_pass_early() {
+        let drift = Fault::ClockDrift { rate_ppm: 250_000 };
+        let clocks = clocks(History::new().fired(0, drift, Target::All));
+        assert_eq!(
+            clocks.earliest(N1, 0, 9_000 * MS, SECOND),
+            800 * MS - ROUNDING
+        );
+        assert_eq!(clocks.latest(N1, 0, 9_000 * MS, SECOND), 1_000 * MS + LATE);
+        assert!(clocks.elapsed(N1, 0, 800 * MS).1 >= SECOND);
+    }
+
+    #[test]
+    fn a_slow_node_is_late_but_never_early() {
+        let slow = Fault::Slow { factor: 3.0 };
+        let clocks = clocks(History::new().fired(0, slow, Target::Node(N1)));
+        assert_eq!(
+            clocks.latest(N1, 0, 9_000 * MS, SECOND),
+            3 * 1_050 * MS + ROUNDING
+        );
+        assert_eq!(
+            clocks.earliest(N1, 0, 9_000 * MS, SECOND),
+            1_000 * MS - ROUNDING
+        );
+    }
+
+    #[test]
+    fn the_time_that_a_node_stands_still_is_added() {
+        let history = History::new().at(100).paused(1).at(300).resumed(1);
+        let clocks = clocks(history.at(600).paused(1));
+        assert_eq!(clocks.latest(N1, 0, 500 * MS, SECOND), 1_200 * MS + LATE);
+        assert_eq!(clocks.latest(N1, 0, 700 * MS, SECOND), 1_300 * MS + LATE);
+        assert_eq!(
+            clocks.latest(N1, 200 * MS, 500 * MS, SECOND),
+            1_300 * MS + LATE
+        );
+        assert_eq!(clocks.latest(N2, 0, 700 * MS, SECOND), 1_000 * MS + LATE);
+    }
+
+    #[test]
+    fn the_healed_core_keeps_exact_time_again() {
+        let slow = Fault::Slow { factor: 3.0 };
+        let history = History::new().fired(0, slow, Target::All);
+        let clocks = clocks(history.at(1_000).core_healed(&[1]));
+        let from = 2_000 * MS;
+        assert_eq!(
+            clocks.latest(N1, from, 9_000 * MS, SECOND),
+            from + 1_000 * MS + LATE
+        );
+        assert!(clocks.latest(N2, from, 9_000 * MS, SECOND) > from + 3_000 * MS);
+    }
+}

@@ -1,0 +1,16 @@
+//! The [`Checker`] trait, and the building blocks that checkers share.
+//!
+//! - `checker`: the trait, and the collection of violations.
+//! - `clock_tolerance`: bounds on a node's local time under clock faults.
+//! - `deadlines`: a queue of deadlines.
+//! - `records`: helpers for reading trace records and notes.
+
+mod checker;
+mod clock_tolerance;
+mod deadlines;
+mod records;
+
+pub use checker::{Checker, Findings};
+pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
+pub(crate) use deadlines::Deadlines;
+pub(crate) use records::{note_text, remove_ended};

@@ -1,0 +1,291 @@
+//! Linearization of histories in which every result has only one possible cause.
+//!
+//! If all writes are distinct, a result identifies the write that it comes from. An object
+//! then passes through *epochs*: each starts with an operation that overwrites the state,
+//! and contains all results derived from it. An epoch whose operations do not all overlap
+//! spans from their first completion to their last invocation, and no operation of another
+//! epoch can take effect in between. The other epochs fit into any gap in their interval.
+//! This is the register test of Gibbons and Korach ("Testing shared memories", 1997). Its
+//! cost per operation is roughly constant, regardless of concurrency.
+//!
+//! The result is only a candidate, which is then validated against the model.
+
+use std::cell::Cell;
+use std::collections::BTreeMap;
+
+use super::problem::{NEVER, Operations};
+use super::stale_reads::{COMPARED_MAX, Changes, comparison};
+use crate::check::linearizability::{Fits, Model};
+use crate::history::Outcome;
+
+/// An epoch under construction.
+#[derive(Default)]
+struct Epoch {
+    /// The operations, in linearization order.
+    order: Vec<usize>,
+    /// The first completion and the last invocation.
+    ended: u64,
+    invoked: u64,
+}
+
+struct Causes<'a, 'b, M: Model> {
+    model: &'a M,
+    operations: &'b Operations<'a, M>,
+    changes: Changes,
+    /// Whether each operation is assigned to an epoch.
+    placed: Vec<bool>,
+    /// The cost of the comparisons so far.
+    compared: Cell<u64>,
+}
+
+/// Operations that observed a state, keyed by the operation that caused it. `None` is the
+/// initial state.
+type Found = BTreeMap<Option<usize>, Vec<usize>>;
+
+/// Returns `true` if a linearization was found from the causes of the results. `false` is
+/// inconclusive.
+pub(crate) fn has_caused_order<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>) -> bool {
+    let mut causes = Causes {
+        model,
+        operations,
+        changes: Changes::new(model, operations),
+        placed: vec![false; operations.len()],
+        compared: Cell::new(0),
+    };
+    causes.order().is_some_and(|order| causes.is_right(&order))
+}
+
+impl<M: Model> Causes<'_, '_, M> {
+    /// Returns the positions between which an operation took effect.
+    fn time(&self, index: usize) -> (u64, u64) {
+        let operation = self.operations[index];
+        let ended = match operation.outcome {
+            Outcome::Ok(_) => operation.completed.map_or(NEVER, |end| end.position),
+            Outcome::Failed | Outcome::Unknown => NEVER,
+        };
+        (operation.invoked.position, ended)
+    }
+
+    fn answer(&self, index: usize) -> Option<&M::Answer> {
+        match &self.operations[index].outcome {
+            Outcome::Ok(answer) => Some(answer),
+            Outcome::Failed | Outcome::Unknown => None,
+        }
+    }
+
+    fn step(&self, state: &M::State, index: usize) -> Option<M::State> {
+        let call = &self.operations[index].call;
+        self.model.step(state, call, self.answer(index))
+    }
+
+    fn overwrites(&self, index: usize) -> bool {
+        let call = &self.operations[index].call;
+        self.model.overwrites(call, self.answer(index))
+    }
+
+    /// Returns the state that an operation must have observed, if it is unique.
+    fn wanted(&self, index: usize) -> Option<M::State> {
+        let call = &self.operations[index].call;
+        match self.model.fits(call, self.answer(index)) {
+            Fits::Only(state) => Some(state),
+            Fits::Everywhere | Fits::Somewhere => None,
+        }
+    }
+
+    /// Returns the operation that caused the state observed by another: `Some(None)` for
+    /// the initial state, and `None` if the cause is ambiguous.
+    fn cause(&self, index: usize, wanted: &M::State) -> Option<Option<usize>> {
+        let (invoked, ended) = self.time(index);
+        let since = self.changes.overwritten(invoked);
+        let since = since.map_or(0, |(invoked, _)| invoked);
+        let mut causes = self
+            .changes
+            .between(since, ended)
+            .map(|change| change.operation)
+            .filter(|other| *other != index && self.begins(*other, wanted));
+        match (causes.next(), causes.next()) {
+            (cause, None) if self.compared.get() < COMPARED_MAX => Some(cause),
+            _ => None,
+        }
+    }
+
+    /// Returns whether `wanted` can derive from the state that an operation writes.
+    fn begins(&self, index: usize, wanted: &M::State) -> bool {
+        self.compared.set(self.compared.get() + 1);
+        if !self.overwrites(index) && self.wanted(index).is_none() {
+            return false;
+        }
+        let cost = comparison(self.model, wanted);
+        self.compared.set(self.compared.get() + cost);
+        self.model.serves(&self.operations[index].call, wanted)
+    }
+
+    /// Returns a candidate order of all operations that must take effect.
+    fn order(&mut self) -> Option<Vec<usize>> {
+        let mut found = Found::new();
+        let mut roots = Vec::new();
+        let mut known: Vec<usize> = (0..self.operations.len())
+            .filter(|index| self.answer(*index).is_some())
+            .collect();
+        while let Some(index) = known.pop() {
+            if let Some(wanted) = self.wanted(index) {
+                let cause = self.cause(index, &wanted)?;
+                // An indeterminate operation took effect if its effect was observed.
+                let seen = cause.filter(|cause| self.answer(*cause).is_none());
+                known.extend(seen.filter(|_| !found.contains_key(&cause)));
+                found.entry(cause).or_default().push(index);
+            } else if self.overwrites(index) {
+                roots.push(index);
+            }
+        }
+        let mut epochs = vec![self.epoch(None, &found)?];
+        epochs[0].ended = 0;
+        for root in roots {
+            epochs.push(self.epoch(Some(root), &found)?);
+        }
+        // The remaining operations were never observed; each directly precedes an
+        // overwrite.
+        for index in 0..self.operations.len() {
+            if self.answer(index).is_some() && !self.placed[index] {
+                let (invoked, ended) = self.time(index);
+                epochs.push(Epoch {
+                    order: vec![index],
+                    ended,
+                    invoked,
+                });
+            }
+        }
+        in_time(epochs)
+    }
+
+    /// Builds the epoch that starts with `root`, or with the initial state.
+    fn epoch(&mut self, root: Option<usize>, found: &Found) -> Option<Epoch> {
+        let mut epoch = Epoch {
+            ended: NEVER,
+            ..Epoch::default()
+        };
+        let mut state = self.model.initial();
+        if let Some(root) = root {
+            state = self.add(&mut epoch, &state, root)?;
+        }
+        let mut cause = root;
+        loop {
+            // Nearest states first, and reads of a state before its updates.
+            let mut waiting = found.get(&cause).cloned().unwrap_or_default();
+            waiting.sort_by_cached_key(|index| {
+                let call = &self.operations[*index].call;
+                let changes = !self.model.observes_only(call, self.answer(*index));
+                (self.wanted(*index), changes, self.time(*index).0)
+            });
+            cause = None;
+            for index in waiting {
+                let wanted = self.wanted(index)?;
+                while state != wanted {
+                    let step = self.toward(&epoch, &state, &wanted, index)?;
+                    state = self.add(&mut epoch, &state, step)?;
+                }
+                state = self.add(&mut epoch, &state, index)?;
+                if found.contains_key(&Some(index)) {
+                    cause = Some(index);
+                }
+            }
+            if cause.is_none() {
+                return Some(epoch);
+            }
+        }
+    }
+
+    /// Returns an operation that moves `state` towards `wanted`, which `reader` observed.
+    fn toward(
+        &self,
+        epoch: &Epoch,
+        state: &M::State,
+        wanted: &M::State,
+        reader: usize,
+    ) -> Option<usize> {
+        if self.compared.get() > COMPARED_MAX {
+            return None;
+        }
+        let between = self.changes.between(epoch.invoked, self.time(reader).1);
+        let mut others = between.map(|change| change.operation);
+        others.find(|other| {
+            !self.placed[*other]
+                && *other != reader
+                && !self.overwrites(*other)
+                && self.leads(state, *other, wanted)
+        })
+    }
+
+    /// Returns whether an operation moves `state` closer to `wanted`.
+    fn leads(&self, state: &M::State, index: usize, wanted: &M::State) -> bool {
+        // Copying and comparing a large state costs less than searching it.
+        let cost = comparison(self.model, state).div_ceil(8);
+        self.compared.set(self.compared.get() + cost);
+        let next = self.step(state, index);
+        next.is_some_and(|next| next != *state && self.model.leads(&next, wanted))
+    }
+
+    /// Adds an unassigned operation to the epoch and returns the resulting state.
+    fn add(&mut self, epoch: &mut Epoch, state: &M::State, index: usize) -> Option<M::State> {
+        if self.placed[index] {
+            return None;
+        }
+        let next = self.step(state, index)?;
+        let (invoked, ended) = self.time(index);
+        epoch.order.push(index);
+        epoch.ended = epoch.ended.min(ended);
+        epoch.invoked = epoch.invoked.max(invoked);
+        self.placed[index] = true;
+        Some(next)
+    }
+
+    /// Returns whether a candidate is a linearization: every required operation takes
+    /// effect once, within its interval, with its recorded result.
+    fn is_right(&self, order: &[usize]) -> bool {
+        let required = (0..self.operations.len()).filter(|index| self.answer(*index).is_some());
+        let placed = order.iter().filter(|index| self.answer(**index).is_some());
+        let mut once = vec![false; self.operations.len()];
+        let mut state = self.model.initial();
+        let mut latest = 0;
+        let mut right = required.count() == placed.count();
+        for &index in order {
+            let (invoked, ended) = self.time(index);
+            latest = latest.max(invoked);
+            right &= !std::mem::replace(&mut once[index], true) && ended > latest;
+            match self.step(&state, index) {
+                Some(next) if right => state = next,
+                Some(_) | None => return false,
+            }
+        }
+        right
+    }
+}
+
+/// Orders the epochs and concatenates their operations. Returns `None` if two epochs would
+/// have to overlap.
+fn in_time(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
+    let (mut lasting, short): (Vec<Epoch>, Vec<Epoch>) = epochs
+        .into_iter()
+        .filter(|epoch| !epoch.order.is_empty())
+        .partition(|epoch| epoch.ended < epoch.invoked);
+    lasting.sort_unstable_by_key(|epoch| epoch.ended);
+    if lasting.is_sorted_by(|before, after| before.invoked < after.ended) {
+        let mut timed = Vec::new();
+        for epoch in short {
+            // Place it after its last invocation, or after the epoch that spans that time.
+            let before = lasting.partition_point(|other| other.ended < epoch.invoked);
+            let over = before
+                .checked_sub(1)
+                .map_or(0, |last| lasting[last].invoked);
+            let place = epoch.invoked.max(over);
+            if place > epoch.ended {
+                return None;
+            }
+            timed.push((place, epoch.order));
+        }
+        timed.extend(lasting.into_iter().map(|epoch| (epoch.ended, epoch.order)));
+        timed.sort_by_key(|(place, _)| *place);
+        return Some(timed.into_iter().flat_map(|(_, order)| order).collect());
+    }
+    None
+}

@@ -1,0 +1,475 @@
+//! Depth-first search for a linearization.
+
+use std::collections::BTreeSet;
+
+use super::Found;
+use super::memo::{Full, Memo};
+use super::optional::Optional;
+use super::pending::{Event, Pending};
+use super::problem::Item;
+use super::states::States;
+use crate::check::linearizability::{Bound, Bounds, Model};
+
+/// The operation that a stack frame placed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Placed {
+    /// No operation; the initial frame.
+    Nothing,
+    /// A required operation.
+    Required(u32),
+    /// An optional operation.
+    Optional(u32),
+}
+
+/// The next candidate to try: first required operations, then optional ones that
+/// immediately enable a required one, then the other optional ones.
+#[derive(Debug, Clone, Copy)]
+enum Cursor {
+    Required(Option<Event>),
+    Lasting { class: usize, of_use: bool },
+    Expiring { index: usize, of_use: bool },
+    Done,
+}
+
+/// One placement, with the data needed to undo it.
+struct Frame {
+    placed: Placed,
+    state_before: u32,
+    latest_before: u64,
+    high_before: usize,
+    cursor: Cursor,
+    /// The first completion among the remaining operations.
+    frontier: u64,
+}
+
+/// A search over the orders of one object's operations.
+pub(crate) struct Search<'a, M: Model> {
+    model: &'a M,
+    items: &'a [Item<'a, M>],
+    bounds: Bounds,
+    /// The required items, in invocation order.
+    required: Vec<usize>,
+    pending: Pending,
+    optional: Optional,
+    states: States<'a, M>,
+    memo: Memo,
+    stack: Vec<Frame>,
+    state: u32,
+    /// Bit set of the placed required operations.
+    bits: Vec<u32>,
+    /// The first word of `bits` that has a zero.
+    low: usize,
+    /// The last word of `bits` that has a one, plus one.
+    high: usize,
+    left: usize,
+    /// The latest invocation among the placed operations.
+    latest: u64,
+    steps: u64,
+    farthest: u64,
+    words: Vec<u32>,
+    spent: Vec<u32>,
+    watch: Option<Watch>,
+    /// Whether optional operations are placed only if they immediately enable a required
+    /// one.
+    hasty: bool,
+}
+
+/// Data collected during the search for a witness.
+struct Watch {
+    /// The watched operation, as an index in invocation order.
+    operation: u32,
+    end: u64,
+    states: BTreeSet<u32>,
+    path: Option<Vec<(usize, u32)>>,
+}
+
+/// Data collected about the operation that could not be placed.
+pub(crate) struct Observed<S> {
+    /// The states that were possible while it was pending.
+    pub(crate) states: Vec<S>,
+    /// A linearization of the operations that completed before it, as items with their
+    /// resulting states.
+    pub(crate) path: Vec<(usize, S)>,
+}
+
+impl<'a, M: Model> Search<'a, M> {
+    pub(crate) fn new(model: &'a M, items: &'a [Item<'a, M>], bounds: Bounds) -> Self {
+        let mut required: Vec<usize> = (0..items.len())
+            .filter(|index| items[*index].required)
+            .collect();
+        required.sort_unstable_by_key(|index| items[*index].invoked);
+        let events: Vec<(u64, u64)> = required
+            .iter()
+            .map(|index| (items[*index].invoked, items[*index].ended))
+            .collect();
+        let mut states = States::new(model);
+        Self {
+            model,
+            items,
+            bounds,
+            pending: Pending::new(&events),
+            optional: Optional::new(items),
+            state: states.number(model.initial()),
+            states,
+            memo: Memo::new(bounds.memory_bytes),
+            stack: Vec::new(),
+            bits: vec![0; required.len().div_ceil(32)],
+            low: 0,
+            high: 0,
+            left: required.len(),
+            required,
+            latest: 0,
+            steps: 0,
+            farthest: 0,
+            words: Vec::new(),
+            spent: Vec::new(),
+            watch: None,
+            hasty: false,
+        }
+    }
+
+    /// Restricts the search to placing optional operations only where they immediately
+    /// enable a required one. This is much faster. An order found this way is valid, and so
+    /// is the farthest completion reached, but finding none is inconclusive if there are
+    /// optional operations.
+    pub(crate) const fn hasten(&mut self) {
+        self.hasty = true;
+    }
+
+    /// Returns whether the search is exhaustive.
+    pub(crate) fn is_thorough(&self) -> bool {
+        !self.hasty || self.optional.is_empty()
+    }
+
+    /// Makes the search collect the states that are possible while `item` is pending.
+    pub(crate) fn watch(&mut self, item: usize) {
+        let operation = self.required.iter().position(|index| *index == item);
+        self.watch = operation.map(|operation| Watch {
+            operation: operation as u32,
+            end: self.items[item].ended,
+            states: BTreeSet::new(),
+            path: None,
+        });
+    }
+
+    /// Returns the number of steps used.
+    pub(crate) const fn steps(&self) -> u64 {
+        self.steps
+    }
+
+    /// Returns the memory use in bytes.
+    pub(crate) const fn bytes(&self) -> usize {
+        self.memo.bytes() + self.states.bytes()
+    }
+
+    /// Returns the last completion that the search reached. The history before it is
+    /// linearizable.
+    pub(crate) const fn farthest(&self) -> u64 {
+        self.farthest
+    }
+
+    /// Returns the items in linearization order, if the search succeeded.
+    pub(crate) fn order(&self) -> Vec<usize> {
+        let placed = self.stack.iter().map(|frame| frame.placed);
+        placed
+            .filter_map(|placed| match placed {
+                Placed::Nothing => None,
+                Placed::Required(operation) => Some(self.required[operation as usize]),
+                Placed::Optional(operation) => Some(self.optional.item(operation)),
+            })
+            .collect()
+    }
+
+    /// Returns the data collected for the watched item.
+    pub(crate) fn observed(self) -> Observed<M::State> {
+        let (states, path) = self
+            .watch
+            .map_or((BTreeSet::new(), None), |watch| (watch.states, watch.path));
+        let state = |number: u32| self.states.get(number).clone();
+        let mut states: Vec<_> = states.into_iter().map(state).collect();
+        states.sort_unstable();
+        let path = path.unwrap_or_default().into_iter();
+        Observed {
+            states,
+            path: path.map(|(item, number)| (item, state(number))).collect(),
+        }
+    }
+
+    pub(crate) fn run(&mut self) -> Found {
+        let outcome = self
+            .push(Placed::Nothing, self.state)
+            .and_then(|()| self.descend());
+        match outcome {
+            Ok(found) => found,
+            Err(bound) => Found::Nothing(bound),
+        }
+    }
+
+    fn descend(&mut self) -> Result<Found, Bound> {
+        while self.left > 0 {
+            let Some((placed, of_use)) = self.candidate() else {
+                if !self.pop() {
+                    return Ok(Found::NoOrder);
+                }
+                continue;
+            };
+            if let Some(next) = self.fits(placed)?
+                && (of_use.is_none() || of_use == Some(self.is_of_use(next)?))
+            {
+                self.push(placed, next)?;
+            }
+        }
+        Ok(Found::Order)
+    }
+
+    /// Returns the next candidate in the current configuration, and whether it must or must
+    /// not enable a required operation (`None` if either is allowed).
+    fn candidate(&mut self) -> Option<(Placed, Option<bool>)> {
+        let frame = self.stack.last_mut()?;
+        loop {
+            match frame.cursor {
+                Cursor::Required(event) => {
+                    if let Some(operation) = event.and_then(Pending::invocation) {
+                        let next = event.and_then(|event| self.pending.after(event));
+                        frame.cursor = Cursor::Required(next);
+                        return Some((Placed::Required(operation), None));
+                    }
+                    frame.cursor = Cursor::Lasting {
+                        class: 0,
+                        of_use: true,
+                    };
+                }
+                Cursor::Lasting { class, of_use } => {
+                    let Some((found, class)) = self.optional.lasting(class, frame.frontier) else {
+                        let index = self.optional.begin(self.latest);
+                        frame.cursor = Cursor::Expiring { index, of_use };
+                        continue;
+                    };
+                    frame.cursor = Cursor::Lasting { class, of_use };
+                    return Some((Placed::Optional(found), Some(of_use)));
+                }
+                Cursor::Expiring { index, of_use } => {
+                    let found = self.optional.expiring(index, frame.frontier, self.latest);
+                    if let Some((found, index)) = found {
+                        frame.cursor = Cursor::Expiring { index, of_use };
+                        return Some((Placed::Optional(found), Some(of_use)));
+                    }
+                    frame.cursor = if of_use && !self.hasty {
+                        let of_use = false;
+                        Cursor::Lasting { class: 0, of_use }
+                    } else {
+                        Cursor::Done
+                    };
+                }
+                Cursor::Done => return None,
+            }
+        }
+    }
+
+    fn item(&self, placed: Placed) -> Option<&'a Item<'a, M>> {
+        let index = match placed {
+            Placed::Nothing => return None,
+            Placed::Required(operation) => self.required[operation as usize],
+            Placed::Optional(operation) => self.optional.item(operation),
+        };
+        Some(&self.items[index])
+    }
+
+    /// Returns the state after the candidate, if it can be placed here.
+    fn fits(&mut self, candidate: Placed) -> Result<Option<u32>, Bound> {
+        let Some(item) = self.item(candidate) else {
+            return Ok(None);
+        };
+        self.step()?;
+        let after_optional = self
+            .stack
+            .last()
+            .is_some_and(|frame| matches!(frame.placed, Placed::Optional(_)));
+        if after_optional && self.model.overwrites(item.call, item.answer) {
+            // The overwrite would make the preceding optional operation redundant.
+            return Ok(None);
+        }
+        let state = self.states.get(self.state);
+        let Some(next) = self.model.step(state, item.call, item.answer) else {
+            return Ok(None);
+        };
+        if next == *state {
+            // Skip an optional operation that has no effect.
+            return Ok(item.required.then_some(self.state));
+        }
+        Ok(Some(self.states.number(next)))
+    }
+
+    fn step(&mut self) -> Result<(), Bound> {
+        if self.steps >= self.bounds.steps {
+            let steps = self.bounds.steps;
+            return Err(Bound::Steps { steps });
+        }
+        self.steps += 1;
+        Ok(())
+    }
+
+    /// Returns whether a required operation is valid in the state that an optional one
+    /// produces, and so may depend on it.
+    fn is_of_use(&mut self, state: u32) -> Result<bool, Bound> {
+        let mut event = self.pending.first();
+        while let Some(operation) = event.and_then(Pending::invocation) {
+            self.step()?;
+            let item = &self.items[self.required[operation as usize]];
+            let state = self.states.get(state);
+            if !self.model.overwrites(item.call, item.answer)
+                && self.model.step(state, item.call, item.answer).is_some()
+            {
+                return Ok(true);
+            }
+            event = event.and_then(|event| self.pending.after(event));
+        }
+        Ok(false)
+    }
+
+    /// Places an operation, then all valid read-only operations, and explores the resulting
+    /// configuration unless it is redundant.
+    fn push(&mut self, placed: Placed, state: u32) -> Result<(), Bound> {
+        self.place(placed, state);
+        while let Some(frontier) = self.pending.frontier() {
+            self.look(frontier);
+            match self.observation()? {
+                Some(operation) => self.place(Placed::Required(operation), self.state),
+                None => {
+                    if self.enter()?
+                        && let Some(frame) = self.stack.last_mut()
+                    {
+                        frame.frontier = frontier;
+                        frame.cursor = Cursor::Required(self.pending.first());
+                    }
+                    return Ok(());
+                }
+            }
+        }
+        Ok(())
+    }
+
+    /// Returns a required read-only operation that is valid here and expires no optional
+    /// one.
+    fn observation(&mut self) -> Result<Option<u32>, Bound> {
+        let mut event = self.pending.first();
+        while let Some(operation) = event.and_then(Pending::invocation) {
+            let item = &self.items[self.required[operation as usize]];
+            if self.model.observes_only(item.call, item.answer)
+                && !self.optional.expires(self.latest, item.invoked)
+                && self.fits(Placed::Required(operation))?.is_some()
+            {
+                return Ok(Some(operation));
+            }
+            event = event.and_then(|event| self.pending.after(event));
+        }
+        Ok(None)
+    }
+
+    fn look(&mut self, frontier: u64) {
+        self.farthest = self.farthest.max(frontier);
+        let Some(watch) = &mut self.watch else {
+            return;
+        };
+        let operation = watch.operation as usize;
+        let open = self.items[self.required[operation]].invoked < frontier;
+        let placed = self.bits[operation / 32] >> (operation % 32) & 1 == 1;
+        if open && !placed {
+            watch.states.insert(self.state);
+        }
+        if frontier == watch.end && watch.path.is_none() {
+            watch.path = Some(path(
+                &self.stack,
+                &self.required,
+                &self.optional,
+                self.state,
+            ));
+        }
+    }
+
+    fn place(&mut self, placed: Placed, state: u32) {
+        self.stack.push(Frame {
+            placed,
+            state_before: self.state,
+            latest_before: self.latest,
+            high_before: self.high,
+            cursor: Cursor::Done,
+            frontier: 0,
+        });
+        self.state = state;
+        let invoked = self.item(placed).map_or(0, |item| item.invoked);
+        self.latest = self.latest.max(invoked);
+        match placed {
+            Placed::Nothing => {}
+            Placed::Required(operation) => {
+                self.pending.lift(operation);
+                self.left -= 1;
+                let word = operation as usize / 32;
+                self.bits[word] |= 1 << (operation % 32);
+                self.high = self.high.max(word + 1);
+                while self.low < self.high && self.bits[self.low] == u32::MAX {
+                    self.low += 1;
+                }
+            }
+            Placed::Optional(operation) => self.optional.place(operation),
+        }
+    }
+
+    /// Undoes the last placement. Returns whether any frame remains.
+    fn pop(&mut self) -> bool {
+        let Some(frame) = self.stack.pop() else {
+            return false;
+        };
+        self.state = frame.state_before;
+        self.latest = frame.latest_before;
+        self.high = frame.high_before;
+        match frame.placed {
+            Placed::Nothing => {}
+            Placed::Required(operation) => {
+                self.pending.put_back(operation);
+                self.left += 1;
+                let word = operation as usize / 32;
+                self.bits[word] &= !(1 << (operation % 32));
+                self.low = self.low.min(word);
+            }
+            Placed::Optional(operation) => self.optional.take_back(operation),
+        }
+        !self.stack.is_empty()
+    }
+
+    /// Records the current configuration and returns whether it needs to be explored.
+    fn enter(&mut self) -> Result<bool, Bound> {
+        self.words.clear();
+        self.words.extend([self.state, self.low as u32]);
+        if self.low < self.high {
+            self.words
+                .extend_from_slice(&self.bits[self.low..self.high]);
+        }
+        self.optional.spent(self.latest, &mut self.spent);
+        let entered = self
+            .memo
+            .enter(&self.words, &self.spent, self.states.bytes());
+        let beneath = self.memo.take_steps() + self.states.take_steps();
+        self.steps = self.steps.saturating_add(beneath).min(self.bounds.steps);
+        let bytes = self.bounds.memory_bytes;
+        match entered {
+            Ok(_) if self.bytes() > bytes => Err(Bound::Memory { bytes }),
+            Ok(new) => Ok(new),
+            Err(Full) => Err(Bound::Memory { bytes }),
+        }
+    }
+}
+
+/// Returns the placements so far with their resulting states.
+fn path(stack: &[Frame], required: &[usize], optional: &Optional, state: u32) -> Vec<(usize, u32)> {
+    let after = stack.iter().skip(1).map(|frame| frame.state_before);
+    let states = after.chain([state]);
+    let placed = stack.iter().zip(states);
+    placed
+        .filter_map(|(frame, state)| match frame.placed {
+            Placed::Nothing => None,
+            Placed::Required(operation) => Some((required[operation as usize], state)),
+            Placed::Optional(operation) => Some((optional.item(operation), state)),
+        })
+        .collect()
+}

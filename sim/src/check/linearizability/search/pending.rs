@@ -1,0 +1,132 @@
+//! A linked list of the events of required operations that are not yet placed.
+
+/// The end of the list.
+const NONE: u32 = u32::MAX;
+
+/// The invocations and completions of unplaced required operations, in real-time order. An
+/// operation is unlinked when it is placed, and relinked in reverse order on backtracking.
+/// Both take constant time.
+pub(crate) struct Pending {
+    next: Vec<u32>,
+    before: Vec<u32>,
+    positions: Vec<u64>,
+}
+
+/// A node of the list.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct Event(u32);
+
+impl Pending {
+    /// Builds the list from `(invocation, completion)` positions, sorted by invocation. All
+    /// positions must be distinct.
+    pub(crate) fn new(operations: &[(u64, u64)]) -> Self {
+        let mut positions = vec![0];
+        for (invoked, ended) in operations {
+            positions.extend([*invoked, *ended]);
+        }
+        let mut order: Vec<u32> = (1..).take(positions.len() - 1).collect();
+        order.sort_unstable_by_key(|event| positions[*event as usize]);
+        let mut next = vec![NONE; positions.len()];
+        let mut before = vec![NONE; positions.len()];
+        let mut last = 0_u32;
+        for event in order {
+            next[last as usize] = event;
+            before[event as usize] = last;
+            last = event;
+        }
+        Self {
+            next,
+            before,
+            positions,
+        }
+    }
+
+    /// Returns the first event, if any operation remains.
+    pub(crate) fn first(&self) -> Option<Event> {
+        self.after(Event(0))
+    }
+
+    /// Returns the next event.
+    pub(crate) fn after(&self, event: Event) -> Option<Event> {
+        let next = self.next[event.0 as usize];
+        (next != NONE).then_some(Event(next))
+    }
+
+    /// Returns the operation if the event is an invocation, and `None` for a completion.
+    pub(crate) const fn invocation(event: Event) -> Option<u32> {
+        if event.0 % 2 == 1 {
+            Some(event.0 / 2)
+        } else {
+            None
+        }
+    }
+
+    /// Returns the event's position in the history.
+    pub(crate) fn position(&self, event: Event) -> u64 {
+        self.positions[event.0 as usize]
+    }
+
+    /// Returns the position of the first completion. No operation invoked after it can be
+    /// placed next.
+    pub(crate) fn frontier(&self) -> Option<u64> {
+        let mut event = self.first()?;
+        while Self::invocation(event).is_some() {
+            event = self.after(event)?;
+        }
+        Some(self.position(event))
+    }
+
+    pub(crate) fn lift(&mut self, operation: u32) {
+        for event in [operation * 2 + 1, operation * 2 + 2] {
+            let (before, next) = (self.before[event as usize], self.next[event as usize]);
+            self.next[before as usize] = next;
+            if next != NONE {
+                self.before[next as usize] = before;
+            }
+        }
+    }
+
+    pub(crate) fn put_back(&mut self, operation: u32) {
+        for event in [operation * 2 + 2, operation * 2 + 1] {
+            let (before, next) = (self.before[event as usize], self.next[event as usize]);
+            self.next[before as usize] = event;
+            if next != NONE {
+                self.before[next as usize] = event;
+            }
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn events(pending: &Pending) -> Vec<u64> {
+        let mut positions = Vec::new();
+        let mut event = pending.first();
+        while let Some(found) = event {
+            positions.push(pending.position(found));
+            event = pending.after(found);
+        }
+        positions
+    }
+
+    #[test]
+    fn what_is_lifted_can_be_put_back() {
+        let mut pending = Pending::new(&[(1, 4), (2, 3), (5, 9)]);
+        assert_eq!(events(&pending), [1, 2, 3, 4, 5, 9]);
+        assert_eq!(pending.frontier(), Some(3));
+        pending.lift(1);
+        assert_eq!(
+            (events(&pending), pending.frontier()),
+            (vec![1, 4, 5, 9], Some(4))
+        );
+        pending.lift(2);
+        pending.lift(0);
+        assert_eq!((events(&pending), pending.frontier()), (vec![], None));
+        for operation in [0, 2, 1] {
+            pending.put_back(operation);
+        }
+        assert_eq!(events(&pending), [1, 2, 3, 4, 5, 9]);
+    }
+}

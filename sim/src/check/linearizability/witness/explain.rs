@@ -1,0 +1,200 @@
+//! Computes the witness for a non-linearizable history.
+
+use steadfast::Label;
+
+use super::minimal_conflict::core;
+use super::{Fact, Placement, SHOWN_MAX, Witness, clipped, clipped_at};
+use crate::check::linearizability::search::{
+    Found, NEVER, Operations, SEARCH_COST, Search, decide, refute, until,
+};
+use crate::check::linearizability::{Bounds, Model};
+use crate::history::Outcome;
+
+/// Step limit of one search for an explanation.
+const STEPS_MAX: u64 = 200_000;
+
+/// Step limit for finding the first non-linearizable completion.
+const CULPRIT_STEPS_MAX: u64 = 3_000_000;
+
+/// The search for small contradictions may use the remaining steps divided by this value.
+const SHARE: u64 = 4;
+
+fn limited(bounds: Bounds) -> Bounds {
+    Bounds {
+        steps: bounds.steps.min(STEPS_MAX),
+        ..bounds
+    }
+}
+
+/// Explains why an object's operations are not linearizable. The history may be
+/// linearizable up to the first position in `between`, and is certainly not up to the
+/// second.
+pub(crate) fn explain<'a, M: Model>(
+    model: &'a M,
+    key: Label,
+    operations: &Operations<'a, M>,
+    between: (u64, u64),
+    bounds: Bounds,
+) -> Witness {
+    let (culprit, earliest) = culprit(model, operations, between, bounds);
+    let end = operations[culprit]
+        .completed
+        .map_or(NEVER, |moment| moment.position);
+    let core = core(model, operations, end, bounds);
+    let facts = core.facts.iter().map(|index| operations[*index]);
+    let start = facts.map(|fact| fact.invoked.position).min().unwrap_or(end);
+    let others = others(model, operations, &core.facts, (start, end));
+    let shown = |indices: &[usize]| -> Vec<Fact> {
+        let last = &indices[indices.len().saturating_sub(SHOWN_MAX)..];
+        last.iter()
+            .map(|index| Fact::new(operations[*index]))
+            .collect()
+    };
+    let mut witness = Witness {
+        key,
+        culprit: Fact::new(operations[culprit]),
+        earliest,
+        possible: Vec::new(),
+        possible_count: None,
+        facts: shown(&core.facts),
+        facts_count: core.facts.len(),
+        minimal: core.minimal,
+        window: (start, end),
+        others: shown(&others),
+        others_count: others.len(),
+        order: Vec::new(),
+        order_count: 0,
+    };
+    observe(model, operations, culprit, bounds, &mut witness);
+    witness
+}
+
+/// Returns the operation whose completion first makes the history non-linearizable, and
+/// whether it is known to be the first. Linearizability is prefix-closed, so bisection
+/// applies. The culprit is usually among the first candidates, so the stride starts small.
+fn culprit<'a, M: Model>(
+    model: &'a M,
+    operations: &Operations<'a, M>,
+    (farthest, wrong): (u64, u64),
+    bounds: Bounds,
+) -> (usize, bool) {
+    let mut ends: Vec<(u64, usize)> = operations
+        .iter()
+        .enumerate()
+        .filter(|(_, operation)| matches!(operation.outcome, Outcome::Ok(_)))
+        .filter_map(|(index, operation)| Some((operation.completed?.position, index)))
+        .filter(|(end, _)| (farthest..=wrong).contains(end))
+        .collect();
+    ends.sort_unstable();
+    let mut left = CULPRIT_STEPS_MAX.min(bounds.steps);
+    let mut has_order = |index: usize| {
+        let end = ends[index].0;
+        let share = left / SHARE;
+        let mut rest = share;
+        let refuted = refute(model, operations, end, bounds, &mut rest);
+        left -= share - rest;
+        if refuted.is_some() {
+            return Found::NoOrder;
+        }
+        let items = until(model, operations, end, |_| true);
+        let mut search = Search::new(model, &items, limited(bounds));
+        let found = search.run();
+        if !matches!(found, Found::Nothing(_)) {
+            return found;
+        }
+        left -= (search.steps() * SEARCH_COST).min(left);
+        let steps = left / 2;
+        let (found, steps) = decide(model, &items, Bounds { steps, ..bounds });
+        left -= steps.min(left);
+        found
+    };
+    // The prefix before the first candidate is linearizable, because the search reached it.
+    let (mut first, mut last, mut certain) = (0, ends.len().saturating_sub(1), true);
+    let (mut middle, mut stride) = (first, 1);
+    while first < last {
+        match has_order(middle) {
+            Found::NoOrder => last = middle,
+            Found::Order => first = middle + 1,
+            Found::Nothing(_) => {
+                first = middle + 1;
+                certain = false;
+            }
+        }
+        stride *= 2;
+        middle = usize::midpoint(first, last).min(first + stride);
+    }
+    (ends.get(last).map_or(0, |(_, index)| *index), certain)
+}
+
+/// Returns the operations outside `facts` that may have had an effect and overlap the
+/// window.
+fn others<M: Model>(
+    model: &M,
+    operations: &Operations<'_, M>,
+    facts: &[usize],
+    (start, end): (u64, u64),
+) -> Vec<usize> {
+    let open = |index: &usize| {
+        let operation = operations[*index];
+        let (answer, last) = match &operation.outcome {
+            Outcome::Failed => return false,
+            Outcome::Unknown => (None, NEVER),
+            Outcome::Ok(answer) => {
+                let end = operation.completed.map_or(NEVER, |moment| moment.position);
+                (Some(answer), end)
+            }
+        };
+        operation.invoked.position < end
+            && last > start
+            && !model.observes_only(&operation.call, answer)
+            && !facts.contains(index)
+    };
+    (0..operations.len()).filter(open).collect()
+}
+
+/// Adds the possible states, and a linearization of the operations that completed earlier.
+fn observe<'a, M: Model>(
+    model: &'a M,
+    operations: &Operations<'a, M>,
+    culprit: usize,
+    bounds: Bounds,
+    witness: &mut Witness,
+) {
+    let items = until(model, operations, witness.window.1, |_| true);
+    let Some(watched) = items.iter().position(|item| item.source == culprit) else {
+        return;
+    };
+    let mut search = Search::new(model, &items, limited(bounds));
+    search.watch(watched);
+    let all = search.run() == Found::NoOrder;
+    let observed = search.observed();
+    let shown = observed.states.iter().take(SHOWN_MAX);
+    let shown: Vec<String> = shown.map(ToString::to_string).collect();
+    if let Outcome::Ok(answer) = &operations[culprit].outcome {
+        // If two long strings differ in the middle, show that part.
+        let answer = answer.to_string();
+        let alike = |state: &String| {
+            answer
+                .chars()
+                .zip(state.chars())
+                .take_while(|(l, r)| l == r)
+                .count()
+        };
+        let apart = shown.iter().map(alike).max().unwrap_or(0);
+        witness.culprit.answer = Some(clipped_at(&answer, apart));
+        witness.possible = shown
+            .iter()
+            .map(|state| clipped_at(state, alike(state)))
+            .collect();
+    } else {
+        witness.possible = shown.iter().map(clipped).collect();
+    }
+    witness.possible_count = all.then_some(observed.states.len());
+    witness.order_count = observed.path.len();
+    let last = &observed.path[observed.path.len().saturating_sub(SHOWN_MAX)..];
+    let placement = |(item, state): &(usize, M::State)| Placement {
+        operation: Fact::new(operations[items[*item].source]),
+        state: clipped(state),
+    };
+    witness.order = last.iter().map(placement).collect();
+}

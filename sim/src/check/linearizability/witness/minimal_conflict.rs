@@ -1,0 +1,156 @@
+//! Shrinks a contradiction to a minimal set of results.
+
+use crate::check::linearizability::search::{
+    Found, Operations, answered, decide, of_use, refute, until,
+};
+use crate::check::linearizability::{Bounds, Model};
+
+/// Step limit for the whole minimization.
+const STEPS_MAX: u64 = 2_000_000;
+
+/// One attempt may use the remaining steps divided by this value.
+const SHARE: u64 = 8;
+
+/// Setup cost of an attempt, in steps per operation.
+const STEPS_AN_ITEM: u64 = 2;
+
+/// Memory limit of an attempt, in bytes.
+const MEMORY_BYTES_MAX: usize = 32 << 20;
+
+/// Results in a history that contradict each other.
+pub(crate) struct Core {
+    /// The operations, in completion order.
+    pub(crate) facts: Vec<usize>,
+    /// Whether removing any one result resolves the contradiction. `false` if a bound was
+    /// hit before this was established.
+    pub(crate) minimal: bool,
+}
+
+struct Shrinking<'a, 'b, M: Model> {
+    model: &'a M,
+    operations: &'b Operations<'a, M>,
+    end: u64,
+    bounds: Bounds,
+    kept: Vec<bool>,
+    steps_left: u64,
+}
+
+/// Shrinks the contradicting results of a history that ends at `end`.
+///
+/// An operation cannot simply be removed: a read of a removed write would be a spurious
+/// contradiction. Instead it is *weakened*: it may have taken effect within its interval,
+/// with any result, or not at all. Weakening only adds linearizations, so a contradiction
+/// that remains also exists in the original history.
+pub(crate) fn core<'a, M: Model>(
+    model: &'a M,
+    operations: &Operations<'a, M>,
+    end: u64,
+    bounds: Bounds,
+) -> Core {
+    let mut steps_left = STEPS_MAX.min(bounds.steps);
+    let Some(facts) = refute(model, operations, end, bounds, &mut steps_left) else {
+        let facts = answered::<M>(operations, end);
+        return shrink(model, operations, end, &facts, bounds, steps_left);
+    };
+    // An operation that is irrelevant to all these results is irrelevant to any subset.
+    let items = until(model, operations, end, |index| facts.contains(&index));
+    let items = of_use(model, items);
+    let mut near: Vec<usize> = items.iter().map(|item| item.source).collect();
+    near.extend(&facts);
+    near.sort_unstable();
+    near.dedup();
+    let place = |fact: &usize| near.binary_search(fact).ok();
+    let places: Vec<usize> = facts.iter().filter_map(place).collect();
+    let among: Vec<_> = near.iter().map(|index| operations[*index]).collect();
+    let core = shrink(model, &among, end, &places, bounds, steps_left);
+    Core {
+        facts: core.facts.iter().map(|place| near[*place]).collect(),
+        minimal: core.minimal,
+    }
+}
+
+fn shrink<'a, M: Model>(
+    model: &'a M,
+    operations: &Operations<'a, M>,
+    end: u64,
+    facts: &[usize],
+    bounds: Bounds,
+    steps_left: u64,
+) -> Core {
+    let mut kept = vec![false; operations.len()];
+    facts.iter().for_each(|fact| kept[*fact] = true);
+    let mut shrinking = Shrinking {
+        model,
+        operations,
+        end,
+        bounds: Bounds {
+            memory_bytes: bounds.memory_bytes.min(MEMORY_BYTES_MAX),
+            steps: bounds.steps,
+        },
+        kept,
+        steps_left,
+    };
+    let minimal = shrinking.weaken(facts);
+    let facts = facts.iter().copied().filter(|fact| shrinking.kept[*fact]);
+    Core {
+        facts: facts.collect(),
+        minimal,
+    }
+}
+
+impl<M: Model> Shrinking<'_, '_, M> {
+    /// Returns whether the kept results contradict each other, or `None` if a bound was
+    /// hit.
+    fn contradicts(&mut self) -> Option<bool> {
+        let items = until(self.model, self.operations, self.end, |index| {
+            self.kept[index]
+        });
+        let items = of_use(self.model, items);
+        let bounds = Bounds {
+            steps: self.steps_left / SHARE,
+            ..self.bounds
+        };
+        let (found, steps) = decide(self.model, &items, bounds);
+        // Include the setup cost.
+        let all = steps + items.len() as u64 * STEPS_AN_ITEM;
+        self.steps_left -= all.min(self.steps_left);
+        match found {
+            Found::Order => Some(false),
+            Found::NoOrder => Some(true),
+            Found::Nothing(_) => None,
+        }
+    }
+
+    /// Weakens results, oldest first and in chunks of decreasing size, as long as the rest
+    /// is still contradictory. Returns whether every remaining result is known to be
+    /// necessary. A necessary result stays necessary when others are weakened, so testing
+    /// each once is enough.
+    fn weaken(&mut self, facts: &[usize]) -> bool {
+        let mut portion = facts.len() / 2;
+        let mut minimal = facts.len() <= 1;
+        while portion > 0 {
+            minimal = true;
+            for part in facts.chunks(portion) {
+                let part: Vec<usize> = part
+                    .iter()
+                    .copied()
+                    .filter(|fact| self.kept[*fact])
+                    .collect();
+                if part.is_empty() {
+                    continue;
+                }
+                if self.steps_left == 0 {
+                    return false;
+                }
+                part.iter().for_each(|fact| self.kept[*fact] = false);
+                let still = self.contradicts();
+                if still != Some(true) {
+                    part.iter().for_each(|fact| self.kept[*fact] = true);
+                }
+                minimal &= still.is_some();
+            }
+            portion /= 2;
+        }
+        minimal
+    }
+}

@@ -1,0 +1,278 @@
+//! Error accounting: every failure is settled exactly once.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::Label;
+use steadfast::event::{Event, FailureEvent, ProcessEvent};
+use steadfast::failure::{FailureId, Settlement};
+use steadfast::process::ProcessId;
+use steadfast::runtime::audit::{Evidence, FailureEvidence};
+use steadfast::runtime::{Incarnation, NodeId};
+
+use super::receipts::{Receipts, Settled};
+use crate::check::framework::{Checker, Findings};
+use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+/// Checks the "no swallowed errors" guarantee.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `every_failure_is_settled` | a failure is dropped, or is still open when its node stops or the run ends |
+/// | `a_failure_is_delivered_once` | two failures have the same ID |
+/// | `a_failure_is_settled_once` | an already closed failure is settled |
+/// | `what_is_reported_is_an_incident` | a failure is settled as reported without an incident, or in another way with one |
+/// | `only_delivered_failures_are_settled` | a failure that was never delivered is settled or dropped |
+/// | `a_returned_failure_is_received` | an error that is sent to a caller is neither read nor reported |
+/// | `an_escalated_failure_is_received` | an escalated failure is in no exit reason, and reaches no live process as a signal |
+/// | `a_failure_ends_only_with_its_holder` | a failure is settled as ended with a holder that was not terminated |
+/// | `a_failed_child_reaches_its_parent` | the error or panic of a child neither reaches a live parent nor is reported |
+/// | `a_supervisor_settles_each_failed_child` | a supervisor exits without having created a failure for such an exit |
+///
+/// The last five are checked only in simulation. A crash discards the open failures of its
+/// incarnation. Memory is bounded by the numbers of open failures, live processes and
+/// senders of abnormal exit signals.
+#[derive(Default)]
+pub struct ErrorAccounting {
+    open: BTreeMap<FailureId, Open>,
+    delivered: BTreeMap<(NodeId, Incarnation), Ordinals>,
+    receipts: BTreeMap<(NodeId, Incarnation), Receipts>,
+    /// The process that settles the next failure, and whether its thread is unwinding.
+    settling: Option<(Option<ProcessId>, bool)>,
+    stopping: bool,
+}
+
+struct Open {
+    what: Label,
+    holder: Option<ProcessId>,
+    /// Whether an incident refers to this failure.
+    reported: bool,
+}
+
+/// The ordinals assigned so far: a contiguous range from 1, plus those above a gap.
+#[derive(Default)]
+struct Ordinals {
+    upto: u64,
+    above: BTreeSet<u64>,
+}
+
+impl ErrorAccounting {
+    /// Creates the checker.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+
+    fn receipts(&mut self, node: NodeId, incarnation: Incarnation) -> &mut Receipts {
+        self.receipts.entry((node, incarnation)).or_default()
+    }
+
+    fn failure(&mut self, event: &FailureEvent, findings: &mut Findings) {
+        match event {
+            FailureEvent::Delivered {
+                failure,
+                process,
+                what,
+            } => {
+                let book = (failure.node, failure.incarnation);
+                let delivered = self.delivered.entry(book).or_default();
+                if !delivered.add(failure.ordinal) {
+                    let detail = format!("{failure} was delivered twice, now for: {what}");
+                    findings.violated("a_failure_is_delivered_once", detail);
+                }
+                let open = Open {
+                    what: what.clone(),
+                    holder: *process,
+                    reported: false,
+                };
+                self.open.insert(*failure, open);
+                if let Some(holder) = process {
+                    self.receipts(holder.node, holder.incarnation)
+                        .delivered(*holder, what);
+                }
+            }
+            FailureEvent::Settled { failure, how } => self.settled(*failure, *how, findings),
+            FailureEvent::Dropped { failure, what } => {
+                let holder = self.close(*failure, findings).and_then(|open| open.holder);
+                let holder = holder.map_or_else(String::new, |holder| format!(" by {holder}"));
+                let detail = format!("{failure} was swallowed{holder}: {what}");
+                findings.violated("every_failure_is_settled", detail);
+            }
+            FailureEvent::Incident { failure, what, .. } => {
+                let Some(failure) = failure else { return };
+                if let Some(open) = self.open.get_mut(failure) {
+                    open.reported = true;
+                }
+                self.receipts(failure.node, failure.incarnation)
+                    .incident(*failure, what);
+            }
+        }
+    }
+
+    fn settled(&mut self, failure: FailureId, how: Settlement, findings: &mut Findings) {
+        let settling = self.settling.take();
+        let Some(open) = self.close(failure, findings) else {
+            return;
+        };
+        if open.reported != (how == Settlement::Reported) {
+            let detail = format!("{failure} was settled: {how:?}");
+            findings.violated("what_is_reported_is_an_incident", detail);
+        }
+        if let Some((by, panicking)) = settling {
+            let settled = Settled {
+                failure,
+                how,
+                what: open.what,
+                holder: open.holder,
+                by,
+                panicking,
+            };
+            self.receipts(failure.node, failure.incarnation)
+                .settled(settled, findings);
+        }
+    }
+
+    fn close(&mut self, failure: FailureId, findings: &mut Findings) -> Option<Open> {
+        let open = self.open.remove(&failure);
+        if open.is_none() {
+            let book = (failure.node, failure.incarnation);
+            let known = self.delivered.get(&book);
+            if known.is_some_and(|known| known.contains(failure.ordinal)) {
+                let detail = format!("{failure} was settled again");
+                findings.violated("a_failure_is_settled_once", detail);
+            } else {
+                let detail = format!("{failure} was settled but never delivered");
+                findings.violated("only_delivered_failures_are_settled", detail);
+            }
+        }
+        open
+    }
+
+    /// Removes an incarnation's state and returns its open failures.
+    fn close_book(&mut self, node: NodeId, incarnation: Incarnation) -> BTreeMap<FailureId, Open> {
+        self.delivered.remove(&(node, incarnation));
+        let id = |incarnation, ordinal| FailureId {
+            node,
+            incarnation,
+            ordinal,
+        };
+        let mut own = self.open.split_off(&id(incarnation, 0));
+        let next = Incarnation(incarnation.0.saturating_add(1));
+        let mut rest = own.split_off(&id(next, 0));
+        self.open.append(&mut rest);
+        own
+    }
+
+    fn report_open(open: &BTreeMap<FailureId, Open>, when: &str, findings: &mut Findings) {
+        let Some((failure, first)) = open.first_key_value() else {
+            return;
+        };
+        let holder = first
+            .holder
+            .map_or_else(String::new, |holder| format!(", given to {holder}"));
+        let more = match open.len() {
+            1 => String::new(),
+            count => format!(" (and {} more)", count - 1),
+        };
+        let detail = format!("{failure}{holder}, is open {when}{more}: {}", first.what);
+        findings.violated("every_failure_is_settled", detail);
+    }
+}
+
+impl Checker for ErrorAccounting {
+    fn name(&self) -> &'static str {
+        "books"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match (&record.event, record.node) {
+            (TraceEvent::Core(Event::Failure(event)), _) => self.failure(event, findings),
+            (TraceEvent::Core(Event::Process(event)), _) => {
+                if let ProcessEvent::Spawned { process, .. }
+                | ProcessEvent::Exited { process, .. } = event
+                {
+                    self.receipts(process.node, process.incarnation)
+                        .process(event, findings);
+                }
+            }
+            (TraceEvent::Node(NodeEvent::Crashed { incarnation, .. }), Some(node)) => {
+                // A crashed incarnation cannot settle its open failures, so discard them.
+                drop(self.close_book(node, *incarnation));
+                self.receipts.remove(&(node, *incarnation));
+            }
+            (TraceEvent::Node(NodeEvent::Stopped { incarnation, .. }), Some(node)) => {
+                let open = self.close_book(node, *incarnation);
+                Self::report_open(&open, "although its node has stopped", findings);
+                if let Some(receipts) = self.receipts.remove(&(node, *incarnation)) {
+                    receipts.close(findings);
+                }
+            }
+            (TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }), _) => {
+                self.stopping = true;
+            }
+            (
+                TraceEvent::Core(_)
+                | TraceEvent::Run(_)
+                | TraceEvent::Node(_)
+                | TraceEvent::Task(_)
+                | TraceEvent::Net(_)
+                | TraceEvent::Disk(_)
+                | TraceEvent::Fault(_),
+                _,
+            ) => {}
+        }
+    }
+
+    fn audit(&mut self, _time: u64, evidence: &Evidence) {
+        use FailureEvidence as E;
+        let Evidence::Failure(evidence) = evidence else {
+            return;
+        };
+        let (node, incarnation) = match evidence {
+            E::Settling { by, panicking } => {
+                self.settling = Some((*by, *panicking));
+                return;
+            }
+            E::Linked { failure, .. } | E::InTransit(failure) | E::Received(failure) => {
+                (failure.node, failure.incarnation)
+            }
+            E::Signalled { to: process, .. }
+            | E::Supervises(process)
+            | E::Interrupted(process)
+            | E::BodyEnded(process)
+            | E::ValueReturned(process) => (process.node, process.incarnation),
+        };
+        self.receipts(node, incarnation).audit(evidence);
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        // A run that was cut short may leave failures open.
+        if self.stopping {
+            Self::report_open(&self.open, "although the run is over", findings);
+            for receipts in self.receipts.values() {
+                receipts.close(findings);
+            }
+        }
+    }
+}
+
+impl Ordinals {
+    fn contains(&self, ordinal: u64) -> bool {
+        ordinal <= self.upto || self.above.contains(&ordinal)
+    }
+
+    /// Adds an ordinal. Returns `true` if it is new.
+    fn add(&mut self, ordinal: u64) -> bool {
+        if self.contains(ordinal) {
+            return false;
+        }
+        self.above.insert(ordinal);
+        while self.above.remove(&self.upto.saturating_add(1)) {
+            self.upto += 1;
+        }
+        true
+    }
+}

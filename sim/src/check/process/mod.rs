@@ -1,0 +1,21 @@
+//! Checkers for processes.
+//!
+//! - `orphans`, with `node_state` and `owners`: no process or task outlives its owner.
+//! - `error_accounting`, with `receipts`: every failure is settled exactly once.
+//! - `exits`: every exit reaches the supervisor.
+//! - `signals`: links, monitors and exit requests.
+
+mod error_accounting;
+mod exits;
+mod node_state;
+mod orphans;
+mod owners;
+mod receipts;
+mod signals;
+#[cfg(test)]
+mod tests;
+
+pub use error_accounting::ErrorAccounting;
+pub use exits::Exits;
+pub use orphans::Orphans;
+pub use signals::{SignalNote, Signals, ToldSignal};

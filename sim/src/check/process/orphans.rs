@@ -1,0 +1,379 @@
+//! Checks that no process or task outlives its parent or owner.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{BootEvent, Event, FailureEvent, ProcessEvent};
+use steadfast::process::ProcessId;
+use steadfast::runtime::audit::{Evidence, WorkEvidence};
+use steadfast::runtime::{Incarnation, NodeId};
+
+use super::node_state::{NodeContents, Process, Task};
+use super::owners::Owners;
+use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings};
+use crate::trace::subject::subject;
+use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
+
+/// Checks the "no orphans" guarantee.
+///
+/// A process belongs to the parent named in its `Spawned` event, regardless of which task
+/// started it, because a task supervisor starts tasks on behalf of its callers. A raw task
+/// that does not run a process belongs to the task that spawned it. A process's task is the
+/// next one spawned under the process's path.
+///
+/// In simulation, a raw task also belongs to its handle, and a process to the task handle,
+/// wait, stream, health check, start call or session handle that it runs for.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `born_under_the_living` | a process starts under a parent that is not alive |
+/// | `no_child_outlives_its_parent` | a process exits while one of its children is alive |
+/// | `a_process_has_its_task` | the task of a process ends before the process exits |
+/// | `no_task_outlives_its_owner` | a raw task outlives its owner by more than the grace period |
+/// | `no_process_outlives_its_owner` | a process has not begun to stop within the grace period after such an owner was dropped |
+/// | `nothing_is_seen_after_the_end` | an incarnation emits an event after it crashed or stopped |
+/// | `nothing_lives_after_a_stop` | a process or a raw task is alive when its node has stopped |
+/// | `every_task_is_the_runtimes` | a node has tasks that were not spawned through the runtime |
+///
+/// A raw task is aborted when its handle is dropped, but terminates only at its next poll.
+/// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
+/// node. Memory is bounded by the number of live processes and tasks.
+pub struct Orphans {
+    nodes: BTreeMap<NodeId, NodeContents>,
+    grace: Deadlines<TaskId>,
+    owners: Owners,
+    clocks: ClockTolerance,
+}
+
+impl Orphans {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            nodes: BTreeMap::new(),
+            grace: Deadlines::new(),
+            owners: Owners::new(),
+            clocks: ClockTolerance::new(),
+        }
+    }
+
+    fn node_contents(&mut self, node: NodeId) -> &mut NodeContents {
+        self.nodes.entry(node).or_default()
+    }
+
+    fn core(&mut self, record: &Record, event: &Event, findings: &mut Findings) {
+        let Some(node) = record.node else { return };
+        if let Some(over) = self.node_contents(node).is_over(actor(event)) {
+            let detail = format!("{node} emitted an event after it had {over}");
+            findings.violated("nothing_is_seen_after_the_end", detail);
+            return;
+        }
+        let Event::Process(event) = event else { return };
+        match event {
+            ProcessEvent::Spawned {
+                process,
+                parent,
+                path,
+            } => self.spawned(*process, *parent, path, findings),
+            ProcessEvent::Exited { process, .. } => self.exited(*process, record.time, findings),
+            ProcessEvent::MessageDiscarded { .. } => {}
+        }
+    }
+
+    fn spawned(
+        &mut self,
+        process: ProcessId,
+        parent: Option<ProcessId>,
+        path: &Label,
+        findings: &mut Findings,
+    ) {
+        let node_contents = self.node_contents(process.node);
+        if let Some(parent) = parent {
+            let home = (parent.node, parent.incarnation) == (process.node, process.incarnation);
+            match node_contents.processes.get_mut(&parent.local) {
+                Some(above) if home => {
+                    above.children.insert(process.local);
+                }
+                Some(_) | None => {
+                    let detail = format!("{process} {path} started under {parent}, not alive");
+                    findings.violated("born_under_the_living", detail);
+                }
+            }
+        }
+        node_contents.awaited.push((process.local, path.clone()));
+        let entry = Process {
+            parent: parent.map(|parent| parent.local),
+            path: path.clone(),
+            children: BTreeSet::new(),
+            task: None,
+        };
+        node_contents.processes.insert(process.local, entry);
+    }
+
+    fn exited(&mut self, process: ProcessId, time: u64, findings: &mut Findings) {
+        let node_contents = self.node_contents(process.node);
+        let Some(entry) = node_contents.processes.remove(&process.local) else {
+            return;
+        };
+        node_contents
+            .awaited
+            .retain(|(local, _)| *local != process.local);
+        if !entry.children.is_empty() {
+            let children = node_contents.list_processes(entry.children.iter());
+            let detail = format!("{process} {} exited before {children}", entry.path);
+            findings.violated("no_child_outlives_its_parent", detail);
+        }
+        if let Some(parent) = entry.parent
+            && let Some(parent) = node_contents.processes.get_mut(&parent)
+        {
+            parent.children.remove(&process.local);
+        }
+        if let Some(ordinal) = entry.task {
+            if let Some(task) = node_contents.tasks.get_mut(&ordinal) {
+                task.process = None;
+            }
+            let task = TaskId {
+                node: process.node,
+                incarnation: process.incarnation,
+                ordinal,
+            };
+            self.grant_grace(task, time);
+        }
+    }
+
+    fn task(&mut self, record: &Record, event: &TaskEvent, findings: &mut Findings) {
+        let task = match event {
+            TaskEvent::Spawned { task, .. } | TaskEvent::Ended { task, .. } => *task,
+            TaskEvent::Foreign { count: 0 } => return,
+            TaskEvent::Foreign { count } => {
+                let node = record
+                    .node
+                    .map_or_else(String::new, |node| format!(" on {node}"));
+                let detail = format!("{count} tasks{node} were not started through the runtime");
+                findings.violated("every_task_is_the_runtimes", detail);
+                return;
+            }
+        };
+        let node_contents = self.node_contents(task.node);
+        let known = node_contents.tasks.contains_key(&task.ordinal);
+        if let Some(over) = node_contents
+            .is_over(Some(task.incarnation))
+            .filter(|_| !known)
+        {
+            let detail = format!("task {task} was seen after its node had {over}");
+            findings.violated("nothing_is_seen_after_the_end", detail);
+            return;
+        }
+        match event {
+            TaskEvent::Spawned {
+                owner, name, place, ..
+            } => self.task_spawned(task, *owner, name, place, record.time),
+            TaskEvent::Ended { .. } => self.task_ended(task, record.time, findings),
+            TaskEvent::Foreign { .. } => {}
+        }
+    }
+
+    fn task_spawned(
+        &mut self,
+        task: TaskId,
+        owner: Option<TaskId>,
+        name: &Label,
+        place: &Label,
+        time: u64,
+    ) {
+        let node_contents = self.node_contents(task.node);
+        let process = node_contents.claim(name, task.ordinal);
+        // A process is owned by its parent, not by the task that spawned it.
+        let owner = owner.filter(|_| process.is_none());
+        let owner_lives = match owner {
+            None => true,
+            Some(owner) => match node_contents.tasks.get_mut(&owner.ordinal) {
+                Some(owner) => {
+                    owner.owned.insert(task.ordinal);
+                    true
+                }
+                None => false,
+            },
+        };
+        let entry = Task {
+            name: name.clone(),
+            place: place.clone(),
+            process,
+            owned: BTreeSet::new(),
+            owner: owner.map(|owner| owner.ordinal),
+            since: None,
+        };
+        node_contents.tasks.insert(task.ordinal, entry);
+        if !owner_lives {
+            self.grant_grace(task, time);
+        }
+    }
+
+    fn task_ended(&mut self, task: TaskId, time: u64, findings: &mut Findings) {
+        let node_contents = self.node_contents(task.node);
+        let Some(entry) = node_contents.tasks.remove(&task.ordinal) else {
+            return;
+        };
+        if let Some(owner) = entry.owner
+            && let Some(owner) = node_contents.tasks.get_mut(&owner)
+        {
+            owner.owned.remove(&task.ordinal);
+        }
+        if let Some(process) = entry.process {
+            let detail = format!(
+                "task {task} of {} ended, but the process did not exit",
+                node_contents.list_processes([process].iter())
+            );
+            findings.violated("a_process_has_its_task", detail);
+        }
+        for ordinal in entry.owned {
+            self.grant_grace(TaskId { ordinal, ..task }, time);
+        }
+    }
+
+    fn grant_grace(&mut self, task: TaskId, time: u64) {
+        if let Some(entry) = self.node_contents(task.node).tasks.get_mut(&task.ordinal) {
+            entry.since.get_or_insert(time);
+            let until = self.clocks.latest(task.node, time, time, Duration::ZERO);
+            self.grace.set(until, task);
+        }
+    }
+
+    fn expire(&mut self, now: u64, findings: &mut Findings) {
+        while let Some(task) = self.grace.overdue(now) {
+            let Some(node_contents) = self.nodes.get_mut(&task.node) else {
+                continue;
+            };
+            let found = node_contents.tasks.get(&task.ordinal);
+            let Some((entry, since)) = found.and_then(|entry| Some((entry, entry.since?))) else {
+                continue;
+            };
+            let until = self.clocks.latest(task.node, since, now, Duration::ZERO);
+            if until >= now {
+                self.grace.set(until, task);
+                continue;
+            }
+            let detail = format!(
+                "task {task} {} of {} is alive {:?} after its owner terminated",
+                entry.name,
+                entry.place,
+                Duration::from_nanos(now - since)
+            );
+            findings.violated("no_task_outlives_its_owner", detail);
+            node_contents.tasks.remove(&task.ordinal);
+        }
+    }
+
+    fn node(&mut self, node: NodeId, event: &NodeEvent, findings: &mut Findings) {
+        let node_contents = self.node_contents(node);
+        match event {
+            NodeEvent::Started { incarnation } => {
+                *node_contents = NodeContents {
+                    incarnation: Some(*incarnation),
+                    over: node_contents.over,
+                    ..NodeContents::default()
+                };
+            }
+            NodeEvent::Crashed { incarnation, .. } => {
+                *node_contents = NodeContents::over(*incarnation, "crashed");
+            }
+            NodeEvent::Stopped { incarnation, .. } => {
+                let living = node_contents.list_living();
+                if let Some(living) = living {
+                    let detail = format!("{node} has stopped, but {living} are alive");
+                    findings.violated("nothing_lives_after_a_stop", detail);
+                }
+                let mut tasks = std::mem::take(&mut node_contents.tasks);
+                // Keep tasks that are being aborted, so that their grace period is still
+                // checked.
+                tasks.retain(|_, task| task.since.is_some());
+                *node_contents = NodeContents::over(*incarnation, "stopped");
+                node_contents.tasks = tasks;
+            }
+            NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
+        }
+    }
+}
+
+impl Default for Orphans {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for Orphans {
+    fn name(&self) -> &'static str {
+        "orphans"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        self.owners.expire(record.time, &self.clocks, findings);
+        self.owners.observe(record);
+        match &record.event {
+            TraceEvent::Net(_) | TraceEvent::Disk(_) => return,
+            TraceEvent::Core(event) => self.core(record, event, findings),
+            TraceEvent::Task(event) => self.task(record, event, findings),
+            TraceEvent::Node(event) => {
+                self.clocks.observe(record);
+                if let Some(node) = record.node {
+                    self.node(node, event, findings);
+                }
+            }
+            TraceEvent::Run(_) | TraceEvent::Fault(_) => self.clocks.observe(record),
+        }
+        self.expire(record.time, findings);
+    }
+
+    fn audit(&mut self, time: u64, evidence: &Evidence) {
+        let Evidence::Work(evidence) = evidence else {
+            return;
+        };
+        match *evidence {
+            WorkEvidence::OwnerDropped { process, owner } => {
+                self.owners.owner_dropped(time, process, owner);
+            }
+            WorkEvidence::Stopping(process) => self.owners.stopping(process),
+            WorkEvidence::TaskHandleDropped {
+                node,
+                incarnation,
+                ordinal,
+            } => {
+                let task = TaskId {
+                    node,
+                    incarnation,
+                    ordinal,
+                };
+                self.grant_grace(task, time);
+            }
+        }
+    }
+}
+
+/// Returns the incarnation that emitted an event, if the event identifies it.
+const fn actor(event: &Event) -> Option<Incarnation> {
+    match event {
+        Event::Process(
+            ProcessEvent::Spawned { process, .. }
+            | ProcessEvent::Exited { process, .. }
+            | ProcessEvent::MessageDiscarded { process, .. },
+        ) => Some(process.incarnation),
+        Event::Supervision(event) => Some(subject(event).0.incarnation),
+        Event::Boot(BootEvent::ServiceStarted { process, .. }) => Some(process.incarnation),
+        Event::Failure(
+            FailureEvent::Delivered { failure, .. }
+            | FailureEvent::Settled { failure, .. }
+            | FailureEvent::Dropped { failure, .. },
+        ) => Some(failure.incarnation),
+        Event::Boot(_)
+        | Event::Membership(_)
+        | Event::Store(_)
+        | Event::Registry(_)
+        | Event::Coordination(_)
+        | Event::Failure(FailureEvent::Incident { .. }) => None,
+    }
+}

@@ -1,0 +1,256 @@
+//! The part of error accounting that demands evidence from the receiver of each failure.
+//!
+//! Every demand is opened by evidence, so nothing is demanded of a runtime that is not
+//! audited.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::Label;
+use steadfast::event::ProcessEvent;
+use steadfast::failure::{FailureId, Settlement};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::audit::FailureEvidence;
+
+use crate::check::framework::Findings;
+
+const ESCALATED: &str = "an_escalated_failure_is_received";
+
+/// The failures of one incarnation that have yet to reach a receiver.
+#[derive(Default)]
+pub(super) struct Receipts {
+    processes: BTreeMap<ProcessId, Process>,
+    /// Escalated failures, each with the process that escalated it and its message.
+    escalated: BTreeMap<FailureId, (ProcessId, Label)>,
+    /// Failures that were returned to a caller that has yet to read them.
+    returned: BTreeMap<FailureId, Label>,
+    /// Failures that are about to be returned to such a caller.
+    in_transit: BTreeSet<FailureId>,
+    /// Failures that are about to be escalated through the link of a process.
+    linked: BTreeMap<FailureId, ProcessId>,
+    /// The senders of abnormal exit signals that a live process has received.
+    heard: BTreeSet<ProcessId>,
+    /// Failed processes, each with its parent, which has not received the exit, and the reason.
+    unheard: BTreeMap<ProcessId, (ProcessId, String)>,
+}
+
+#[derive(Default)]
+struct Process {
+    parent: Option<ProcessId>,
+    body: Body,
+    is_interrupted: bool,
+    has_returned_value: bool,
+    /// For one of the library's supervisors, the failed children for which it has yet to
+    /// create a failure, and their reasons.
+    failed_children: Option<Vec<(ProcessId, String)>>,
+}
+
+#[derive(Default, PartialEq, Eq)]
+enum Body {
+    #[default]
+    Running,
+    Ended,
+}
+
+/// A failure at the moment at which it is settled.
+pub(super) struct Settled {
+    pub(super) failure: FailureId,
+    pub(super) how: Settlement,
+    pub(super) what: Label,
+    pub(super) holder: Option<ProcessId>,
+    /// The process that settled it.
+    pub(super) by: Option<ProcessId>,
+    pub(super) panicking: bool,
+}
+
+/// Returns the text of a reason that is a failure of the process itself. A kill is the
+/// sender's decision.
+fn failure_text(reason: &ExitReason) -> Option<String> {
+    matches!(reason, ExitReason::Error(_) | ExitReason::Panic(_)).then(|| reason.to_string())
+}
+
+impl Receipts {
+    pub(super) fn audit(&mut self, evidence: &FailureEvidence) {
+        use FailureEvidence as E;
+        match evidence {
+            E::Settling { .. } => {}
+            E::Linked { failure, from } => {
+                self.linked.insert(*failure, *from);
+            }
+            E::InTransit(failure) => {
+                self.in_transit.insert(*failure);
+            }
+            E::Received(failure) => {
+                self.returned.remove(failure);
+            }
+            E::Signalled {
+                to,
+                from,
+                is_child_exit,
+                reason,
+            } => self.signalled(*to, *from, *is_child_exit, reason),
+            E::Supervises(id) => self.change(*id, |it| it.failed_children = Some(Vec::new())),
+            E::Interrupted(id) => self.change(*id, |it| it.is_interrupted = true),
+            E::BodyEnded(id) => self.change(*id, |it| it.body = Body::Ended),
+            E::ValueReturned(id) => self.change(*id, |it| it.has_returned_value = true),
+        }
+    }
+
+    fn change(&mut self, process: ProcessId, change: impl FnOnce(&mut Process)) {
+        if let Some(process) = self.processes.get_mut(&process) {
+            change(process);
+        }
+    }
+
+    fn signalled(
+        &mut self,
+        to: ProcessId,
+        from: Option<ProcessId>,
+        is_child_exit: bool,
+        reason: &ExitReason,
+    ) {
+        let receiver = self.processes.get_mut(&to);
+        let Some(receiver) = receiver.filter(|it| it.body == Body::Running) else {
+            return;
+        };
+        match from {
+            Some(child) if is_child_exit => {
+                self.unheard.remove(&child);
+                if let Some(failed) = &mut receiver.failed_children {
+                    failed.extend(failure_text(reason).map(|text| (child, text)));
+                }
+            }
+            Some(_) | None => {
+                self.heard.extend(from);
+                self.carried(reason);
+            }
+        }
+    }
+
+    /// Discharges the escalated failures that an exit reason contains.
+    fn carried(&mut self, reason: &ExitReason) {
+        if !self.escalated.is_empty() {
+            let text = reason.to_string();
+            self.escalated
+                .retain(|_, (_, what)| !text.contains(&**what));
+        }
+    }
+
+    pub(super) fn delivered(&mut self, holder: ProcessId, what: &str) {
+        self.change(holder, |supervisor| {
+            let Some(failed) = &mut supervisor.failed_children else {
+                return;
+            };
+            // One reason may be a prefix of another, and a failed start names no process.
+            let matches = failed.iter().enumerate();
+            let best = matches
+                .filter(|(_, (_, text))| what.contains(text))
+                .max_by_key(|(_, (child, text))| (what.contains(&child.to_string()), text.len()));
+            if let Some((place, _)) = best {
+                failed.remove(place);
+            }
+        });
+    }
+
+    pub(super) fn incident(&mut self, failure: FailureId, what: &str) {
+        self.returned.remove(&failure);
+        self.unheard.retain(|child, (_, text)| {
+            !(what.contains(&child.to_string()) && what.contains(&**text))
+        });
+    }
+
+    pub(super) fn settled(&mut self, settled: Settled, findings: &mut Findings) {
+        let (failure, what) = (settled.failure, settled.what);
+        let holder = settled.holder.and_then(|id| self.processes.get(&id));
+        match settled.how {
+            Settlement::Returned => {
+                // Any other process that returns a failure has the error in its hands.
+                let is_reply = settled.by == settled.holder
+                    && holder.is_some_and(|holder| holder.failed_children.is_some());
+                if self.in_transit.remove(&failure) || is_reply {
+                    self.returned.insert(failure, what);
+                }
+            }
+            Settlement::Escalated => match (self.linked.remove(&failure), settled.by) {
+                (Some(from), _) if !self.heard.remove(&from) => {
+                    let detail = format!(
+                        "{failure} was escalated through a link of {from}, but no live process \
+                         received the exit signal: {what}"
+                    );
+                    findings.violated(ESCALATED, detail);
+                }
+                (None, Some(by)) => {
+                    self.escalated.insert(failure, (by, what));
+                }
+                (Some(_), _) | (None, None) => {}
+            },
+            Settlement::EndedWithHolder => {
+                if !settled.panicking && holder.is_some_and(|holder| !holder.is_interrupted) {
+                    let detail = format!("{failure} ended with a holder that still runs: {what}");
+                    findings.violated("a_failure_ends_only_with_its_holder", detail);
+                }
+            }
+            Settlement::Reported => {}
+        }
+    }
+
+    pub(super) fn process(&mut self, event: &ProcessEvent, findings: &mut Findings) {
+        match event {
+            ProcessEvent::Spawned {
+                process, parent, ..
+            } => {
+                let entry = Process {
+                    parent: *parent,
+                    ..Process::default()
+                };
+                self.processes.insert(*process, entry);
+            }
+            ProcessEvent::Exited { process, reason } => self.exited(*process, reason, findings),
+            ProcessEvent::MessageDiscarded { .. } => {}
+        }
+    }
+
+    fn exited(&mut self, id: ProcessId, reason: &ExitReason, findings: &mut Findings) {
+        let Some(process) = self.processes.remove(&id) else {
+            return;
+        };
+        self.carried(reason);
+        let is_superseded = process.is_interrupted || reason.is_abnormal();
+        for (failure, (_, what)) in self.escalated.extract_if(.., |_, (by, _)| *by == id) {
+            if !is_superseded && !process.has_returned_value {
+                let detail = format!(
+                    "{id} escalated {failure} but exited with `{reason}`; exit with the \
+                     escalated reason, or call `into_error` or `report` instead: {what}"
+                );
+                findings.violated(ESCALATED, detail);
+            }
+        }
+        for (child, (_, text)) in self.unheard.extract_if(.., |_, (parent, _)| *parent == id) {
+            let detail = format!(
+                "{child} failed, but its parent {id} did not receive the exit and no incident \
+                 was reported: {text}"
+            );
+            findings.violated("a_failed_child_reaches_its_parent", detail);
+        }
+        let failed = process.failed_children.filter(|_| !process.is_interrupted);
+        for (child, text) in failed.into_iter().flatten() {
+            let detail = format!("supervisor {id} ignored the failure of {child}: {text}");
+            findings.violated("a_supervisor_settles_each_failed_child", detail);
+        }
+        if let (Some(parent), Body::Ended) = (process.parent, process.body)
+            && let Some(text) = failure_text(reason)
+        {
+            self.unheard.insert(id, (parent, text));
+        }
+    }
+
+    /// Reports a returned failure that can no longer be read.
+    pub(super) fn close(&self, findings: &mut Findings) {
+        if let Some((failure, what)) = self.returned.first_key_value() {
+            let detail = format!(
+                "{failure} was returned, but no caller read it and no incident was reported: \
+                 {what}"
+            );
+            findings.violated("a_returned_failure_is_received", detail);
+        }
+    }
+}

@@ -1,0 +1,639 @@
+//! Checks the semantics of links, monitors and exit requests.
+
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::fmt;
+use std::time::Duration;
+
+use serde::{Deserialize, Serialize};
+use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast::process::{ExitReason, MonitorRef, ProcessId, Signal};
+use steadfast::runtime::NodeId;
+use steadfast::supervision::ShutdownPolicy;
+
+use crate::check::framework::{Checker, ClockTolerance, Findings, note_text};
+use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+/// A signal that a process received; mirrors [`Signal`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ToldSignal {
+    /// An exit request, or the exit of a linked process.
+    Exit {
+        /// The process that sent the request or exited.
+        from: Option<ProcessId>,
+        /// The reason.
+        reason: ExitReason,
+        /// Whether this is the exit of a linked process.
+        linked: bool,
+    },
+    /// A monitored process exited.
+    Down {
+        /// The monitor.
+        monitor: MonitorRef,
+        /// The process.
+        process: ProcessId,
+        /// The exit reason.
+        reason: ExitReason,
+    },
+    /// A child exited.
+    ChildExited {
+        /// The child.
+        process: ProcessId,
+        /// The exit reason.
+        reason: ExitReason,
+    },
+}
+
+impl From<Signal> for ToldSignal {
+    fn from(signal: Signal) -> Self {
+        match signal {
+            Signal::Exit {
+                from,
+                reason,
+                linked,
+            } => Self::Exit {
+                from,
+                reason,
+                linked,
+            },
+            Signal::Down {
+                monitor,
+                process,
+                reason,
+            } => Self::Down {
+                monitor,
+                process,
+                reason,
+            },
+            Signal::ChildExited { process, reason } => Self::ChildExited { process, reason },
+        }
+    }
+}
+
+/// An action of a process or a signal that it received. The workload must record it at the
+/// same instant, with [`SimRuntime::note`](crate::SimRuntime::note).
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum SignalNote {
+    /// The process starts recording notes. No other process has referred to it yet.
+    Begins {
+        /// The process.
+        process: ProcessId,
+        /// Whether it traps exits.
+        traps: bool,
+    },
+    /// The process enables or disables exit trapping.
+    Traps {
+        /// The process.
+        process: ProcessId,
+        /// Whether it traps exits.
+        traps: bool,
+    },
+    /// The process links to another.
+    Links {
+        /// The process.
+        process: ProcessId,
+        /// The other process.
+        other: ProcessId,
+    },
+    /// The process unlinks from another.
+    Unlinks {
+        /// The process.
+        process: ProcessId,
+        /// The other process.
+        other: ProcessId,
+    },
+    /// The process monitors another.
+    Monitors {
+        /// The process.
+        process: ProcessId,
+        /// The monitored process.
+        other: ProcessId,
+        /// The monitor.
+        monitor: MonitorRef,
+    },
+    /// The process removes a monitor.
+    Demonitors {
+        /// The process.
+        process: ProcessId,
+        /// The monitor.
+        monitor: MonitorRef,
+    },
+    /// A process is sent an exit request.
+    Asked {
+        /// The sender; `None` if it is not a process.
+        from: Option<ProcessId>,
+        /// The process.
+        process: ProcessId,
+        /// The requested exit reason.
+        reason: ExitReason,
+    },
+    /// A process is killed.
+    Killed {
+        /// The process.
+        process: ProcessId,
+    },
+    /// The process receives a signal.
+    Told {
+        /// The process.
+        process: ProcessId,
+        /// The signal.
+        signal: ToldSignal,
+        /// Whether exit requests take priority over other signals, as with
+        /// [`Context::next`](steadfast::process::Context::next).
+        urgent_first: bool,
+    },
+    /// The body of the process is about to return or panic.
+    Ends {
+        /// The process.
+        process: ProcessId,
+        /// The resulting exit reason.
+        reason: ExitReason,
+    },
+    /// A caller that is not a process has awaited the exit of a process.
+    Awaited {
+        /// The process.
+        process: ProcessId,
+        /// The returned exit reason.
+        reason: ExitReason,
+    },
+}
+
+impl SignalNote {
+    /// The prefix of these notes.
+    pub const PREFIX: &str = "signal: ";
+
+    /// Parses a note. Returns `None` if it lacks the prefix.
+    ///
+    /// # Errors
+    ///
+    /// Returns the parse error if the note has the prefix but is malformed.
+    pub fn parse(note: &str) -> Option<Result<Self, String>> {
+        let text = note.strip_prefix(Self::PREFIX)?;
+        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+    }
+}
+
+impl fmt::Display for SignalNote {
+    /// Formats the value as a note.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
+        write!(f, "{}{text}", Self::PREFIX)
+    }
+}
+
+/// Checks signal delivery between processes, for workloads that record all their
+/// interactions as [`SignalNote`]s.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `a_signal_has_a_cause` | a process receives a signal that has no cause, has the wrong reason, or is a duplicate |
+/// | `signals_come_in_order` | a process receives signals out of order |
+/// | `a_signal_comes_soon` | a signal arrives more than a second late, or never |
+/// | `an_end_has_its_reason` | a process's exit reason is not the one that it returned or received by request or link |
+/// | `who_must_end_does` | a process runs for more than a second after a kill, or after an exit request that it does not trap |
+/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
+///
+/// A process must receive its signals within half a second. Memory is bounded by the number
+/// of recording processes and their pending signals.
+pub struct Signals {
+    processes: BTreeMap<ProcessId, Process>,
+    /// The exit reasons of the recording processes.
+    ended: BTreeMap<ProcessId, ExitReason>,
+    clocks: ClockTolerance,
+    core: Vec<NodeId>,
+}
+
+#[derive(Default)]
+struct Process {
+    parent: Option<ProcessId>,
+    notes: bool,
+    traps: bool,
+    links: BTreeSet<ProcessId>,
+    /// The processes that monitor this one.
+    monitors: BTreeMap<MonitorRef, ProcessId>,
+    /// Pending signals, each with the record index and time of its cause.
+    signals: VecDeque<(u64, u64, ToldSignal)>,
+    /// The reason that its body returned.
+    returned: Option<ExitReason>,
+    /// The reason with which it must exit, and since when.
+    exit: Option<(ExitReason, u64)>,
+    killed: Option<u64>,
+    /// Whether its exit reason may have been fixed when it was killed, because it was
+    /// already waiting for its children.
+    may_outlast_kill: bool,
+}
+
+impl Signals {
+    /// Maximum time for a signal to be delivered or a process to exit, on its node's clock.
+    pub const WITHIN: Duration = Duration::from_secs(1);
+
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            processes: BTreeMap::new(),
+            ended: BTreeMap::new(),
+            clocks: ClockTolerance::new(),
+            core: Vec::new(),
+        }
+    }
+
+    /// Delivers an exit signal, which is queued if trapped and may otherwise end the
+    /// process.
+    fn exit(
+        &mut self,
+        record: &Record,
+        to: ProcessId,
+        (from, reason, linked): (Option<ProcessId>, &ExitReason, bool),
+    ) {
+        let Some(process) = self.processes.get_mut(&to) else {
+            return;
+        };
+        if process.traps {
+            let reason = reason.clone();
+            let signal = ToldSignal::Exit {
+                from,
+                reason,
+                linked,
+            };
+            let mut waiting = process.signals.iter();
+            // Identical exit requests are coalesced.
+            if linked || !waiting.any(|(_, _, waiting)| *waiting == signal) {
+                process
+                    .signals
+                    .push_back((record.index, record.time, signal));
+            }
+        } else if *reason != ExitReason::Normal && process.exit.is_none() {
+            process.exit = Some((reason.clone(), record.time));
+        }
+    }
+
+    fn tell(&mut self, record: &Record, to: ProcessId, signal: ToldSignal) {
+        if let Some(process) = self.processes.get_mut(&to) {
+            process
+                .signals
+                .push_back((record.index, record.time, signal));
+        }
+    }
+
+    fn note(&mut self, record: &Record, note: SignalNote, findings: &mut Findings) {
+        match note {
+            SignalNote::Begins { process, traps } => {
+                if let Some(process) = self.processes.get_mut(&process) {
+                    process.notes = true;
+                    process.traps = traps;
+                }
+            }
+            SignalNote::Traps { process, traps } => {
+                if let Some(process) = self.processes.get_mut(&process) {
+                    process.traps = traps;
+                }
+            }
+            SignalNote::Links { .. }
+            | SignalNote::Unlinks { .. }
+            | SignalNote::Monitors { .. }
+            | SignalNote::Demonitors { .. } => self.tie(record, &note),
+            SignalNote::Asked {
+                from,
+                process,
+                reason,
+            } => self.exit(record, process, (from, &reason, false)),
+            SignalNote::Killed { process } => {
+                let has_children = self.processes.values().any(|it| it.parent == Some(process));
+                if let Some(process) = self.processes.get_mut(&process) {
+                    process.may_outlast_kill |= has_children && process.exit.is_some();
+                    process.killed.get_or_insert(record.time);
+                }
+            }
+            SignalNote::Told {
+                process,
+                signal,
+                urgent_first,
+            } => self.told(record, process, &signal, urgent_first, findings),
+            SignalNote::Ends { process, reason } => {
+                if let Some(process) = self.processes.get_mut(&process) {
+                    process.returned = Some(reason);
+                }
+            }
+            SignalNote::Awaited { process, reason } => {
+                let ended = self.ended.get(&process);
+                if reason != ExitReason::NoProcess && ended != Some(&reason) || ended.is_none() {
+                    let detail =
+                        format!("awaiting {process} returned {reason}, expected {ended:?}");
+                    findings.violated("a_signal_has_a_cause", detail);
+                }
+            }
+        }
+    }
+
+    /// Adds or removes a link or a monitor.
+    fn tie(&mut self, record: &Record, note: &SignalNote) {
+        match *note {
+            SignalNote::Links { process, other } => {
+                if self.processes.contains_key(&other) {
+                    let pairs = [(process, other), (other, process)];
+                    // A process cannot link to itself.
+                    for (one, other) in pairs.into_iter().filter(|(one, other)| one != other) {
+                        if let Some(one) = self.processes.get_mut(&one) {
+                            one.links.insert(other);
+                        }
+                    }
+                } else {
+                    let gone = (Some(other), &ExitReason::NoProcess, true);
+                    self.exit(record, process, gone);
+                }
+            }
+            SignalNote::Unlinks { process, other } => {
+                for (one, other) in [(process, other), (other, process)] {
+                    if let Some(one) = self.processes.get_mut(&one) {
+                        one.links.remove(&other);
+                    }
+                }
+            }
+            SignalNote::Monitors {
+                process,
+                other,
+                monitor,
+            } => {
+                if let Some(watched) = self.processes.get_mut(&other) {
+                    watched.monitors.insert(monitor, process);
+                } else {
+                    let signal = ToldSignal::Down {
+                        monitor,
+                        process: other,
+                        reason: ExitReason::NoProcess,
+                    };
+                    self.tell(record, process, signal);
+                }
+            }
+            SignalNote::Demonitors { process, monitor } => {
+                // Monitor references are unique only within a node.
+                for watched in self.processes.values_mut() {
+                    watched
+                        .monitors
+                        .retain(|known, watcher| (*known, *watcher) != (monitor, process));
+                }
+                if let Some(process) = self.processes.get_mut(&process) {
+                    process.signals.retain(|(_, _, signal)| {
+                        !matches!(signal, ToldSignal::Down { monitor: gone, .. }
+                            if *gone == monitor)
+                    });
+                }
+            }
+            SignalNote::Begins { .. }
+            | SignalNote::Traps { .. }
+            | SignalNote::Asked { .. }
+            | SignalNote::Killed { .. }
+            | SignalNote::Told { .. }
+            | SignalNote::Ends { .. }
+            | SignalNote::Awaited { .. } => {}
+        }
+    }
+
+    fn told(
+        &mut self,
+        record: &Record,
+        id: ProcessId,
+        signal: &ToldSignal,
+        urgent_first: bool,
+        findings: &mut Findings,
+    ) {
+        let Some(process) = self.processes.get_mut(&id) else {
+            return;
+        };
+        let mut waiting = process.signals.iter();
+        let Some(place) = waiting.position(|(_, _, waiting)| waiting == signal) else {
+            let detail = format!("{id} received {signal:?}, not one of {:?}", process.signals);
+            findings.violated("a_signal_has_a_cause", detail);
+            return;
+        };
+        let is_request =
+            |signal: &ToldSignal| matches!(signal, ToldSignal::Exit { linked: false, .. });
+        let Some((cause, since, _)) = process.signals.remove(place) else {
+            return;
+        };
+        let mut left = process.signals.iter();
+        let overtaken = left.find(|(earlier, _, other)| {
+            if urgent_first && is_request(signal) != is_request(other) {
+                is_request(other)
+            } else {
+                *earlier < cause
+            }
+        });
+        if let Some((_, _, overtaken)) = overtaken {
+            let detail = format!("{id} received {signal:?} before {overtaken:?}");
+            findings.violated("signals_come_in_order", detail);
+        }
+        if record.time
+            > self
+                .clocks
+                .latest(id.node, since, record.time, Self::WITHIN)
+        {
+            let after = Duration::from_nanos(record.time.saturating_sub(since));
+            let detail = format!("{id} received {signal:?} after {after:?}");
+            findings.violated("a_signal_comes_soon", detail);
+        }
+    }
+
+    fn exited(
+        &mut self,
+        record: &Record,
+        id: ProcessId,
+        reason: &ExitReason,
+        findings: &mut Findings,
+    ) {
+        let Some(gone) = self.processes.remove(&id) else {
+            return;
+        };
+        if gone.notes {
+            let parent = gone.parent.and_then(|parent| self.processes.get(&parent));
+            // An exiting process kills its remaining descendants.
+            let with_parent = parent.is_none_or(|parent| {
+                !parent.notes
+                    || parent.returned.is_some()
+                    || parent.killed.is_some()
+                    || parent.exit.is_some()
+            });
+            let expected = match (&gone.returned, gone.killed, &gone.exit) {
+                (Some(returned), ..) => Some(returned),
+                (None, Some(_), Some((exit, _))) if gone.may_outlast_kill && exit == reason => {
+                    Some(exit)
+                }
+                (None, Some(_), _) => Some(&ExitReason::Killed),
+                (None, None, Some((exit, _))) => Some(exit),
+                (None, None, None) => None,
+            };
+            if Some(reason) != expected && !(with_parent && *reason == ExitReason::Killed) {
+                let detail = format!("{id} ends with `{reason}`, not {expected:?}");
+                findings.violated("an_end_has_its_reason", detail);
+            }
+            self.check_end(record, id, &gone, findings);
+            self.ended.insert(id, reason.clone());
+        }
+        for partner in gone.links {
+            if let Some(partner) = self.processes.get_mut(&partner) {
+                partner.links.remove(&id);
+            }
+            self.exit(record, partner, (Some(id), reason, true));
+        }
+        for (monitor, watcher) in gone.monitors {
+            let signal = ToldSignal::Down {
+                monitor,
+                process: id,
+                reason: reason.clone(),
+            };
+            self.tell(record, watcher, signal);
+        }
+        if let Some(parent) = gone.parent {
+            let signal = ToldSignal::ChildExited {
+                process: id,
+                reason: reason.clone(),
+            };
+            self.tell(record, parent, signal);
+        }
+    }
+
+    /// Checks that a process that must exit does so in time.
+    fn check_end(
+        &self,
+        record: &Record,
+        id: ProcessId,
+        process: &Process,
+        findings: &mut Findings,
+    ) {
+        let since = process
+            .killed
+            .or(process.exit.as_ref().map(|(_, since)| *since));
+        let Some(since) = since.filter(|_| process.returned.is_none()) else {
+            return;
+        };
+        if record.time
+            > self
+                .clocks
+                .latest(id.node, since, record.time, Self::WITHIN)
+        {
+            let after = Duration::from_nanos(record.time.saturating_sub(since));
+            let detail = format!("{id} kept running for {after:?} although it must exit");
+            findings.violated("who_must_end_does", detail);
+        }
+    }
+
+    /// Checks that no signal is overdue once the run is quiescent.
+    fn rest(&self, record: &Record, findings: &mut Findings) {
+        for (id, process) in &self.processes {
+            if !process.notes || !self.core.contains(&id.node) {
+                continue;
+            }
+            self.check_end(record, *id, process, findings);
+            let late = process.signals.iter().find(|(_, since, _)| {
+                record.time
+                    > self
+                        .clocks
+                        .latest(id.node, *since, record.time, Self::WITHIN)
+            });
+            if let Some((_, _, signal)) = late {
+                let detail = format!("{id} did not receive {signal:?}");
+                findings.violated("a_signal_comes_soon", detail);
+            }
+        }
+    }
+
+    fn supervision(&mut self, record: &Record, event: &SupervisionEvent) {
+        match event {
+            SupervisionEvent::ChildStopping {
+                process,
+                shutdown: ShutdownPolicy::Brutal,
+                ..
+            }
+            | SupervisionEvent::ChildKilled { process, .. } => {
+                if let Some(process) = self.processes.get_mut(process) {
+                    process.killed.get_or_insert(record.time);
+                }
+            }
+            SupervisionEvent::ChildStopping {
+                supervisor,
+                process,
+                ..
+            } => {
+                let asked = (Some(*supervisor), &ExitReason::SHUTDOWN, false);
+                self.exit(record, *process, asked);
+            }
+            SupervisionEvent::SupervisorStarted { .. }
+            | SupervisionEvent::SupervisorReconfigured { .. }
+            | SupervisionEvent::ChildAdded { .. }
+            | SupervisionEvent::ChildRemoved { .. }
+            | SupervisionEvent::ChildStarted { .. }
+            | SupervisionEvent::ChildStartFailed { .. }
+            | SupervisionEvent::ChildIgnored { .. }
+            | SupervisionEvent::ChildExited { .. }
+            | SupervisionEvent::RestartScheduled { .. }
+            | SupervisionEvent::RestartCancelled { .. }
+            | SupervisionEvent::ChildLimitExceeded { .. }
+            | SupervisionEvent::IntensityExceeded { .. }
+            | SupervisionEvent::AutoShutdown { .. }
+            | SupervisionEvent::SupervisorStopping { .. }
+            | SupervisionEvent::SupervisorStopped { .. } => {}
+        }
+    }
+}
+
+impl Default for Signals {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for Signals {
+    fn name(&self) -> &'static str {
+        "signals"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Core(Event::Process(event)) => match event {
+                ProcessEvent::Spawned {
+                    process, parent, ..
+                } => {
+                    let entry = Process {
+                        parent: *parent,
+                        ..Process::default()
+                    };
+                    self.processes.insert(*process, entry);
+                }
+                ProcessEvent::Exited { process, reason } => {
+                    self.exited(record, *process, reason, findings);
+                }
+                ProcessEvent::MessageDiscarded { .. } => {}
+            },
+            TraceEvent::Core(Event::Supervision(event)) => self.supervision(record, event),
+            TraceEvent::Run(event) => {
+                self.clocks.observe(record);
+                match event {
+                    RunEvent::CoreHealed { core } => self.core.clone_from(core),
+                    RunEvent::PhaseStarted { phase: Phase::Stop } => self.rest(record, findings),
+                    RunEvent::PhaseStarted { .. } | RunEvent::Note { .. } | RunEvent::Finished => {}
+                }
+                match note_text(record).and_then(SignalNote::parse) {
+                    Some(Ok(note)) => self.note(record, note, findings),
+                    Some(Err(error)) => findings.violated("a_note_can_be_read", error),
+                    None => {}
+                }
+            }
+            TraceEvent::Node(event) => {
+                self.clocks.observe(record);
+                if let NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. } = event {
+                    self.processes
+                        .retain(|process, _| Some(process.node) != record.node);
+                }
+            }
+            TraceEvent::Fault(_) => self.clocks.observe(record),
+            TraceEvent::Core(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Task(_) => {}
+        }
+    }
+}

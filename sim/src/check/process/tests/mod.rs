@@ -1,0 +1,7 @@
+//! Tests of the checkers for processes, on valid and invalid traces.
+
+mod error_accounting;
+mod exits;
+mod orphans;
+mod receipts;
+mod signals;

@@ -1,0 +1,154 @@
+//! Tests of the evidence that error accounting demands from the receiver of a failure.
+
+use steadfast::event::{Event, FailureEvent};
+use steadfast::failure::{Settlement, Severity};
+use steadfast::process::ExitReason;
+use steadfast::runtime::audit::{Evidence, FailureEvidence};
+
+use crate::check::ErrorAccounting;
+use crate::check::fixture::History;
+
+fn broken(history: History) -> Vec<String> {
+    history.broken(&mut ErrorAccounting::new())
+}
+
+/// An exit reason that contains the message of failure 1.
+fn reason() -> ExitReason {
+    ExitReason::failed("failure 1")
+}
+
+/// Process 1 and its children 2 and 3.
+fn family() -> History {
+    let top = History::new().started().spawned(1, 0, "top");
+    top.spawned(2, 1, "top/a").spawned(3, 1, "top/b")
+}
+
+impl History {
+    fn shown(self, evidence: impl FnOnce(&Self) -> FailureEvidence) -> Self {
+        let evidence = evidence(&self);
+        self.attested(Evidence::Failure(evidence))
+    }
+
+    fn settled_by(self, process: u64, how: Settlement) -> Self {
+        let (by, panicking) = (Some(self.process(process)), false);
+        self.shown(|_| FailureEvidence::Settling { by, panicking })
+            .settled_as(1, how)
+    }
+
+    fn signalled(self, from: u64, to: u64) -> Self {
+        self.shown(|it| FailureEvidence::Signalled {
+            to: it.process(to),
+            from: Some(it.process(from)),
+            is_child_exit: to == 1,
+            reason: reason(),
+        })
+    }
+
+    fn body_ended(self, process: u64) -> Self {
+        self.shown(|it| FailureEvidence::BodyEnded(it.process(process)))
+    }
+
+    fn interrupted(self, process: u64) -> Self {
+        self.shown(|it| FailureEvidence::Interrupted(it.process(process)))
+    }
+
+    fn supervises(self) -> Self {
+        self.shown(|it| FailureEvidence::Supervises(it.process(1)))
+    }
+}
+
+#[test]
+fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
+    let escalated = || {
+        family()
+            .delivered(1, 2)
+            .settled_by(2, Settlement::Escalated)
+    };
+    let exits = |history: History| broken(history.exited(2, ExitReason::Normal));
+    assert_eq!(exits(escalated()), ["an_escalated_failure_is_received"]);
+    assert!(broken(escalated().exited(2, reason())).is_empty());
+    assert!(exits(escalated().signalled(2, 3)).is_empty());
+    assert!(exits(escalated().interrupted(2)).is_empty());
+    let value = |it: &History| FailureEvidence::ValueReturned(it.process(2));
+    assert!(exits(escalated().shown(value)).is_empty());
+}
+
+#[test]
+fn escalation_through_a_link_needs_a_live_receiver() {
+    let escalates = |history: History| {
+        let (failure, from) = (history.failure(1), history.process(2));
+        let linked = history
+            .delivered(1, 1)
+            .shown(|_| FailureEvidence::Linked { failure, from });
+        broken(linked.settled_by(1, Settlement::Escalated))
+    };
+    assert!(escalates(family().signalled(2, 3)).is_empty());
+    for unheard in [family(), family().body_ended(3).signalled(2, 3)] {
+        assert_eq!(escalates(unheard), ["an_escalated_failure_is_received"]);
+    }
+}
+
+#[test]
+fn error_in_a_reply_must_be_read_or_reported() {
+    let sent = || {
+        family()
+            .supervises()
+            .delivered(1, 1)
+            .settled_by(1, Settlement::Returned)
+    };
+    let stops = |history: History| broken(history.stopped(true));
+    assert_eq!(stops(sent()), ["a_returned_failure_is_received"]);
+    assert!(stops(sent().shown(|it| FailureEvidence::Received(it.failure(1)))).is_empty());
+    assert!(stops(sent().incident(1, Severity::Error)).is_empty());
+    assert!(stops(sent().crashed()).is_empty());
+}
+
+#[test]
+fn failure_ends_with_its_holder_only_if_that_is_terminated() {
+    let ends = |history: History| {
+        broken(
+            history
+                .delivered(1, 2)
+                .settled_by(2, Settlement::EndedWithHolder),
+        )
+    };
+    assert_eq!(ends(family()), ["a_failure_ends_only_with_its_holder"]);
+    assert!(ends(family().interrupted(2)).is_empty());
+}
+
+#[test]
+fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
+    let fails = |history: History| history.body_ended(2).exited(2, reason()).signalled(2, 1);
+    let exits = |history: History| broken(history.exited(1, ExitReason::SHUTDOWN));
+    assert!(exits(fails(family())).is_empty());
+    let late = fails(family().body_ended(1));
+    assert_eq!(exits(late), ["a_failed_child_reaches_its_parent"]);
+    let supervised = || fails(family().supervises());
+    assert_eq!(
+        exits(supervised()),
+        ["a_supervisor_settles_each_failed_child"]
+    );
+    assert!(exits(supervised().interrupted(1)).is_empty());
+}
+
+#[test]
+fn failed_children_are_told_apart_if_one_reason_is_a_prefix_of_the_other() {
+    let longer = |it: &History| FailureEvidence::Signalled {
+        to: it.process(1),
+        from: Some(it.process(3)),
+        is_child_exit: true,
+        reason: ExitReason::failed("failure 12"),
+    };
+    let delivered = |history: History, ordinal| {
+        let (failure, process) = (history.failure(ordinal), Some(history.process(1)));
+        let what = format!("error: failure {ordinal}").into();
+        history.core(Event::Failure(FailureEvent::Delivered {
+            failure,
+            process,
+            what,
+        }))
+    };
+    let both = family().supervises().signalled(2, 1).shown(longer);
+    let settled = delivered(delivered(both, 12), 1);
+    assert!(broken(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
+}

@@ -1,0 +1,10 @@
+//! Tests of the checkers for registries, on valid and invalid traces.
+
+mod agreement;
+mod answers;
+mod conflicts;
+mod exclusive;
+mod fixture;
+mod holders;
+mod lifecycle;
+mod watchers;

@@ -1,0 +1,54 @@
+//! Checks that a run progresses through its phases.
+
+use crate::check::framework::{Checker, Findings};
+use crate::trace::{Phase, Record, RunEvent, TraceEvent};
+
+/// Checks that the phases of a run occur in order and once each, and that a finished run
+/// has left the liveness phase, which means that its healed quorum converged.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `phases_come_in_order` | a phase starts twice, or after a later one |
+/// | `the_healed_core_converges` | the run ends in the liveness phase |
+///
+/// The driver of the run enforces the liveness timeout; see
+/// [`Limits::liveness`](crate::Limits::liveness).
+#[derive(Debug, Default)]
+pub struct Liveness {
+    phase: Option<Phase>,
+}
+
+impl Liveness {
+    /// Creates the checker.
+    #[must_use]
+    pub fn new() -> Self {
+        Self::default()
+    }
+}
+
+impl Checker for Liveness {
+    fn name(&self) -> &'static str {
+        "liveness"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let TraceEvent::Run(RunEvent::PhaseStarted { phase }) = &record.event {
+            if let Some(before) = self.phase.filter(|before| before >= phase) {
+                let detail = format!("phase {phase:?} begins after {before:?}");
+                findings.violated("phases_come_in_order", detail);
+            }
+            self.phase = Some(*phase);
+        }
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        if self.phase == Some(Phase::Liveness) {
+            let detail = "the run ended before the healed quorum converged";
+            findings.violated("the_healed_core_converges", detail);
+        }
+    }
+}

@@ -1,0 +1,584 @@
+//! Checks that services start after their dependencies and that boot events are accurate.
+
+use std::collections::BTreeMap;
+use std::fmt;
+
+use serde::{Deserialize, Serialize};
+use steadfast::Label;
+use steadfast::event::{BootEvent, Event, HealthStatus, ProcessEvent, SupervisionEvent};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::NodeId;
+
+use crate::check::framework::{Checker, Findings, note_text};
+use crate::trace::subject::subject;
+use crate::trace::{NodeEvent, Record, TraceEvent};
+
+/// The relevant settings of a service's spec.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceRules {
+    /// The service's name.
+    pub service: Label,
+    /// The phase in which it starts.
+    pub phase: Label,
+    /// The services that it depends on.
+    pub depends_on: Vec<Label>,
+    /// Whether it may exit normally.
+    pub transient: bool,
+    /// Number of consecutive failed checks after which it is unhealthy.
+    pub failures_to_unhealthy: u32,
+    /// Number of consecutive successful checks after which it is healthy again.
+    pub successes_to_healthy: u32,
+}
+
+/// The state of a boot, named as in its status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BootStateNote {
+    /// The boot has not started.
+    Waiting,
+    /// Services are starting.
+    Starting,
+    /// All services have started.
+    Running,
+    /// Services are stopping.
+    Stopping,
+    /// The boot has stopped.
+    Stopped,
+}
+
+/// The state of a service, named as in its status.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub enum ServiceStateNote {
+    /// The service has not started.
+    Waiting,
+    /// The service is running.
+    Running,
+    /// The service should be running but is not.
+    Down,
+    /// The service exited normally and is allowed to.
+    Finished,
+    /// The service declined to start.
+    Ignored,
+}
+
+/// A service's entry in a boot status.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct ServiceNote {
+    /// The service's name.
+    pub name: Label,
+    /// The service's phase.
+    pub phase: Label,
+    /// The service's state.
+    pub state: ServiceStateNote,
+    /// The service's process, if it is running.
+    pub process: Option<ProcessId>,
+    /// The service's health.
+    pub health: HealthStatus,
+    /// Number of times the service has started.
+    pub starts: u64,
+}
+
+/// The status of a boot, deserialized from the library's `BootStatus`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct StatusNote {
+    /// The state of the boot.
+    pub state: BootStateNote,
+    /// The services.
+    pub services: Vec<ServiceNote>,
+}
+
+/// A note that a workload records for [`Boots`].
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub enum BootNote {
+    /// Declares the services of the boot on the recording node.
+    Spec {
+        /// The path of the services' supervisor.
+        path: Label,
+        /// The phases, in order.
+        phases: Vec<Label>,
+        /// The services, in declaration order.
+        services: Vec<ServiceRules>,
+    },
+    /// A health check is running and will have this result.
+    Checked {
+        /// The service.
+        service: Label,
+        /// The service's process.
+        process: ProcessId,
+        /// The result. A check that fails, panics or times out counts as unhealthy.
+        result: HealthStatus,
+    },
+    /// A status returned by a boot handle, recorded at the same instant.
+    Status {
+        /// The node of the boot.
+        node: NodeId,
+        /// The returned status.
+        status: StatusNote,
+    },
+}
+
+impl BootNote {
+    /// The prefix of these notes.
+    pub const PREFIX: &str = "boot: ";
+
+    /// Parses a note. Returns `None` if it lacks the prefix.
+    ///
+    /// # Errors
+    ///
+    /// Returns the parse error if the note has the prefix but is malformed.
+    pub fn parse(note: &str) -> Option<Result<Self, String>> {
+        let text = note.strip_prefix(Self::PREFIX)?;
+        Some(serde_json::from_str(text).map_err(|error| error.to_string()))
+    }
+}
+
+impl fmt::Display for BootNote {
+    /// Formats the value as a note.
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let text = serde_json::to_string(self).map_err(|_| fmt::Error)?;
+        write!(f, "{}{text}", Self::PREFIX)
+    }
+}
+
+/// Checks boots against the specs, health checks and statuses that workloads record as
+/// [`BootNote`]s.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `services_start_after_what_they_need` | the planned order violates a phase or a dependency, or a service starts before a dependency or before its phase |
+/// | `a_boot_tells_what_happens` | a service starts, stops or fails to start and the matching boot event does not follow immediately |
+/// | `a_boot_is_complete_with_all_services` | a boot completes although a service has not been started |
+/// | `dependents_are_named` | a restart is attributed to a dependency that did not cause it, or the attribution is missing |
+/// | `health_is_what_checks_say` | a service's health does not follow from its latest checks or its exit |
+/// | `a_status_is_what_happened` | a status contradicts the events |
+/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
+///
+/// Memory is bounded by the number of services on all nodes.
+#[derive(Default)]
+pub struct Boots {
+    boots: BTreeMap<NodeId, Boot>,
+}
+
+#[derive(Default)]
+struct Boot {
+    path: Option<Label>,
+    phases: Vec<Label>,
+    rules: Vec<ServiceRules>,
+    supervisor: Option<ProcessId>,
+    state: Option<BootStateNote>,
+    begun: Vec<Label>,
+    phases_begun: usize,
+    services: BTreeMap<Label, Service>,
+    /// The boot event that must be emitted next.
+    due: Option<BootEvent>,
+    /// The service reported as restarted, and the dependency that caused it.
+    dependent: Option<(Label, Label)>,
+}
+
+#[derive(Default)]
+struct Service {
+    process: Option<ProcessId>,
+    state: Option<ServiceStateNote>,
+    starts: u64,
+    /// Record indices of the last start and stop.
+    started: u64,
+    stopped: u64,
+    /// The reported health and the expected health.
+    told: Option<HealthStatus>,
+    health: Option<HealthStatus>,
+    failures: u32,
+    successes: u32,
+}
+
+impl Boots {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            boots: BTreeMap::new(),
+        }
+    }
+
+    fn note(&mut self, record: &Record, note: BootNote, findings: &mut Findings) {
+        match (note, record.node) {
+            (
+                BootNote::Spec {
+                    path,
+                    phases,
+                    services,
+                },
+                Some(node),
+            ) => {
+                let boot = Boot {
+                    path: Some(path),
+                    phases,
+                    rules: services,
+                    ..Boot::default()
+                };
+                self.boots.insert(node, boot);
+            }
+            (
+                BootNote::Checked {
+                    service,
+                    process,
+                    result,
+                },
+                Some(node),
+            ) => {
+                if let Some(boot) = self.boots.get_mut(&node) {
+                    boot.checked(&service, process, result, findings);
+                }
+            }
+            (BootNote::Status { node, status }, _) => {
+                if let Some(boot) = self.boots.get(&node) {
+                    boot.compare(&status, findings);
+                }
+            }
+            (BootNote::Spec { .. } | BootNote::Checked { .. }, None) => {}
+        }
+    }
+}
+
+impl Boot {
+    fn rule(&self, service: &str) -> Option<&ServiceRules> {
+        self.rules.iter().find(|rule| &*rule.service == service)
+    }
+
+    fn supervision(&mut self, event: &SupervisionEvent) {
+        use SupervisionEvent as E;
+        match event {
+            E::ChildStarted { child, process, .. } => {
+                self.due = Some(BootEvent::ServiceStarted {
+                    service: child.clone(),
+                    process: *process,
+                });
+            }
+            E::ChildExited {
+                child,
+                process,
+                reason,
+                expected,
+                ..
+            } => {
+                let transient = self.rule(child).is_some_and(|rule| rule.transient);
+                let normal = matches!(reason, ExitReason::Normal | ExitReason::Shutdown(_));
+                if let Some(service) = self.services.get_mut(child)
+                    && service.process == Some(*process)
+                {
+                    let finished = transient && normal && !expected;
+                    service.state = Some(if finished {
+                        ServiceStateNote::Finished
+                    } else {
+                        ServiceStateNote::Down
+                    });
+                    self.due = Some(BootEvent::ServiceStopped {
+                        service: child.clone(),
+                    });
+                }
+            }
+            E::ChildStartFailed { child, reason, .. } => {
+                if let Some(service) = self.services.get_mut(child) {
+                    service.state = Some(ServiceStateNote::Down);
+                    service.health = Some(HealthStatus::Unhealthy);
+                }
+                self.due =
+                    (self.state == Some(BootStateNote::Starting)).then(|| BootEvent::Failed {
+                        service: child.clone(),
+                        reason: reason.clone(),
+                    });
+            }
+            E::ChildIgnored { child, .. } => {
+                let service = self.services.entry(child.clone()).or_default();
+                service.state = Some(ServiceStateNote::Ignored);
+                service.health = Some(HealthStatus::Healthy);
+                // No health change is reported before the first start.
+                service.told = service.told.or(service.health);
+                self.begin(child);
+            }
+            E::SupervisorStopping { .. } => self.state = Some(BootStateNote::Stopping),
+            E::SupervisorStopped { .. } => self.state = Some(BootStateNote::Stopped),
+            E::SupervisorStarted { .. }
+            | E::SupervisorReconfigured { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::RestartScheduled { .. }
+            | E::RestartCancelled { .. }
+            | E::ChildStopping { .. }
+            | E::ChildKilled { .. }
+            | E::ChildLimitExceeded { .. }
+            | E::IntensityExceeded { .. }
+            | E::AutoShutdown { .. } => {}
+        }
+    }
+
+    fn begin(&mut self, service: &Label) {
+        if !self.begun.contains(service) {
+            self.begun.push(service.clone());
+        }
+    }
+
+    fn boot(&mut self, record: u64, event: &BootEvent, findings: &mut Findings) {
+        match event {
+            BootEvent::Planned { order } => self.planned(order, findings),
+            BootEvent::PhaseStarted { phase } => {
+                let place = self.phases.iter().position(|known| known == phase);
+                let late = self.rules.iter().find(|rule| {
+                    let of = self.phases.iter().position(|known| *known == rule.phase);
+                    of < place && !self.begun.contains(&rule.service)
+                });
+                if place != Some(self.phases_begun) || late.is_some() {
+                    let detail = format!("{phase} begins before {late:?}");
+                    findings.violated("services_start_after_what_they_need", detail);
+                }
+                self.phases_begun += 1;
+            }
+            BootEvent::ServiceStarted { service, process } => {
+                self.started(record, service, *process, findings);
+            }
+            BootEvent::ServiceStopped { service } => {
+                let rule = self.services.get_mut(service);
+                if let Some(service) = rule {
+                    service.process = None;
+                    service.stopped = record;
+                    let finished = service.state == Some(ServiceStateNote::Finished);
+                    service.health = Some(if finished {
+                        HealthStatus::Healthy
+                    } else {
+                        HealthStatus::Unhealthy
+                    });
+                }
+            }
+            BootEvent::DependentRestarted {
+                service,
+                dependency,
+            } => {
+                self.dependent = Some((service.clone(), dependency.clone()));
+            }
+            BootEvent::HealthChanged {
+                service: name,
+                from,
+                to,
+                ..
+            } => {
+                let service = self.services.entry(name.clone()).or_default();
+                let is_wrong = service.health != Some(*to);
+                if service.told != Some(*from) || is_wrong || from == to {
+                    let (told, health) = (service.told, service.health);
+                    let detail = format!("{name}: {from:?} to {to:?}, not {told:?} to {health:?}");
+                    findings.violated("health_is_what_checks_say", detail);
+                }
+                service.told = Some(*to);
+            }
+            BootEvent::Completed => {
+                let left = self
+                    .rules
+                    .iter()
+                    .find(|rule| !self.begun.contains(&rule.service));
+                if left.is_some() || self.state != Some(BootStateNote::Starting) {
+                    let detail = format!("{left:?} has not started, {:?}", self.state);
+                    findings.violated("a_boot_is_complete_with_all_services", detail);
+                }
+                self.state = Some(BootStateNote::Running);
+            }
+            BootEvent::Failed { .. } => {}
+        }
+    }
+
+    fn planned(&mut self, order: &[Label], findings: &mut Findings) {
+        self.state = Some(BootStateNote::Starting);
+        self.begun.clear();
+        self.phases_begun = 0;
+        self.services.clear();
+        let place = |service: &Label| order.iter().position(|known| known == service);
+        let phase = |service: &Label| {
+            let phase = self.rule(service).map(|rule| &rule.phase);
+            self.phases.iter().position(|known| Some(known) == phase)
+        };
+        let complete = self.rules.len() == order.len();
+        let early = self.rules.iter().find(|rule| {
+            let own = place(&rule.service);
+            own.is_none() || rule.depends_on.iter().any(|needed| place(needed) > own)
+        });
+        if !complete || early.is_some() || !order.is_sorted_by_key(phase) {
+            let detail = format!("the order is {order:?}: {early:?}");
+            findings.violated("services_start_after_what_they_need", detail);
+        }
+    }
+
+    fn started(&mut self, record: u64, name: &Label, process: ProcessId, findings: &mut Findings) {
+        let Some(rule) = self.rule(name).cloned() else {
+            return;
+        };
+        let phase = self.phases.iter().position(|phase| *phase == rule.phase);
+        let missing = rule
+            .depends_on
+            .iter()
+            .find(|needed| !self.begun.contains(needed));
+        if missing.is_some() || phase >= Some(self.phases_begun) {
+            let detail = format!(
+                "{name} starts before {missing:?} or its phase {}",
+                rule.phase
+            );
+            findings.violated("services_start_after_what_they_need", detail);
+        }
+        let before = self.services.get(name).filter(|service| service.starts > 0);
+        let cause = before.and_then(|service| {
+            rule.depends_on.iter().find(|needed| {
+                let needed = self.services.get(*needed);
+                needed.is_some_and(|needed| needed.started > service.stopped)
+            })
+        });
+        let expected = cause.map(|cause| (name.clone(), cause.clone()));
+        let dependent = self.dependent.take();
+        if dependent != expected {
+            let detail =
+                format!("dependent restart reported as {dependent:?}, expected {expected:?}");
+            findings.violated("dependents_are_named", detail);
+        }
+        self.begin(name);
+        let service = self.services.entry(name.clone()).or_default();
+        service.process = Some(process);
+        service.state = Some(ServiceStateNote::Running);
+        service.starts += 1;
+        service.started = record;
+        service.health = Some(HealthStatus::Healthy);
+        // The first start is not a health change.
+        service.told = service.told.or(service.health);
+        (service.failures, service.successes) = (0, 0);
+    }
+
+    /// Handles a health check. The effect of the previous check must already be reported.
+    fn checked(
+        &mut self,
+        name: &Label,
+        process: ProcessId,
+        result: HealthStatus,
+        findings: &mut Findings,
+    ) {
+        let Some(rule) = self.rule(name).cloned() else {
+            return;
+        };
+        let running = matches!(
+            self.state,
+            Some(BootStateNote::Starting | BootStateNote::Running)
+        );
+        let Some(service) = self.services.get_mut(name) else {
+            return;
+        };
+        if service.process != Some(process) {
+            return;
+        }
+        if running && service.told != service.health {
+            let (told, health) = (service.told, service.health);
+            let detail = format!("{name} is reported as {told:?}, expected {health:?}");
+            findings.violated("health_is_what_checks_say", detail);
+        }
+        if result == HealthStatus::Unhealthy {
+            service.successes = 0;
+            service.failures += 1;
+            if service.failures >= rule.failures_to_unhealthy {
+                service.health = Some(result);
+            }
+        } else {
+            service.failures = 0;
+            service.successes += 1;
+            if service.health != Some(HealthStatus::Unhealthy)
+                || service.successes >= rule.successes_to_healthy
+            {
+                service.health = Some(result);
+            }
+        }
+    }
+
+    fn compare(&self, status: &StatusNote, findings: &mut Findings) {
+        let live = |state| matches!(state, BootStateNote::Starting | BootStateNote::Running);
+        let state = self.state.unwrap_or(BootStateNote::Waiting);
+        let mut wrong = (state != status.state).then(|| format!("it is {state:?}"));
+        if live(state) {
+            for found in &status.services {
+                let none = Service::default();
+                let service = self.services.get(&found.name).unwrap_or(&none);
+                let state = service.state.unwrap_or(ServiceStateNote::Waiting);
+                let expected = (state, service.process, service.starts);
+                let said = (found.state, found.process, found.starts);
+                let phase = self.rule(&found.name).map(|rule| &rule.phase);
+                // The last check may not have completed yet.
+                let healths = [service.health, service.told];
+                let healths = healths.map(|health| health.unwrap_or(HealthStatus::Unhealthy));
+                if said != expected
+                    || phase != Some(&found.phase)
+                    || !healths.contains(&found.health)
+                {
+                    wrong = Some(format!("{} is {expected:?}, not {said:?}", found.name));
+                }
+            }
+        }
+        if let Some(wrong) = wrong {
+            findings.violated("a_status_is_what_happened", wrong);
+        }
+    }
+}
+
+impl Checker for Boots {
+    fn name(&self) -> &'static str {
+        "boots"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match note_text(record).and_then(BootNote::parse) {
+            Some(Ok(note)) => self.note(record, note, findings),
+            Some(Err(error)) => findings.violated("a_note_can_be_read", error),
+            None => {}
+        }
+        let boot = record.node.and_then(|node| self.boots.get_mut(&node));
+        let Some(boot) = boot else { return };
+        if let TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }) =
+            &record.event
+        {
+            boot.state = None;
+            boot.supervisor = None;
+            boot.due = None;
+            return;
+        }
+        let TraceEvent::Core(event) = &record.event else {
+            return;
+        };
+        let named = matches!(event, Event::Boot(BootEvent::DependentRestarted { .. }));
+        let due = boot.due.take_if(|_| !named);
+        let said = if let Event::Boot(event) = event {
+            Some(event)
+        } else {
+            None
+        };
+        if let Some(due) = due.filter(|due| Some(due) != said) {
+            let detail = format!("{due:?} must follow, not {event:?}");
+            findings.violated("a_boot_tells_what_happens", detail);
+        }
+        match event {
+            Event::Boot(event) => boot.boot(record.index, event, findings),
+            Event::Supervision(event) if Some(subject(event).0) == boot.supervisor => {
+                boot.supervision(event);
+            }
+            Event::Process(ProcessEvent::Spawned { process, path, .. })
+                if Some(path) == boot.path.as_ref() =>
+            {
+                boot.supervisor = Some(*process);
+            }
+            Event::Process(ProcessEvent::Exited { process, .. })
+                if Some(*process) == boot.supervisor =>
+            {
+                boot.state = Some(BootStateNote::Stopped);
+            }
+            Event::Process(_)
+            | Event::Supervision(_)
+            | Event::Membership(_)
+            | Event::Registry(_)
+            | Event::Coordination(_)
+            | Event::Store(_)
+            | Event::Failure(_) => {}
+        }
+    }
+}

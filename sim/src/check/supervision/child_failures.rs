@@ -1,0 +1,220 @@
+//! Checks that supervisors report every child failure.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use steadfast::Label;
+use steadfast::event::{Event, FailureEvent, SupervisionEvent};
+use steadfast::failure::{FailureId, Severity};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::ShutdownPolicy;
+
+use crate::check::framework::{Checker, Findings, remove_ended};
+use crate::trace::subject::subject;
+use crate::trace::{Record, TraceEvent};
+
+/// Checks that each child failure is delivered to its supervisor, which must settle it.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `a_failed_child_is_a_failure` | a supervisor stops having received fewer failures than its children had |
+/// | `a_restart_is_a_warning` | the restart of a failed child is reported as an error |
+/// | `a_child_given_up_is_an_error` | giving up on a child, or the resulting exit of the supervisor, is reported as a warning |
+///
+/// A child fails if it exits abnormally on its own, fails to start, or does not stop as
+/// requested. Memory is bounded by the number of supervised children.
+#[derive(Default)]
+pub struct ChildFailures {
+    supervisors: BTreeMap<ProcessId, Supervisor>,
+    open: BTreeMap<FailureId, ProcessId>,
+}
+
+#[derive(Default)]
+struct Supervisor {
+    /// Whether the children are tasks, which are killed on request and on timeout.
+    tasks: bool,
+    started: BTreeSet<ProcessId>,
+    stops: BTreeMap<ProcessId, Stop>,
+    /// Numbers of child failures observed and of failures delivered.
+    seen: u64,
+    given: u64,
+    /// The severity with which the last failure was reported.
+    severity: Option<Severity>,
+    /// The last child that failed, cleared by the supervisor's next action.
+    failed: Option<Label>,
+}
+
+struct Stop {
+    shutdown: ShutdownPolicy,
+    killed: bool,
+}
+
+impl ChildFailures {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            supervisors: BTreeMap::new(),
+            open: BTreeMap::new(),
+        }
+    }
+
+    fn failure(&mut self, event: &FailureEvent) {
+        match event {
+            FailureEvent::Delivered {
+                failure,
+                process: Some(process),
+                ..
+            } => {
+                if let Some(supervisor) = self.supervisors.get_mut(process) {
+                    supervisor.given += 1;
+                    supervisor.severity = None;
+                    self.open.insert(*failure, *process);
+                }
+            }
+            FailureEvent::Incident {
+                severity,
+                failure: Some(failure),
+                ..
+            } => {
+                let holder = self.open.get(failure);
+                if let Some(supervisor) = holder.and_then(|id| self.supervisors.get_mut(id)) {
+                    supervisor.severity = Some(*severity);
+                }
+            }
+            FailureEvent::Settled { failure, .. } | FailureEvent::Dropped { failure, .. } => {
+                self.open.remove(failure);
+            }
+            FailureEvent::Delivered { process: None, .. }
+            | FailureEvent::Incident { failure: None, .. } => {}
+        }
+    }
+}
+
+impl Supervisor {
+    fn take(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
+        use SupervisionEvent as E;
+        match event {
+            E::ChildStarted { process, .. } => {
+                self.started.insert(*process);
+            }
+            E::ChildStopping {
+                process, shutdown, ..
+            } => {
+                let killed = *shutdown == ShutdownPolicy::Brutal;
+                let shutdown = *shutdown;
+                self.stops.insert(*process, Stop { shutdown, killed });
+            }
+            E::ChildKilled { process, .. } => {
+                if let Some(stop) = self.stops.get_mut(process) {
+                    stop.killed = true;
+                }
+            }
+            E::ChildExited {
+                child,
+                process,
+                reason,
+                ..
+            } => {
+                let stop = self.stops.remove(process);
+                // Failed starts are counted separately.
+                if self.started.remove(process) && self.is_failure(reason, stop.as_ref()) {
+                    self.seen += 1;
+                    self.failed = stop.is_none().then(|| child.clone());
+                    return;
+                }
+            }
+            E::ChildStartFailed { child, .. } => {
+                self.seen += 1;
+                self.failed = Some(child.clone());
+                return;
+            }
+            E::RestartScheduled { child, .. } => {
+                if self.failed.as_ref() == Some(child) && self.severity != Some(Severity::Warning) {
+                    let detail = format!("{id}: {child} failed, reported as {:?}", self.severity);
+                    findings.violated("a_restart_is_a_warning", detail);
+                }
+            }
+            E::ChildLimitExceeded { child, .. } | E::IntensityExceeded { child, .. } => {
+                if self.severity != Some(Severity::Error) {
+                    let detail = format!("{id}: {child} is reported as {:?}", self.severity);
+                    findings.violated("a_child_given_up_is_an_error", detail);
+                }
+            }
+            E::SupervisorStopped { .. } => {
+                if self.given < self.seen {
+                    let (seen, given) = (self.seen, self.given);
+                    let detail =
+                        format!("{id} observed {seen} child failures but received {given}");
+                    findings.violated("a_failed_child_is_a_failure", detail);
+                }
+            }
+            E::SupervisorStarted { .. }
+            | E::SupervisorReconfigured { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::ChildIgnored { .. }
+            | E::RestartCancelled { .. }
+            | E::AutoShutdown { .. }
+            | E::SupervisorStopping { .. } => {}
+        }
+        self.failed = None;
+    }
+
+    /// Returns whether the exit of a started process counts as a failure.
+    fn is_failure(&self, reason: &ExitReason, stop: Option<&Stop>) -> bool {
+        let abnormal = match reason {
+            ExitReason::Normal | ExitReason::Shutdown(_) => false,
+            ExitReason::Error(_)
+            | ExitReason::Panic(_)
+            | ExitReason::Killed
+            | ExitReason::NoProcess => true,
+        };
+        match stop {
+            Some(stop) if stop.killed && *reason == ExitReason::Killed => {
+                !self.tasks && matches!(stop.shutdown, ShutdownPolicy::Timeout(_))
+            }
+            Some(_) | None => abnormal,
+        }
+    }
+}
+
+impl Checker for ChildFailures {
+    fn name(&self) -> &'static str {
+        "child_failures"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Core(Event::Failure(event)) => self.failure(event),
+            TraceEvent::Core(Event::Supervision(event)) => {
+                let (id, _) = subject(event);
+                if let SupervisionEvent::SupervisorStarted { period, .. } = event {
+                    let supervisor = Supervisor {
+                        tasks: period.is_zero(),
+                        ..Supervisor::default()
+                    };
+                    self.supervisors.insert(id, supervisor);
+                }
+                if let Some(supervisor) = self.supervisors.get_mut(&id) {
+                    supervisor.take(id, event, findings);
+                }
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => {
+                remove_ended(&mut self.supervisors, record);
+                let supervisors = &self.supervisors;
+                self.open
+                    .retain(|_, holder| supervisors.contains_key(holder));
+            }
+        }
+    }
+}

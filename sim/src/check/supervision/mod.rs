@@ -1,0 +1,30 @@
+//! Checkers for supervisors and boots.
+//!
+//! - `child_order`, with `child_list`: the order of starts and stops.
+//! - `child_failures`: every failure of a child is reported.
+//! - `restart`: restarts are required, within their limits, and not lost.
+//! - `shutdown`: shutdown timeouts.
+//! - `spec`: supervisors follow their specs and respond correctly.
+//! - `boots`: the dependencies and health of services.
+
+mod boots;
+mod child_failures;
+mod child_list;
+mod child_order;
+mod restart;
+mod shutdown;
+mod spec;
+#[cfg(test)]
+mod tests;
+
+pub use boots::{
+    BootNote, BootStateNote, Boots, ServiceNote, ServiceRules, ServiceStateNote, StatusNote,
+};
+pub use child_failures::ChildFailures;
+pub use child_order::ChildOrder;
+pub use restart::RestartBudget;
+pub use shutdown::Shutdown;
+pub use spec::{
+    BackoffRules, ChildRules, LimitRules, Significance, SupervisorAnswer, SupervisorCall,
+    SupervisorNote, SupervisorRefusal, SupervisorRules, Supervisors,
+};

@@ -1,0 +1,75 @@
+//! Checks that restarts stay within their limits and that none is lost.
+
+use super::counts::RestartCounts;
+use super::pending::PendingRestarts;
+use super::rules::RestartRules;
+use crate::check::framework::{Checker, ClockTolerance, Findings};
+use crate::trace::{Record, TraceEvent};
+
+/// Checks that supervisors perform the required restarts within their limits, by counting
+/// the restarts independently.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `the_intensity_is_kept` | a restart is scheduled although the window is full |
+/// | `the_intensity_is_used_up_first` | a supervisor reports its intensity as exceeded although the window has room |
+/// | `restarts_are_counted` | a supervisor reports the wrong number of restarts in its window |
+/// | `an_exceeded_intensity_ends_the_supervisor` | a supervisor keeps running after its intensity is exceeded |
+/// | `only_failures_are_restarted` | a restart is scheduled for a child that is temporary, transient with a normal exit, or stopped on request |
+/// | `no_restart_is_lost` | an idle supervisor does not perform a due restart within a second |
+/// | `a_child_given_up_stays_down` | a restart is scheduled for a child that exceeded its own limit and has not been started since |
+///
+/// The window is sliding, and a restart that is exactly one period old still counts. It is
+/// measured on the node's clock; under drift, any count that the drift allows is accepted.
+/// A restart that has left the window is forgotten, even if the period is extended later. A
+/// restart counts as lost one second, on the node's clock, after it is due and no child is
+/// starting or stopping. A supervisor that is killed, or whose node crashes, is exempt.
+/// Memory is bounded by the restarts in one period and the number of children.
+pub struct RestartBudget {
+    counts: RestartCounts,
+    rules: RestartRules,
+    pending: PendingRestarts,
+    clocks: ClockTolerance,
+}
+
+impl RestartBudget {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            counts: RestartCounts::new(),
+            rules: RestartRules::new(),
+            pending: PendingRestarts::new(),
+            clocks: ClockTolerance::new(),
+        }
+    }
+}
+
+impl Default for RestartBudget {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for RestartBudget {
+    fn name(&self) -> &'static str {
+        "restart_budget"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Net(_) | TraceEvent::Disk(_) | TraceEvent::Task(_) => return,
+            TraceEvent::Node(_) | TraceEvent::Run(_) | TraceEvent::Fault(_) => {
+                self.clocks.observe(record);
+            }
+            TraceEvent::Core(_) => {}
+        }
+        self.counts.observe(record, &self.clocks, findings);
+        self.rules.observe(record, findings);
+        self.pending.observe(record, &self.clocks, findings);
+    }
+}

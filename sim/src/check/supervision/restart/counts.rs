@@ -1,0 +1,228 @@
+//! Counts the restarts in a supervisor's window.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, SupervisionEvent};
+use steadfast::process::ProcessId;
+use steadfast::runtime::NodeId;
+
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_ended};
+use crate::trace::subject::subject;
+use crate::trace::{Record, TraceEvent};
+
+/// Counts restarts independently and checks them against each supervisor's intensity.
+pub(super) struct RestartCounts {
+    supervisors: BTreeMap<ProcessId, Window>,
+    due: Deadlines<ProcessId>,
+}
+
+struct Window {
+    intensity: u32,
+    period: Duration,
+    restarts: VecDeque<Restarted>,
+    /// The time at which the intensity was exceeded.
+    exceeded: Option<u64>,
+    stopping: bool,
+}
+
+struct Restarted {
+    time: u64,
+    /// Whether the supervisor may already have dropped it from the window.
+    let_go: bool,
+}
+
+/// Lower and upper bounds on the number of restarts in the window.
+struct Count {
+    least: usize,
+    most: usize,
+}
+
+impl RestartCounts {
+    /// Maximum time for a supervisor to start shutting down after its intensity is
+    /// exceeded, on its node's clock.
+    const ENDS_WITHIN: Duration = Duration::from_secs(1);
+
+    pub(super) const fn new() -> Self {
+        Self {
+            supervisors: BTreeMap::new(),
+            due: Deadlines::new(),
+        }
+    }
+
+    /// Processes a record. Network, disk and task records are filtered out by the caller.
+    pub(super) fn observe(
+        &mut self,
+        record: &Record,
+        clocks: &ClockTolerance,
+        findings: &mut Findings,
+    ) {
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            self.supervision(record.time, event, clocks, findings);
+        } else {
+            remove_ended(&mut self.supervisors, record);
+        }
+        self.expire(record.time, clocks, findings);
+    }
+
+    fn supervision(
+        &mut self,
+        time: u64,
+        event: &SupervisionEvent,
+        clocks: &ClockTolerance,
+        findings: &mut Findings,
+    ) {
+        use SupervisionEvent as E;
+        let (id, _) = subject(event);
+        if let E::SupervisorStarted {
+            intensity, period, ..
+        } = event
+        {
+            let window = Window::new(*intensity, *period);
+            self.supervisors.insert(id, window);
+            return;
+        }
+        let Some(window) = self.supervisors.get_mut(&id) else {
+            return;
+        };
+        match event {
+            E::SupervisorReconfigured {
+                intensity, period, ..
+            } => {
+                window.intensity = *intensity;
+                window.period = *period;
+            }
+            E::RestartScheduled {
+                child, in_window, ..
+            } => window.restart(clocks, id, time, (child, *in_window), findings),
+            E::IntensityExceeded { in_window, .. } => {
+                window.exceed(clocks, id, time, *in_window, findings);
+                let until = clocks.latest(id.node, time, time, Self::ENDS_WITHIN);
+                self.due.set(until, id);
+            }
+            E::SupervisorStopping { .. } => window.stopping = true,
+            E::SupervisorStarted { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::ChildStarted { .. }
+            | E::ChildStartFailed { .. }
+            | E::ChildIgnored { .. }
+            | E::ChildExited { .. }
+            | E::RestartCancelled { .. }
+            | E::ChildStopping { .. }
+            | E::ChildKilled { .. }
+            | E::ChildLimitExceeded { .. }
+            | E::AutoShutdown { .. }
+            | E::SupervisorStopped { .. } => {}
+        }
+    }
+
+    fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
+        while let Some(id) = self.due.overdue(now) {
+            let found = self.supervisors.get(&id);
+            let Some(exceeded) = found.and_then(|found| found.exceeded.filter(|_| !found.stopping))
+            else {
+                continue;
+            };
+            let until = clocks.latest(id.node, exceeded, now, Self::ENDS_WITHIN);
+            if until >= now {
+                self.due.set(until, id);
+                continue;
+            }
+            let detail = format!("{id} exceeded its intensity and did not begin to stop");
+            findings.violated("an_exceeded_intensity_ends_the_supervisor", detail);
+        }
+    }
+}
+
+impl Window {
+    const fn new(intensity: u32, period: Duration) -> Self {
+        Self {
+            intensity,
+            period,
+            restarts: VecDeque::new(),
+            exceeded: None,
+            stopping: false,
+        }
+    }
+
+    /// Handles a scheduled restart.
+    fn restart(
+        &mut self,
+        clocks: &ClockTolerance,
+        supervisor: ProcessId,
+        time: u64,
+        (child, stated): (&Label, u32),
+        findings: &mut Findings,
+    ) {
+        if self.exceeded.is_some() {
+            let detail = format!("{supervisor} restarts {child} after its intensity was exceeded");
+            findings.violated("an_exceeded_intensity_ends_the_supervisor", detail);
+        }
+        let before = self.count(clocks, supervisor.node, time);
+        if before.least >= self.intensity as usize {
+            let detail = format!(
+                "{supervisor} restarts {child} after {} restarts in {:?}, of {} allowed",
+                before.least, self.period, self.intensity
+            );
+            findings.violated("the_intensity_is_kept", detail);
+        }
+        before.check(supervisor, stated, findings);
+        let let_go = false;
+        self.restarts.push_back(Restarted { time, let_go });
+    }
+
+    /// Handles a supervisor's report that its intensity is exceeded.
+    fn exceed(
+        &mut self,
+        clocks: &ClockTolerance,
+        supervisor: ProcessId,
+        time: u64,
+        stated: u32,
+        findings: &mut Findings,
+    ) {
+        self.exceeded = Some(time);
+        let before = self.count(clocks, supervisor.node, time);
+        if before.most < self.intensity as usize {
+            let detail = format!(
+                "{supervisor} ends after {} restarts in {:?}, of {} allowed",
+                before.most, self.period, self.intensity
+            );
+            findings.violated("the_intensity_is_used_up_first", detail);
+        }
+        before.check(supervisor, stated, findings);
+    }
+
+    /// Counts the restarts in the window at `now`.
+    fn count(&mut self, clocks: &ClockTolerance, node: NodeId, now: u64) -> Count {
+        let mut count = Count { least: 0, most: 0 };
+        let period = self.period;
+        self.restarts.retain_mut(|restart| {
+            let (youngest, oldest) = clocks.elapsed(node, restart.time, now);
+            if oldest <= period && !restart.let_go {
+                count.least += 1;
+            }
+            if youngest <= period {
+                count.most += 1;
+            }
+            restart.let_go |= oldest > period;
+            youngest <= period
+        });
+        count
+    }
+}
+
+impl Count {
+    /// Checks that the supervisor's reported count equals this count plus the current
+    /// restart.
+    fn check(&self, supervisor: ProcessId, stated: u32, findings: &mut Findings) {
+        let (least, most) = (self.least + 1, self.most + 1);
+        if !(least..=most).contains(&(stated as usize)) {
+            let detail = format!(
+                "{supervisor} counts {stated} restarts in its window, but there are {least}"
+            );
+            findings.violated("restarts_are_counted", detail);
+        }
+    }
+}

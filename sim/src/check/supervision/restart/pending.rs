@@ -1,0 +1,407 @@
+//! Restarts that supervisors still have to perform.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::{Restart, Strategy};
+
+use super::rules::is_needed;
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_ended};
+use crate::trace::subject::subject;
+use crate::trace::{Record, TraceEvent};
+
+/// Detects lost restarts.
+///
+/// A restart is pending for each child whose exit requires one, and for each sibling that
+/// was stopped to restart with it. It is resolved when the child starts, declines to start,
+/// exceeds its limit, is removed or is stopped on request, or when the supervisor exits. A
+/// static supervisor works sequentially, so time counts only while none of its children is
+/// starting or stopping.
+pub(super) struct PendingRestarts {
+    supervisors: BTreeMap<ProcessId, Supervisor>,
+    due: Deadlines<(ProcessId, Label)>,
+}
+
+struct Supervisor {
+    strategy: Strategy,
+    dynamic: bool,
+    children: BTreeMap<Label, Child>,
+    /// Counter that assigns the children their order.
+    added: u64,
+    /// Processes that are starting or stopping.
+    busy: BTreeSet<ProcessId>,
+    idle_since: u64,
+    pending: BTreeMap<Label, PendingRestart>,
+    restart: Option<Decision>,
+    stopping: bool,
+}
+
+struct Child {
+    restart: Restart,
+    order: u64,
+    process: Option<ProcessId>,
+    /// Record index of the latest start.
+    started: u64,
+    /// The process most recently requested to stop.
+    asked: Option<ProcessId>,
+    /// Whether its start was interrupted. Unless that was on request, a failed start
+    /// follows.
+    called_off: bool,
+    /// Whether its last start failed and no restart has been scheduled since.
+    start_failed: bool,
+}
+
+struct PendingRestart {
+    since: u64,
+    delay: Duration,
+    /// The child whose restart this one waits for, until that restart happens.
+    after: Option<Label>,
+}
+
+/// The most recently scheduled restart.
+struct Decision {
+    failed: Label,
+    record: u64,
+    /// Whether the next sibling stops are part of this restart.
+    takes_along: bool,
+}
+
+impl PendingRestarts {
+    /// Maximum time for an idle supervisor to perform a due restart, on its node's clock.
+    const DONE_WITHIN: Duration = Duration::from_secs(1);
+
+    pub(super) const fn new() -> Self {
+        Self {
+            supervisors: BTreeMap::new(),
+            due: Deadlines::new(),
+        }
+    }
+
+    /// Processes a record. Network, disk and task records are filtered out by the caller.
+    pub(super) fn observe(
+        &mut self,
+        record: &Record,
+        clocks: &ClockTolerance,
+        findings: &mut Findings,
+    ) {
+        match &record.event {
+            TraceEvent::Core(Event::Supervision(event)) => self.supervision(record, event, clocks),
+            TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
+                process,
+                parent: Some(parent),
+                ..
+            })) => {
+                if let Some(supervisor) = self.supervisors.get_mut(parent) {
+                    supervisor.busy.insert(*process);
+                }
+            }
+            TraceEvent::Core(_)
+            | TraceEvent::Run(_)
+            | TraceEvent::Node(_)
+            | TraceEvent::Task(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Fault(_) => remove_ended(&mut self.supervisors, record),
+        }
+        self.expire(record.time, clocks, findings);
+    }
+
+    fn supervision(&mut self, record: &Record, event: &SupervisionEvent, clocks: &ClockTolerance) {
+        let (id, _) = subject(event);
+        if let SupervisionEvent::SupervisorStarted {
+            strategy, dynamic, ..
+        } = event
+        {
+            let supervisor = Supervisor::new(*strategy, *dynamic, record.time);
+            self.supervisors.insert(id, supervisor);
+            return;
+        }
+        let Some(supervisor) = self.supervisors.get_mut(&id) else {
+            return;
+        };
+        for child in supervisor.take(record, event) {
+            let until = supervisor.latest(id, &child, record.time, clocks);
+            self.due.set(until, (id, child));
+        }
+    }
+
+    fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
+        while let Some((id, child)) = self.due.overdue(now) {
+            let Some(supervisor) = self.supervisors.get_mut(&id) else {
+                continue;
+            };
+            let Some(restart) = supervisor.pending.get(&child) else {
+                continue;
+            };
+            let since = restart.since;
+            let until = supervisor.latest(id, &child, now, clocks);
+            if until >= now {
+                self.due.set(until, (id, child));
+                continue;
+            }
+            supervisor.pending.remove(&child);
+            let late = Duration::from_nanos(now.saturating_sub(since));
+            let detail = format!("{id} has not restarted {child} after {late:?}");
+            findings.violated("no_restart_is_lost", detail);
+        }
+    }
+}
+
+impl Supervisor {
+    const fn new(strategy: Strategy, dynamic: bool, time: u64) -> Self {
+        Self {
+            strategy,
+            dynamic,
+            children: BTreeMap::new(),
+            added: 0,
+            busy: BTreeSet::new(),
+            idle_since: time,
+            pending: BTreeMap::new(),
+            restart: None,
+            stopping: false,
+        }
+    }
+
+    /// Applies an event and returns the children with a new pending restart.
+    fn take(&mut self, record: &Record, event: &SupervisionEvent) -> Vec<Label> {
+        use SupervisionEvent as E;
+        let time = record.time;
+        match event {
+            E::ChildAdded { child, restart, .. } => self.add(child, *restart),
+            E::ChildRemoved { child, .. } => {
+                self.children.remove(child);
+                return self.settled(child, time);
+            }
+            E::ChildStarted { child, process, .. } => {
+                self.rest(*process, time);
+                if let Some(known) = self.children.get_mut(child) {
+                    known.process = Some(*process);
+                    known.started = record.index;
+                    known.called_off = false;
+                    known.start_failed = false;
+                }
+                return self.settled(child, time);
+            }
+            E::ChildIgnored { child, .. } | E::ChildLimitExceeded { child, .. } => {
+                return self.settled(child, time);
+            }
+            E::RestartCancelled { child, .. } => {
+                self.pending.remove(child);
+                // As in OTP, siblings that wait for it stay down.
+                self.pending
+                    .retain(|_, restart| restart.after.as_ref() != Some(child));
+            }
+            E::ChildStartFailed { child, .. } => return self.start_failed(child, time),
+            E::ChildExited {
+                child,
+                process,
+                reason,
+                ..
+            } => {
+                self.rest(*process, time);
+                return self.exited(child, *process, reason, time);
+            }
+            E::RestartScheduled { child, delay, .. } => {
+                return self.decided(record, child, *delay);
+            }
+            E::ChildStopping { child, process, .. } => {
+                self.busy.insert(*process);
+                return self.asked(child, *process, time);
+            }
+            E::SupervisorReconfigured { strategy, .. } => {
+                self.strategy = *strategy;
+                self.restart = None;
+            }
+            E::IntensityExceeded { .. } | E::AutoShutdown { .. } | E::SupervisorStopping { .. } => {
+                self.stopping = true;
+                self.pending.clear();
+            }
+            E::SupervisorStarted { .. } | E::ChildKilled { .. } | E::SupervisorStopped { .. } => {}
+        }
+        Vec::new()
+    }
+
+    /// Returns the latest time at which the restart may still be pending.
+    fn latest(&self, id: ProcessId, child: &Label, now: u64, clocks: &ClockTolerance) -> u64 {
+        let Some(restart) = self.pending.get(child) else {
+            return 0;
+        };
+        let waits = restart.after.as_ref();
+        let waits = waits.is_some_and(|failed| self.pending.contains_key(failed));
+        let from = if waits || (!self.dynamic && !self.busy.is_empty()) {
+            now
+        } else if self.dynamic {
+            restart.since
+        } else {
+            restart.since.max(self.idle_since)
+        };
+        let due = clocks.latest(id.node, restart.since, now, restart.delay);
+        clocks.latest(
+            id.node,
+            from.max(due.min(now)),
+            now,
+            PendingRestarts::DONE_WITHIN,
+        )
+    }
+
+    fn add(&mut self, id: &Label, restart: Restart) {
+        self.added += 1;
+        let order = self.added;
+        let child = self.children.entry(id.clone()).or_insert(Child {
+            restart,
+            order,
+            process: None,
+            started: 0,
+            asked: None,
+            called_off: false,
+            start_failed: false,
+        });
+        child.restart = restart;
+    }
+
+    /// Marks a process as neither starting nor stopping.
+    fn rest(&mut self, process: ProcessId, time: u64) {
+        if self.busy.remove(&process) && self.busy.is_empty() {
+            self.idle_since = time;
+        }
+    }
+
+    fn expect(&mut self, child: &Label, since: u64, delay: Duration) -> Vec<Label> {
+        if self.stopping {
+            return Vec::new();
+        }
+        let after = None;
+        let restart = PendingRestart {
+            since,
+            delay,
+            after,
+        };
+        self.pending.insert(child.clone(), restart);
+        vec![child.clone()]
+    }
+
+    /// Resolves a pending restart and returns the restarts that were waiting for it.
+    fn settled(&mut self, child: &Label, time: u64) -> Vec<Label> {
+        self.pending.remove(child);
+        let mut released = Vec::new();
+        for (waiting, restart) in &mut self.pending {
+            if restart.after.as_ref() == Some(child) {
+                restart.after = None;
+                restart.since = time;
+                released.push(waiting.clone());
+            }
+        }
+        released
+    }
+
+    fn exited(
+        &mut self,
+        id: &Label,
+        process: ProcessId,
+        reason: &ExitReason,
+        time: u64,
+    ) -> Vec<Label> {
+        let Some(child) = self.children.get_mut(id) else {
+            return Vec::new();
+        };
+        let asked = child.asked == Some(process);
+        if child.process != Some(process) {
+            // The process had not started. The next event gives the outcome, unless the
+            // start was cancelled.
+            child.called_off = asked && self.pending.contains_key(id);
+            return if child.called_off {
+                self.settled(id, time)
+            } else {
+                Vec::new()
+            };
+        }
+        child.process = None;
+        if asked || !is_needed(child.restart, reason) {
+            return Vec::new();
+        }
+        self.expect(id, time, Duration::ZERO)
+    }
+
+    fn start_failed(&mut self, id: &Label, time: u64) -> Vec<Label> {
+        let Some(child) = self.children.get_mut(id) else {
+            return Vec::new();
+        };
+        child.start_failed = true;
+        let pending = std::mem::take(&mut child.called_off) || self.pending.contains_key(id);
+        // Otherwise this was a requested start or the initial one.
+        if pending {
+            self.expect(id, time, Duration::ZERO)
+        } else {
+            Vec::new()
+        }
+    }
+
+    fn decided(&mut self, record: &Record, id: &Label, delay: Duration) -> Vec<Label> {
+        let child = self.children.get_mut(id);
+        let own_end = child.is_some_and(|child| !std::mem::take(&mut child.start_failed));
+        let takes_along = match self.strategy {
+            Strategy::OneForOne => false,
+            // Pending calls are handled between a failed start and its immediate retry.
+            Strategy::OneForAll | Strategy::RestForOne => own_end || !delay.is_zero(),
+            // While a restart is delayed, callers may also stop children that do not depend
+            // on it.
+            Strategy::DependentsForOne => own_end && delay.is_zero(),
+        };
+        self.restart = Some(Decision {
+            failed: id.clone(),
+            record: record.index,
+            takes_along,
+        });
+        // Siblings with a pending restart of their own may be included in this one.
+        if self.strategy != Strategy::OneForOne && !self.dynamic {
+            for (sibling, restart) in &mut self.pending {
+                if sibling != id && restart.after.is_none() {
+                    restart.after = Some(id.clone());
+                }
+            }
+        }
+        self.expect(id, record.time, delay)
+    }
+
+    fn asked(&mut self, id: &Label, process: ProcessId, time: u64) -> Vec<Label> {
+        let order = |children: &BTreeMap<Label, Child>, id| {
+            children.get(id).map(|child: &Child| child.order)
+        };
+        let own_order = order(&self.children, id);
+        let Some(child) = self.children.get_mut(id) else {
+            return Vec::new();
+        };
+        child.asked = Some(process);
+        let (Some(decision), false) = (&self.restart, self.dynamic) else {
+            return Vec::new();
+        };
+        let (restart, started) = (child.restart, child.started);
+        let failed = decision.failed.clone();
+        let along = child.process == Some(process)
+            && restart != Restart::Temporary
+            && decision.takes_along
+            && self.pending.contains_key(&failed)
+            && failed != *id
+            && started < decision.record
+            && match self.strategy {
+                Strategy::OneForOne => false,
+                Strategy::OneForAll => true,
+                Strategy::RestForOne | Strategy::DependentsForOne => {
+                    own_order > order(&self.children, &failed)
+                }
+            };
+        if !along {
+            return Vec::new();
+        }
+        let restart = PendingRestart {
+            since: time,
+            delay: Duration::ZERO,
+            after: Some(failed),
+        };
+        self.pending.insert(id.clone(), restart);
+        vec![id.clone()]
+    }
+}

@@ -1,0 +1,147 @@
+//! The rules for which exits require a restart.
+
+use std::collections::BTreeMap;
+
+use steadfast::Label;
+use steadfast::event::{Event, SupervisionEvent};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::Restart;
+
+use crate::check::framework::{Findings, remove_ended};
+use crate::trace::subject::subject;
+use crate::trace::{Record, TraceEvent};
+
+/// Checks that supervisors restart only children that require it.
+#[derive(Default)]
+pub(super) struct RestartRules {
+    supervisors: BTreeMap<ProcessId, BTreeMap<Label, Child>>,
+}
+
+struct Child {
+    restart: Restart,
+    /// The reason that the child needs no restart; `None` if it needs one.
+    content: Option<&'static str>,
+    asked: Option<ProcessId>,
+    given_up: bool,
+}
+
+impl RestartRules {
+    pub(super) const fn new() -> Self {
+        Self {
+            supervisors: BTreeMap::new(),
+        }
+    }
+
+    /// Processes a record. Network, disk and task records are filtered out by the caller.
+    pub(super) fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
+            self.supervision(event, findings);
+        } else {
+            remove_ended(&mut self.supervisors, record);
+        }
+    }
+
+    fn supervision(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
+        use SupervisionEvent as E;
+        let (id, child) = subject(event);
+        if let E::SupervisorStarted { .. } = event {
+            self.supervisors.insert(id, BTreeMap::new());
+        }
+        let (Some(children), Some(label)) = (self.supervisors.get_mut(&id), child) else {
+            return;
+        };
+        if let E::ChildAdded { restart, .. } = event {
+            let child = children
+                .entry(label.clone())
+                .or_insert_with(|| Child::new(*restart));
+            child.restart = *restart;
+        }
+        if let E::ChildRemoved { .. } = event {
+            children.remove(label);
+        }
+        let Some(child) = children.get_mut(label) else {
+            return;
+        };
+        if let E::RestartScheduled { .. } = event {
+            child.check(id, label, findings);
+        }
+        child.take(event);
+    }
+}
+
+impl Child {
+    const fn new(restart: Restart) -> Self {
+        Self {
+            restart,
+            content: Some("has not ended"),
+            asked: None,
+            given_up: false,
+        }
+    }
+
+    fn take(&mut self, event: &SupervisionEvent) {
+        use SupervisionEvent as E;
+        match event {
+            E::ChildStarted { .. } => {
+                self.content = Some("runs");
+                self.given_up = false;
+            }
+            E::ChildStartFailed { .. } => {
+                self.content = (self.restart == Restart::Temporary).then_some("is temporary");
+            }
+            E::ChildStopping { process, .. } => self.asked = Some(*process),
+            E::ChildExited {
+                process, reason, ..
+            } => {
+                self.content = if self.asked == Some(*process) {
+                    Some("was stopped on request")
+                } else if is_needed(self.restart, reason) {
+                    None
+                } else {
+                    Some("exited in a way that requires no restart")
+                };
+            }
+            E::ChildLimitExceeded { .. } => self.given_up = true,
+            E::SupervisorStarted { .. }
+            | E::SupervisorReconfigured { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::ChildIgnored { .. }
+            | E::RestartScheduled { .. }
+            | E::RestartCancelled { .. }
+            | E::ChildKilled { .. }
+            | E::IntensityExceeded { .. }
+            | E::AutoShutdown { .. }
+            | E::SupervisorStopping { .. }
+            | E::SupervisorStopped { .. } => {}
+        }
+    }
+
+    fn check(&self, supervisor: ProcessId, id: &Label, findings: &mut Findings) {
+        if self.given_up {
+            let detail = format!("{supervisor} restarts {id}, which was given up");
+            findings.violated("a_child_given_up_stays_down", detail);
+        } else if let Some(why) = self.content {
+            let detail = format!("{supervisor} restarts {id}, which {why}");
+            findings.violated("only_failures_are_restarted", detail);
+        }
+    }
+}
+
+/// Returns whether an exit requires a restart, by OTP's rule: always for permanent
+/// children, after an abnormal exit for transient ones, and never for temporary ones.
+/// Deliberately reimplemented rather than taken from core.
+pub(crate) const fn is_needed(restart: Restart, reason: &ExitReason) -> bool {
+    match (restart, reason) {
+        (Restart::Temporary, _)
+        | (Restart::Transient, ExitReason::Normal | ExitReason::Shutdown(_)) => false,
+        (Restart::Permanent, _)
+        | (
+            Restart::Transient,
+            ExitReason::Error(_)
+            | ExitReason::Panic(_)
+            | ExitReason::Killed
+            | ExitReason::NoProcess,
+        ) => true,
+    }
+}

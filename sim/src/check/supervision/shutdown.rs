@@ -1,0 +1,330 @@
+//! Checks that every shutdown completes within its timeout.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast::process::ProcessId;
+use steadfast::runtime::{Incarnation, NodeId};
+use steadfast::supervision::ShutdownPolicy;
+
+use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings};
+use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
+
+/// Checks the graceful shutdown of children, supervisors and nodes.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `a_late_child_is_killed` | a child outlives its shutdown timeout without being killed |
+/// | `only_a_late_child_is_killed` | a child is killed before its timeout, without a timeout, or without a stop request |
+/// | `a_killed_child_ends` | a child is alive 50 ms after a kill or a brutal stop |
+/// | `a_stopped_supervisor_has_no_children` | a supervisor reports that it has stopped while it has a live child |
+/// | `a_node_stops_in_time` | a node's shutdown requires a kill, or never completes |
+///
+/// Timeouts are measured on the node's clock. Without clock faults, they are exact to
+/// within 50 ms of simulated time. A pause is added to a timeout, slowdown and drift scale
+/// it, and a fast clock shortens it. A node with a clock fault or pause during its shutdown
+/// may kill processes. A task supervisor (period zero) may receive a second, stricter stop
+/// request that emits no event, so its kills never count as early. Memory is bounded by the
+/// number of live processes.
+pub struct Shutdown {
+    alive: BTreeMap<ProcessId, Living>,
+    stops: BTreeMap<ProcessId, Stop>,
+    due: Deadlines<ProcessId>,
+    nodes: BTreeMap<NodeId, (Incarnation, u64)>,
+    clocks: ClockTolerance,
+    stopping: bool,
+}
+
+struct Living {
+    parent: Option<ProcessId>,
+    path: Label,
+    children: u64,
+    /// Whether it supervises tasks, whose timeouts can be shortened.
+    tasks: bool,
+}
+
+struct Stop {
+    asked: u64,
+    shutdown: ShutdownPolicy,
+    killed: Option<u64>,
+}
+
+impl Shutdown {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            alive: BTreeMap::new(),
+            stops: BTreeMap::new(),
+            due: Deadlines::new(),
+            nodes: BTreeMap::new(),
+            clocks: ClockTolerance::new(),
+            stopping: false,
+        }
+    }
+
+    fn process(&mut self, event: &ProcessEvent) {
+        match event {
+            ProcessEvent::Spawned {
+                process,
+                parent,
+                path,
+            } => {
+                if let Some(above) = parent.and_then(|parent| self.alive.get_mut(&parent)) {
+                    above.children += 1;
+                }
+                let living = Living {
+                    parent: *parent,
+                    path: path.clone(),
+                    children: 0,
+                    tasks: false,
+                };
+                self.alive.insert(*process, living);
+            }
+            ProcessEvent::Exited { process, .. } => {
+                self.stops.remove(process);
+                let gone = self.alive.remove(process);
+                let parent = gone.and_then(|gone| gone.parent);
+                if let Some(above) = parent.and_then(|parent| self.alive.get_mut(&parent)) {
+                    above.children = above.children.saturating_sub(1);
+                }
+            }
+            ProcessEvent::MessageDiscarded { .. } => {}
+        }
+    }
+
+    fn supervision(&mut self, time: u64, event: &SupervisionEvent, findings: &mut Findings) {
+        use SupervisionEvent as E;
+        match event {
+            E::SupervisorStarted {
+                supervisor, period, ..
+            } => {
+                if let Some(living) = self.alive.get_mut(supervisor) {
+                    living.tasks = period.is_zero();
+                }
+            }
+            E::ChildStopping {
+                process, shutdown, ..
+            } => self.asked(time, *process, *shutdown),
+            E::ChildKilled {
+                supervisor,
+                process,
+                ..
+            } => self.killed(time, *supervisor, *process, findings),
+            E::SupervisorStopped { supervisor } => self.supervisor_stopped(*supervisor, findings),
+            E::SupervisorReconfigured { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::ChildStarted { .. }
+            | E::ChildStartFailed { .. }
+            | E::ChildIgnored { .. }
+            | E::ChildExited { .. }
+            | E::RestartScheduled { .. }
+            | E::RestartCancelled { .. }
+            | E::ChildLimitExceeded { .. }
+            | E::IntensityExceeded { .. }
+            | E::AutoShutdown { .. }
+            | E::SupervisorStopping { .. } => {}
+        }
+    }
+
+    fn asked(&mut self, time: u64, process: ProcessId, shutdown: ShutdownPolicy) {
+        if !self.alive.contains_key(&process) {
+            // The process already exited, and its supervisor has not observed that yet.
+            return;
+        }
+        let stop = Stop {
+            asked: time,
+            shutdown,
+            killed: (shutdown == ShutdownPolicy::Brutal).then_some(time),
+        };
+        if let Some(until) = self.latest(process, &stop, time) {
+            self.due.set(until, process);
+        }
+        self.stops.insert(process, stop);
+    }
+
+    fn killed(
+        &mut self,
+        time: u64,
+        supervisor: ProcessId,
+        process: ProcessId,
+        findings: &mut Findings,
+    ) {
+        let Some(living) = self.alive.get(&process) else {
+            return;
+        };
+        let above = self.alive.get(&supervisor);
+        let strict = !above.is_some_and(|above| above.tasks);
+        let path = &living.path;
+        let fault = match self.stops.get(&process) {
+            None => Some("without a stop request".to_owned()),
+            Some(stop) => match stop.shutdown {
+                ShutdownPolicy::Timeout(limit) => {
+                    let earliest = self.clocks.earliest(process.node, stop.asked, time, limit);
+                    let after = Duration::from_nanos(time.saturating_sub(stop.asked));
+                    (strict && time < earliest)
+                        .then(|| format!("{after:?} after being asked to stop within {limit:?}"))
+                }
+                ShutdownPolicy::Infinite => strict.then(|| "although it has no limit".to_owned()),
+                ShutdownPolicy::Brutal => None,
+            },
+        };
+        if let Some(fault) = fault {
+            let detail = format!("{process} {path} was killed {fault}");
+            findings.violated("only_a_late_child_is_killed", detail);
+        }
+        let stop = Stop {
+            asked: time,
+            shutdown: ShutdownPolicy::Brutal,
+            killed: Some(time),
+        };
+        if let Some(until) = self.latest(process, &stop, time) {
+            self.due.set(until, process);
+        }
+        self.stops.insert(process, stop);
+    }
+
+    fn supervisor_stopped(&self, supervisor: ProcessId, findings: &mut Findings) {
+        let Some(living) = self
+            .alive
+            .get(&supervisor)
+            .filter(|living| living.children > 0)
+        else {
+            return;
+        };
+        let (path, count) = (&living.path, living.children);
+        let mut alive = self.alive.iter();
+        let child = alive.find(|(_, living)| living.parent == Some(supervisor));
+        let child = child.map_or_else(String::new, |(child, living)| {
+            format!(", such as {child} {}", living.path)
+        });
+        let detail = format!("{supervisor} {path} stopped with {count} children alive{child}");
+        findings.violated("a_stopped_supervisor_has_no_children", detail);
+    }
+
+    /// Returns the latest time by which the process must have exited or been killed.
+    fn latest(&self, process: ProcessId, stop: &Stop, now: u64) -> Option<u64> {
+        let (from, local) = match (stop.killed, stop.shutdown) {
+            (Some(killed), _) => (killed, Duration::ZERO),
+            (None, ShutdownPolicy::Timeout(limit)) => (stop.asked, limit),
+            (None, ShutdownPolicy::Brutal | ShutdownPolicy::Infinite) => return None,
+        };
+        Some(self.clocks.latest(process.node, from, now, local))
+    }
+
+    fn expire(&mut self, now: u64, findings: &mut Findings) {
+        while let Some(process) = self.due.overdue(now) {
+            let found = self.alive.get(&process).zip(self.stops.get(&process));
+            let Some((living, stop)) = found else {
+                continue;
+            };
+            let Some(until) = self.latest(process, stop, now) else {
+                continue;
+            };
+            if until >= now {
+                self.due.set(until, process);
+                continue;
+            }
+            let path = &living.path;
+            if stop.killed.is_some() {
+                let detail = format!("{process} {path} is alive after it was killed");
+                findings.violated("a_killed_child_ends", detail);
+            } else {
+                let detail = format!(
+                    "{process} {path} is alive, was not killed: {:?}",
+                    stop.shutdown
+                );
+                findings.violated("a_late_child_is_killed", detail);
+            }
+            self.stops.remove(&process);
+        }
+    }
+
+    fn node(&mut self, time: u64, node: NodeId, event: &NodeEvent, findings: &mut Findings) {
+        match event {
+            NodeEvent::Stopping { incarnation } => {
+                self.nodes.insert(node, (*incarnation, time));
+            }
+            NodeEvent::Stopped {
+                incarnation,
+                orderly,
+            } => {
+                let since = self.nodes.remove(&node).map_or(time, |(_, since)| since);
+                if !orderly && !self.clocks.is_disturbed(node, since, time) {
+                    let after = Duration::from_nanos(time.saturating_sub(since));
+                    let detail = format!("{node} stopped after {after:?}, but not gracefully");
+                    findings.violated("a_node_stops_in_time", detail);
+                }
+                self.forget(node, *incarnation);
+            }
+            NodeEvent::Crashed { incarnation, .. } => {
+                self.nodes.remove(&node);
+                self.forget(node, *incarnation);
+            }
+            NodeEvent::Started { .. } | NodeEvent::Paused | NodeEvent::Resumed => {}
+        }
+    }
+
+    fn forget(&mut self, node: NodeId, incarnation: Incarnation) {
+        let gone = |process: &ProcessId| process.node == node && process.incarnation <= incarnation;
+        self.alive.retain(|process, _| !gone(process));
+        self.stops.retain(|process, _| !gone(process));
+    }
+}
+
+impl Default for Shutdown {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for Shutdown {
+    fn name(&self) -> &'static str {
+        "shutdown"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Net(_) | TraceEvent::Disk(_) | TraceEvent::Task(_) => return,
+            TraceEvent::Core(Event::Process(event)) => self.process(event),
+            TraceEvent::Core(Event::Supervision(event)) => {
+                self.supervision(record.time, event, findings);
+            }
+            TraceEvent::Core(
+                Event::Boot(_)
+                | Event::Membership(_)
+                | Event::Store(_)
+                | Event::Registry(_)
+                | Event::Coordination(_)
+                | Event::Failure(_),
+            ) => {}
+            TraceEvent::Node(event) => {
+                self.clocks.observe(record);
+                if let Some(node) = record.node {
+                    self.node(record.time, node, event, findings);
+                }
+            }
+            TraceEvent::Run(event) => {
+                self.clocks.observe(record);
+                self.stopping |= *event == RunEvent::PhaseStarted { phase: Phase::Stop };
+            }
+            TraceEvent::Fault(_) => self.clocks.observe(record),
+        }
+        self.expire(record.time, findings);
+    }
+
+    fn finish(&mut self, findings: &mut Findings) {
+        // Nodes are stopped only in a run that reached the stop phase.
+        if let Some((node, _)) = self.nodes.first_key_value().filter(|_| self.stopping) {
+            let detail = format!("{node} never finished stopping");
+            findings.violated("a_node_stops_in_time", detail);
+        }
+    }
+}

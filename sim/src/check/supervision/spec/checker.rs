@@ -1,0 +1,585 @@
+//! The checker for supervisor specs and responses.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::runtime::NodeId;
+use steadfast::supervision::ShutdownPolicy;
+
+use super::compliance::{Conduct, Moment};
+use super::note::{
+    SupervisorAnswer, SupervisorCall, SupervisorNote, SupervisorRefusal, SupervisorRules,
+};
+use super::responses::{Dialogue, Step};
+use super::view::View;
+use crate::check::framework::{Checker, ClockTolerance, Findings, note_text};
+use crate::check::supervision::restart::is_needed;
+use crate::trace::subject::subject;
+use crate::trace::{NodeEvent, Record, TraceEvent};
+
+/// Checks supervisors against the specs, calls and responses that the workload records as
+/// [`SupervisorNote`]s.
+///
+/// | invariant | violated when |
+/// |---|---|
+/// | `an_answer_is_right` | a response matches the events at no instant during the call |
+/// | `an_answer_comes_in_time` | a call times out early, or a read-only call times out at all |
+/// | `a_delay_is_what_the_spec_says` | a restart delay differs from the configured backoff |
+/// | `a_restart_waits_for_its_delay` | a child restarts before its delay has elapsed |
+/// | `a_child_keeps_its_own_limit`, `a_child_uses_its_own_limit` | a child restarts above its own limit, or is given up below it |
+/// | `a_child_starts_when_it_says_so` | a start that requires an acknowledgement completes without one |
+/// | `a_start_has_its_time`, `a_start_keeps_to_its_limit` | a start is aborted before its timeout, or continues after it |
+/// | `a_child_waits_for_what_it_needs` | a child starts while the restart of a child that it follows is pending |
+/// | `dependents_are_restarted`, `only_dependents_are_restarted` | a dependent of a restarted child keeps running, or an unrelated child is stopped |
+/// | `no_more_children_than_allowed` | a dynamic supervisor adds a child above its maximum |
+/// | `a_supervisor_ends_for_a_reason` | a supervisor stops without a request, an exceeded limit or a child exit that requires it |
+/// | `peers_end_together` | a child keeps running for two seconds after a peer has exited permanently |
+/// | `it_stops_when_all_have_ended` | a supervisor that must stop with its last child keeps running |
+/// | `a_note_can_be_read` | a note has this checker's prefix but is malformed |
+///
+/// Supervisors without a recorded spec are not checked. Memory is bounded by the children
+/// of the checked supervisors and their events during a call.
+pub struct Supervisors {
+    rules: BTreeMap<(NodeId, Label), SupervisorRules>,
+    supervisors: BTreeMap<ProcessId, Supervisor>,
+    /// The supervisor of each pending call.
+    calls: BTreeMap<u64, ProcessId>,
+    clocks: ClockTolerance,
+    stopping: bool,
+}
+
+struct Call {
+    asked: SupervisorCall,
+    limit: Duration,
+    record: u64,
+    time: u64,
+    /// Index of the last step before the call.
+    from: usize,
+}
+
+struct Supervisor {
+    path: Label,
+    rules: SupervisorRules,
+    max_children: Option<usize>,
+    view: View,
+    conduct: Conduct,
+    /// The steps since the start of the oldest pending call.
+    steps: Vec<Step>,
+    calls: BTreeMap<u64, Call>,
+    /// Whether the supervisor has a reason to stop.
+    has_cause: bool,
+    killed: bool,
+    /// Whether every child has had its initial start attempt.
+    has_begun: bool,
+    /// The child whose exit requires the supervisor to stop next.
+    last_ended: Option<Label>,
+    ended: Option<ExitReason>,
+    /// Processes whose peer has exited permanently, with the time of that exit.
+    without_peer: BTreeMap<ProcessId, u64>,
+}
+
+impl Supervisors {
+    /// Creates the checker.
+    #[must_use]
+    pub const fn new() -> Self {
+        Self {
+            rules: BTreeMap::new(),
+            supervisors: BTreeMap::new(),
+            calls: BTreeMap::new(),
+            clocks: ClockTolerance::new(),
+            stopping: false,
+        }
+    }
+
+    fn note(&mut self, record: &Record, note: SupervisorNote, findings: &mut Findings) {
+        match note {
+            SupervisorNote::Spec { path, rules } => {
+                if let Some(node) = record.node {
+                    self.rules.insert((node, path), rules);
+                }
+            }
+            SupervisorNote::Ready(process) => {
+                for supervisor in self.supervisors.values_mut() {
+                    if supervisor.view.of_process(process).is_some() {
+                        supervisor.conduct.is_ready(process);
+                    }
+                }
+            }
+            SupervisorNote::Called {
+                call,
+                supervisor: id,
+                asked,
+                limit,
+            } => {
+                if let Some(supervisor) = self.supervisors.get_mut(&id) {
+                    self.calls.insert(call, id);
+                    supervisor.called(record, call, asked, limit);
+                }
+            }
+            SupervisorNote::Answered { call, answer } => {
+                let id = self.calls.remove(&call);
+                let Some(id) = id else { return };
+                if let Some(supervisor) = self.supervisors.get_mut(&id) {
+                    supervisor.answered(record, id, call, &answer, &self.clocks, findings);
+                    if supervisor.ended.is_some() && supervisor.calls.is_empty() {
+                        self.supervisors.remove(&id);
+                    }
+                }
+            }
+        }
+    }
+
+    fn supervision(&mut self, record: &Record, event: &SupervisionEvent, findings: &mut Findings) {
+        let (id, _) = subject(event);
+        if let SupervisionEvent::ChildStopping { process, .. }
+        | SupervisionEvent::ChildKilled { process, .. } = event
+            && let Some(nested) = self.supervisors.get_mut(process)
+        {
+            nested.has_cause = true;
+            nested.killed |= matches!(
+                event,
+                SupervisionEvent::ChildKilled { .. }
+                    | SupervisionEvent::ChildStopping {
+                        shutdown: ShutdownPolicy::Brutal,
+                        ..
+                    }
+            );
+        }
+        if let (Some(view), Some(supervisor)) = (View::begin(event), self.supervisors.get_mut(&id))
+        {
+            supervisor.view = view;
+        }
+        if let Some(supervisor) = self.supervisors.get_mut(&id) {
+            let stopping = self.stopping;
+            supervisor.take(record, id, event, (&self.clocks, stopping), findings);
+        }
+    }
+
+    fn process(&mut self, record: &Record, event: &ProcessEvent, findings: &mut Findings) {
+        match event {
+            ProcessEvent::Spawned {
+                process,
+                parent,
+                path,
+            } => {
+                if let Some(parent) = parent
+                    && let Some(supervisor) = self.supervisors.get_mut(parent)
+                {
+                    supervisor.spawned(record, (*parent, *process), path, &self.clocks, findings);
+                }
+                if let Some(rules) = self.rules.get(&(process.node, path.clone())) {
+                    let supervisor = Supervisor::new(path.clone(), rules.clone());
+                    self.supervisors.insert(*process, supervisor);
+                }
+            }
+            ProcessEvent::Exited { process, reason } => {
+                let Some(supervisor) = self.supervisors.get_mut(process) else {
+                    return;
+                };
+                supervisor.ended = Some(reason.clone());
+                if supervisor.calls.is_empty() {
+                    self.supervisors.remove(process);
+                }
+            }
+            ProcessEvent::MessageDiscarded { .. } => {}
+        }
+    }
+
+    /// Removes the supervisors and pending calls of a terminated incarnation.
+    fn forget(&mut self, node: NodeId) {
+        self.supervisors.retain(|process, _| process.node != node);
+        self.calls.retain(|_, process| process.node != node);
+    }
+}
+
+impl Default for Supervisors {
+    fn default() -> Self {
+        Self::new()
+    }
+}
+
+impl Checker for Supervisors {
+    fn name(&self) -> &'static str {
+        "supervisors"
+    }
+
+    fn reads_traffic(&self) -> bool {
+        false
+    }
+
+    fn observe(&mut self, record: &Record, findings: &mut Findings) {
+        match &record.event {
+            TraceEvent::Core(Event::Supervision(event)) => {
+                self.supervision(record, event, findings);
+            }
+            TraceEvent::Core(Event::Process(event)) => self.process(record, event, findings),
+            TraceEvent::Run(_) => {
+                self.clocks.observe(record);
+                match note_text(record).and_then(SupervisorNote::parse) {
+                    Some(Ok(note)) => self.note(record, note, findings),
+                    Some(Err(error)) => findings.violated("a_note_can_be_read", error),
+                    None => {}
+                }
+            }
+            TraceEvent::Node(event) => {
+                self.clocks.observe(record);
+                match (event, record.node) {
+                    (NodeEvent::Stopping { .. }, _) => self.stopping = true,
+                    (NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }, Some(node)) => {
+                        self.forget(node);
+                    }
+                    (
+                        NodeEvent::Started { .. }
+                        | NodeEvent::Crashed { .. }
+                        | NodeEvent::Stopped { .. }
+                        | NodeEvent::Paused
+                        | NodeEvent::Resumed,
+                        _,
+                    ) => {}
+                }
+            }
+            TraceEvent::Fault(_) => self.clocks.observe(record),
+            TraceEvent::Core(_)
+            | TraceEvent::Net(_)
+            | TraceEvent::Disk(_)
+            | TraceEvent::Task(_) => {}
+        }
+    }
+}
+
+impl Supervisor {
+    fn new(path: Label, rules: SupervisorRules) -> Self {
+        Self {
+            path,
+            max_children: rules.max_children,
+            rules,
+            view: View::new(),
+            conduct: Conduct::default(),
+            steps: Vec::new(),
+            calls: BTreeMap::new(),
+            has_cause: false,
+            killed: false,
+            has_begun: false,
+            last_ended: None,
+            ended: None,
+            without_peer: BTreeMap::new(),
+        }
+    }
+
+    fn called(&mut self, record: &Record, call: u64, asked: SupervisorCall, limit: Duration) {
+        self.has_cause |= asked == SupervisorCall::Stop;
+        if self.steps.is_empty() {
+            self.step(None);
+        }
+        let call_made = Call {
+            asked,
+            limit,
+            record: record.index,
+            time: record.time,
+            from: self.steps.len() - 1,
+        };
+        self.calls.insert(call, call_made);
+    }
+
+    fn answered(
+        &mut self,
+        record: &Record,
+        id: ProcessId,
+        call: u64,
+        answer: &SupervisorAnswer,
+        clocks: &ClockTolerance,
+        findings: &mut Findings,
+    ) {
+        let Some(call) = self.calls.remove(&call) else {
+            return;
+        };
+        // A stop call that times out kills the supervisor.
+        let kills = |stop: &Call| {
+            let earliest = clocks.earliest(id.node, stop.time, record.time, stop.limit);
+            stop.asked == SupervisorCall::Stop && record.time >= earliest
+        };
+        let dialogue = Dialogue {
+            asked: &call.asked,
+            steps: &self.steps[call.from..],
+            rules: &self.rules,
+            ended: self.ended.as_ref(),
+            killed: self.killed || self.calls.values().any(kills),
+            since: call.record,
+        };
+        if let Err(why) = dialogue.judge(answer) {
+            let (path, asked) = (&self.path, &call.asked);
+            let detail = format!("{path}: {asked:?} returned {answer:?}, but {why}");
+            findings.violated("an_answer_is_right", detail);
+        }
+        if let SupervisorAnswer::Refused(
+            SupervisorRefusal::TimedOut(limit) | SupervisorRefusal::Killed(limit),
+        ) = answer
+        {
+            if let SupervisorCall::RestartGroup(_) = call.asked {
+                // The restart continues after the caller has timed out.
+                self.conduct.group_restarts();
+            }
+            let earliest = clocks.earliest(id.node, call.time, record.time, call.limit);
+            let reads = matches!(
+                call.asked,
+                SupervisorCall::WhichChildren
+                    | SupervisorCall::WhichChild(_)
+                    | SupervisorCall::CountChildren
+                    | SupervisorCall::FindSupervisor(_)
+            );
+            if *limit != call.limit || record.time < earliest || reads {
+                let after = Duration::from_nanos(record.time.saturating_sub(call.time));
+                let detail = format!("{:?} timed out after {after:?}: {answer:?}", call.asked);
+                findings.violated("an_answer_comes_in_time", detail);
+            }
+        }
+        if self.calls.is_empty() {
+            self.steps.clear();
+        }
+    }
+
+    /// Records a step for the pending calls.
+    fn step(&mut self, event: Option<&SupervisionEvent>) {
+        self.steps.push(Step {
+            event: event.cloned(),
+            view: self.view.clone(),
+            max_children: self.max_children,
+        });
+    }
+
+    fn moment<'a>(
+        &'a self,
+        record: &Record,
+        supervisor: ProcessId,
+        asked_for: &'a BTreeSet<Label>,
+        clocks: &'a ClockTolerance,
+    ) -> Moment<'a> {
+        let mut calls = self.calls.values();
+        Moment {
+            supervisor,
+            record: record.index,
+            time: record.time,
+            clocks,
+            rules: &self.rules,
+            asked_for,
+            group_asked_for: calls
+                .any(|call| matches!(call.asked, SupervisorCall::RestartGroup(_))),
+        }
+    }
+
+    /// Returns the children that pending calls are starting.
+    fn asked_for(&self) -> BTreeSet<Label> {
+        let calls = self.calls.values();
+        calls
+            .filter_map(|call| match &call.asked {
+                SupervisorCall::StartChild { id, .. } | SupervisorCall::RestartChild(id) => {
+                    Some(id.clone())
+                }
+                SupervisorCall::RestartGroup(_)
+                | SupervisorCall::TerminateChild(_)
+                | SupervisorCall::TerminateProcess(_)
+                | SupervisorCall::DeleteChild(_)
+                | SupervisorCall::WhichChildren
+                | SupervisorCall::WhichChild(_)
+                | SupervisorCall::CountChildren
+                | SupervisorCall::FindSupervisor(_)
+                | SupervisorCall::Reconfigure { .. }
+                | SupervisorCall::Stop => None,
+            })
+            .collect()
+    }
+
+    fn spawned(
+        &mut self,
+        record: &Record,
+        (id, process): (ProcessId, ProcessId),
+        path: &str,
+        clocks: &ClockTolerance,
+        findings: &mut Findings,
+    ) {
+        let child: Label = path.rsplit('/').next().unwrap_or(path).into();
+        let asked_for = self.asked_for();
+        let mut conduct = std::mem::take(&mut self.conduct);
+        let moment = self.moment(record, id, &asked_for, clocks);
+        conduct.spawned(&moment, &self.view, &child, findings);
+        self.conduct = conduct;
+        self.view.spawned(&child, process);
+        if !self.calls.is_empty() {
+            self.step(None);
+        }
+    }
+
+    fn take(
+        &mut self,
+        record: &Record,
+        id: ProcessId,
+        event: &SupervisionEvent,
+        (clocks, node_stops): (&ClockTolerance, bool),
+        findings: &mut Findings,
+    ) {
+        let asked_for = BTreeSet::new();
+        let mut conduct = std::mem::take(&mut self.conduct);
+        let moment = self.moment(record, id, &asked_for, clocks);
+        conduct.take(&moment, &self.view, event, findings);
+        self.conduct = conduct;
+        self.ending(event, node_stops, findings);
+        self.peers(record, id, event, clocks, findings);
+        self.view.take((record.index, record.time), event);
+        self.counts(event, findings);
+        if !self.calls.is_empty() {
+            self.step(Some(event));
+        }
+    }
+
+    /// Checks that the peers of a permanently exited child exit too.
+    fn peers(
+        &mut self,
+        record: &Record,
+        id: ProcessId,
+        event: &SupervisionEvent,
+        clocks: &ClockTolerance,
+        findings: &mut Findings,
+    ) {
+        const WITHIN: Duration = Duration::from_secs(2);
+        if let SupervisionEvent::ChildExited { process, .. } = event {
+            self.without_peer.remove(process);
+        }
+        if let SupervisionEvent::SupervisorStopping { .. } = event {
+            self.without_peer.clear();
+        }
+        let late = self
+            .without_peer
+            .iter()
+            .find(|(_, since)| record.time > clocks.latest(id.node, **since, record.time, WITHIN));
+        if let Some((process, _)) = late {
+            let detail = format!("{}: {process} keeps running without its peer", self.path);
+            findings.violated("peers_end_together", detail);
+        }
+        let SupervisionEvent::ChildExited {
+            child: ended,
+            reason,
+            expected: false,
+            ..
+        } = event
+        else {
+            return;
+        };
+        // While other children are starting or stopping, a group action may take
+        // precedence.
+        let known = self.view.child(ended).filter(|known| known.runs());
+        if self.view.stopping
+            || self.view.is_busy()
+            || known.is_none_or(|known| is_needed(known.restart, reason))
+        {
+            return;
+        }
+        let peers = |one: &Label, other: &Label| {
+            let rule = self.rules.children.iter().find(|(id, _)| id == one);
+            rule.is_some_and(|(_, rule)| rule.peers.contains(other))
+        };
+        for child in &self.view.children {
+            if let Some(process) = child.process
+                && child.id != *ended
+                && (peers(&child.id, ended) || peers(ended, &child.id))
+            {
+                self.without_peer.insert(process, record.time);
+            }
+        }
+    }
+
+    /// Checks that the supervisor stops if and only if it must.
+    fn ending(&mut self, event: &SupervisionEvent, node_stops: bool, findings: &mut Findings) {
+        use SupervisionEvent as E;
+        let path = &self.path;
+        let own = |child: &Label| self.last_ended.as_ref() == Some(child);
+        match event {
+            E::SupervisorStopping { reason, .. } => {
+                let over =
+                    self.rules.stops_when_all_ended && self.has_begun && self.view.has_no_process();
+                if !self.has_cause && !node_stops && !over {
+                    let detail = format!("{path} stops by itself: {reason}");
+                    findings.violated("a_supervisor_ends_for_a_reason", detail);
+                }
+                self.last_ended = None;
+            }
+            E::IntensityExceeded { .. } | E::AutoShutdown { .. } => {
+                self.has_cause = true;
+                self.last_ended = None;
+            }
+            // A failed initial start of a child stops the supervisor.
+            E::ChildStartFailed { .. } => self.has_cause |= !self.has_begun,
+            // These events are part of the last child's exit.
+            E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. } if own(child) => {}
+            E::SupervisorStarted { .. }
+            | E::SupervisorReconfigured { .. }
+            | E::ChildAdded { .. }
+            | E::ChildRemoved { .. }
+            | E::ChildStarted { .. }
+            | E::ChildIgnored { .. }
+            | E::ChildExited { .. }
+            | E::RestartScheduled { .. }
+            | E::RestartCancelled { .. }
+            | E::ChildStopping { .. }
+            | E::ChildKilled { .. }
+            | E::ChildLimitExceeded { .. }
+            | E::SupervisorStopped { .. } => {
+                if let Some(last) = self.last_ended.take() {
+                    let detail = format!("{path} keeps running after {last} exited: {event:?}");
+                    findings.violated("it_stops_when_all_have_ended", detail);
+                }
+            }
+        }
+    }
+
+    fn counts(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
+        use SupervisionEvent as E;
+        if let (E::ChildAdded { child, .. }, Some(max)) = (event, self.max_children)
+            && self.view.children.len() > max
+        {
+            let detail = format!("{}: {child} is one more than {max}", self.path);
+            findings.violated("no_more_children_than_allowed", detail);
+        }
+        if let E::SupervisorReconfigured {
+            intensity, period, ..
+        } = event
+        {
+            // Several calls may be pending.
+            let reconfigured = self.calls.values().find_map(|call| {
+                if let SupervisorCall::Reconfigure {
+                    max_children,
+                    limit,
+                    ..
+                } = &call.asked
+                    && (limit.intensity, limit.period) == (*intensity, *period)
+                {
+                    *max_children
+                } else {
+                    None
+                }
+            });
+            self.max_children = reconfigured.or(self.max_children);
+        }
+        if let E::ChildStarted { child, .. } | E::ChildIgnored { child, .. } = event {
+            let last = self.view.children.last();
+            self.has_begun |= last.is_some_and(|last| last.id == *child);
+        }
+        if let E::ChildExited {
+            child,
+            reason,
+            expected: false,
+            ..
+        } = event
+            && self.rules.stops_when_all_ended
+            && self.has_begun
+            && !self.view.stopping
+            && self.view.is_over()
+            && let Some(known) = self.view.child(child)
+            && !is_needed(known.restart, reason)
+        {
+            self.last_ended = Some(child.clone());
+        }
+    }
+}

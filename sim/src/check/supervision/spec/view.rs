@@ -1,0 +1,283 @@
+//! A model of a supervisor, built from its events.
+
+use std::time::Duration;
+
+use steadfast::Label;
+use steadfast::event::SupervisionEvent;
+use steadfast::process::{ExitReason, ProcessId};
+use steadfast::supervision::{
+    AutoShutdown, ChildInfo, ChildStatus, Restart, ShutdownPolicy, Strategy,
+};
+
+use crate::check::supervision::restart::is_needed;
+
+/// The state of a child that has no process.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Outlook {
+    /// Stopped until a caller or a sibling's restart starts it.
+    Stopped,
+    /// About to be restarted or given up.
+    Undecided,
+    /// Exited in a way that requires no restart.
+    Over,
+    /// Waiting for its restart delay to elapse.
+    Waits,
+}
+
+/// A child.
+#[derive(Debug, Clone)]
+pub(super) struct Child {
+    pub(super) id: Label,
+    pub(super) restart: Restart,
+    pub(super) shutdown: ShutdownPolicy,
+    pub(super) significant: bool,
+    pub(super) process: Option<ProcessId>,
+    /// The record index and time at which its process finished starting.
+    pub(super) started: Option<(u64, u64)>,
+    pub(super) starts: u64,
+    pub(super) stopping: bool,
+    pub(super) outlook: Outlook,
+}
+
+impl Child {
+    /// Returns whether `info` is a valid description of this child.
+    pub(super) fn fits(&self, info: &ChildInfo) -> bool {
+        let status = match (self.process, self.outlook) {
+            (Some(_), _) if self.stopping => ChildStatus::Stopping,
+            (Some(_), _) if self.started.is_some() => ChildStatus::Running,
+            (Some(_), _) => ChildStatus::Starting,
+            (None, Outlook::Stopped) => ChildStatus::Stopped,
+            (None, Outlook::Waits) => ChildStatus::Restarting,
+            // The child counts as restarting until its exit has been handled.
+            (None, _) if info.status == ChildStatus::Stopped => info.status,
+            (None, _) => ChildStatus::Restarting,
+        };
+        info.id == self.id
+            && info.process == self.process
+            && info.restart == self.restart
+            && info.starts == self.starts
+            && info.status == status
+    }
+
+    /// Returns whether the child has started and has not been requested to stop.
+    pub(super) const fn runs(&self) -> bool {
+        self.process.is_some() && self.started.is_some() && !self.stopping
+    }
+}
+
+/// A snapshot of a supervisor's children and settings.
+#[derive(Debug, Clone)]
+pub(super) struct View {
+    pub(super) strategy: Strategy,
+    pub(super) auto_shutdown: AutoShutdown,
+    pub(super) dynamic: bool,
+    pub(super) stopping: bool,
+    /// Whether it has stopped all children and accepts no calls. Its exit follows.
+    pub(super) stopped: bool,
+    /// The children, in start order.
+    pub(super) children: Vec<Child>,
+}
+
+impl View {
+    /// Creates the view of a supervisor that has not started.
+    pub(super) const fn new() -> Self {
+        Self {
+            strategy: Strategy::OneForOne,
+            auto_shutdown: AutoShutdown::Never,
+            dynamic: false,
+            stopping: false,
+            stopped: false,
+            children: Vec::new(),
+        }
+    }
+
+    /// Returns `true` if no child has a process.
+    pub(super) fn has_no_process(&self) -> bool {
+        self.children.iter().all(|child| child.process.is_none())
+    }
+
+    /// Returns `true` if a child is starting or stopping.
+    pub(super) fn is_busy(&self) -> bool {
+        let mut children = self.children.iter();
+        children.any(|child| child.process.is_some() && !child.runs())
+    }
+
+    /// Returns `true` if no child has a process or is about to get one.
+    pub(super) fn is_over(&self) -> bool {
+        let over = |child: &Child| matches!(child.outlook, Outlook::Stopped | Outlook::Over);
+        self.has_no_process() && self.children.iter().all(over)
+    }
+
+    /// Creates a view from a `SupervisorStarted` event. Returns `None` for any other event.
+    pub(super) const fn begin(event: &SupervisionEvent) -> Option<Self> {
+        if let SupervisionEvent::SupervisorStarted {
+            strategy,
+            auto_shutdown,
+            dynamic,
+            ..
+        } = event
+        {
+            return Some(Self {
+                strategy: *strategy,
+                auto_shutdown: *auto_shutdown,
+                dynamic: *dynamic,
+                stopping: false,
+                stopped: false,
+                children: Vec::new(),
+            });
+        }
+        None
+    }
+
+    pub(super) fn child(&self, id: &str) -> Option<&Child> {
+        self.children.iter().find(|child| &*child.id == id)
+    }
+
+    pub(super) fn child_mut(&mut self, id: &str) -> Option<&mut Child> {
+        self.children.iter_mut().find(|child| &*child.id == id)
+    }
+
+    /// Returns the child that runs as `process`.
+    pub(super) fn of_process(&self, process: ProcessId) -> Option<&Child> {
+        let mut children = self.children.iter();
+        children.find(|child| child.process == Some(process))
+    }
+
+    /// Records that a process was spawned for a child.
+    pub(super) fn spawned(&mut self, id: &str, process: ProcessId) {
+        if let Some(child) = self.child_mut(id) {
+            child.process = Some(process);
+            child.started = None;
+            child.stopping = false;
+        }
+    }
+
+    /// Applies an event with the given record index and time.
+    pub(super) fn take(&mut self, (index, time): (u64, u64), event: &SupervisionEvent) {
+        use SupervisionEvent as E;
+        let alone = self.dynamic || self.strategy == Strategy::OneForOne;
+        match event {
+            E::SupervisorReconfigured {
+                strategy,
+                auto_shutdown,
+                ..
+            } => self.reconfigured(*strategy, *auto_shutdown),
+            E::SupervisorStopping { .. } => {
+                self.stopping = true;
+                self.end_waits();
+            }
+            E::ChildAdded {
+                child,
+                index,
+                restart,
+                shutdown,
+                significant,
+                ..
+            } => self.added(child, *index, (*restart, *shutdown, *significant)),
+            E::ChildRemoved { child, .. } => self.children.retain(|known| known.id != *child),
+            E::ChildStarted {
+                child,
+                process,
+                starts,
+                ..
+            } => {
+                if let Some(child) = self.child_mut(child) {
+                    child.process = Some(*process);
+                    child.started = Some((index, time));
+                    child.starts = *starts;
+                    child.stopping = false;
+                }
+            }
+            E::ChildStopping { child, .. } | E::ChildKilled { child, .. } => {
+                if let Some(child) = self.child_mut(child) {
+                    child.stopping = true;
+                }
+            }
+            E::ChildExited {
+                child,
+                process,
+                reason,
+                ..
+            } => {
+                if let Some(child) = self.child_mut(child)
+                    && child.process == Some(*process)
+                {
+                    child.ended(reason);
+                }
+            }
+            E::RestartScheduled { child, delay, .. } if alone && *delay > Duration::ZERO => {
+                self.expect(child, Outlook::Waits);
+            }
+            E::RestartScheduled { child, .. } => self.expect(child, Outlook::Undecided),
+            E::RestartCancelled { child, .. }
+            | E::ChildLimitExceeded { child, .. }
+            | E::ChildIgnored { child, .. } => self.expect(child, Outlook::Stopped),
+            E::SupervisorStarted { .. }
+            | E::ChildStartFailed { .. }
+            | E::IntensityExceeded { .. }
+            | E::AutoShutdown { .. } => {}
+            E::SupervisorStopped { .. } => self.stopped = true,
+        }
+    }
+
+    fn expect(&mut self, child: &str, outlook: Outlook) {
+        if let Some(child) = self.child_mut(child) {
+            child.outlook = outlook;
+        }
+    }
+
+    fn reconfigured(&mut self, strategy: Strategy, auto_shutdown: AutoShutdown) {
+        self.strategy = strategy;
+        self.auto_shutdown = auto_shutdown;
+        self.end_waits();
+    }
+
+    /// Marks delayed restarts as undecided, because they may be cancelled without an event.
+    fn end_waits(&mut self) {
+        let waiting = self.children.iter_mut();
+        for child in waiting.filter(|child| child.outlook == Outlook::Waits) {
+            child.outlook = Outlook::Undecided;
+        }
+    }
+
+    fn added(
+        &mut self,
+        id: &Label,
+        index: u32,
+        (restart, shutdown, significant): (Restart, ShutdownPolicy, bool),
+    ) {
+        if let Some(child) = self.child_mut(id) {
+            child.restart = restart;
+            child.shutdown = shutdown;
+            child.significant = significant;
+            return;
+        }
+        let child = Child {
+            id: id.clone(),
+            restart,
+            shutdown,
+            significant,
+            process: None,
+            started: None,
+            starts: 0,
+            stopping: false,
+            outlook: Outlook::Stopped,
+        };
+        let place = (index as usize).min(self.children.len());
+        self.children.insert(place, child);
+    }
+}
+
+impl Child {
+    fn ended(&mut self, reason: &ExitReason) {
+        let (started, asked) = (self.started.is_some(), self.stopping);
+        self.process = None;
+        self.started = None;
+        self.stopping = false;
+        self.outlook = match (started, asked) {
+            (true, true) => Outlook::Stopped,
+            (true, false) if !is_needed(self.restart, reason) => Outlook::Over,
+            (true | false, _) => Outlook::Undecided,
+        };
+    }
+}

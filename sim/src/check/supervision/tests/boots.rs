@@ -1,0 +1,119 @@
+//! Claims about the checker of boots.
+
+use steadfast::event::{BootEvent, Event, HealthStatus};
+use steadfast::process::ExitReason;
+use steadfast::supervision::{Restart, Strategy};
+
+use crate::check::fixture::{GENTLE, History};
+use crate::check::{BootNote, Boots, ServiceRules};
+
+fn broken(history: History) -> Vec<String> {
+    history.broken(&mut Boots::new())
+}
+
+impl History {
+    fn boots(self, event: BootEvent) -> Self {
+        self.core(Event::Boot(event))
+    }
+
+    fn starts_service(self, service: &str, process: u64) -> Self {
+        let event = BootEvent::ServiceStarted {
+            service: service.into(),
+            process: self.process(process),
+        };
+        self.start_child(1, service, process).boots(event)
+    }
+
+    fn checked(self, result: HealthStatus) -> Self {
+        let checked = BootNote::Checked {
+            service: "store".into(),
+            process: self.process(2),
+            result,
+        };
+        self.noted(&checked.to_string())
+    }
+
+    fn feels(self, from: HealthStatus, to: HealthStatus) -> Self {
+        self.boots(BootEvent::HealthChanged {
+            service: "store".into(),
+            from,
+            to,
+            detail: "".into(),
+        })
+    }
+}
+
+/// A boot of two services, of which the second needs the first.
+fn planned(order: [&str; 2]) -> History {
+    let rules = |service: &str, depends_on: &[&str]| ServiceRules {
+        service: service.into(),
+        phase: "first".into(),
+        depends_on: depends_on.iter().copied().map(Into::into).collect(),
+        transient: false,
+        failures_to_unhealthy: 2,
+        successes_to_healthy: 1,
+    };
+    let spec = BootNote::Spec {
+        path: "services".into(),
+        phases: vec!["first".into()],
+        services: vec![rules("store", &[]), rules("api", &["store"])],
+    };
+    let order = order.map(Into::into).to_vec();
+    let phase = "first".into();
+    History::new()
+        .started()
+        .noted(&spec.to_string())
+        .spawned(1, 0, "services")
+        .supervisor(1, Strategy::DependentsForOne, 9, 9_000)
+        .boots(BootEvent::Planned { order })
+        .boots(BootEvent::PhaseStarted { phase })
+        .child(1, "store", 0, Restart::Permanent, GENTLE)
+        .child(1, "api", 1, Restart::Permanent, GENTLE)
+}
+
+fn up() -> History {
+    planned(["store", "api"])
+        .starts_service("store", 2)
+        .starts_service("api", 3)
+        .boots(BootEvent::Completed)
+}
+
+#[test]
+fn services_start_in_order() {
+    assert!(broken(up()).is_empty());
+    let needs = "services_start_after_what_they_need";
+    assert_eq!(broken(planned(["api", "store"])), [needs]);
+    assert_eq!(
+        broken(planned(["store", "api"]).starts_service("api", 2)),
+        [needs]
+    );
+    let early = planned(["store", "api"])
+        .starts_service("store", 2)
+        .boots(BootEvent::Completed);
+    assert_eq!(broken(early), ["a_boot_is_complete_with_all_services"]);
+}
+
+#[test]
+fn what_happens_is_told_at_once() {
+    let reason = || ExitReason::failed("boom");
+    let ended = || {
+        up().exited(2, reason())
+            .child_exited(1, "store", 2, reason(), false)
+    };
+    let service = "store".into();
+    let told = ended().boots(BootEvent::ServiceStopped { service });
+    assert!(broken(told).is_empty());
+    let silent = ended().scheduled(1, "store", 0, 1);
+    assert_eq!(broken(silent), ["a_boot_tells_what_happens"]);
+}
+
+#[test]
+fn health_follows_from_checks() {
+    use HealthStatus::{Healthy, Unhealthy};
+    let sick = || up().checked(Unhealthy).checked(Unhealthy);
+    assert!(broken(sick().feels(Healthy, Unhealthy).checked(Healthy)).is_empty());
+    let says = "health_is_what_checks_say";
+    assert_eq!(broken(sick().checked(Healthy)), [says]);
+    let early = up().checked(Unhealthy).feels(Healthy, Unhealthy);
+    assert_eq!(broken(early), [says]);
+}

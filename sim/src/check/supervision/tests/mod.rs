@@ -1,0 +1,10 @@
+//! Tests of the checkers for supervision, on valid and invalid traces.
+
+mod boots;
+mod child_failures;
+mod child_order;
+mod pending_restarts;
+mod restart_budget;
+mod shutdown;
+mod significance;
+mod supervisors;
