@@ -11,7 +11,7 @@ use steadfast::runtime::NodeId;
 use steadfast::runtime::audit::{ClusterEvidence, CoordinationEvidence, Evidence};
 use steadfast::store::LeaseId;
 
-use crate::check::framework::{Checker, ClockTolerance, Findings, remove_ended};
+use crate::check::framework::{Checker, ClockTolerance, Findings, remove_terminated};
 use crate::fault::Fault;
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
@@ -56,7 +56,7 @@ pub struct ClusterChildren {
     faults: BTreeSet<u32>,
     down: BTreeSet<NodeId>,
     drift: u64,
-    is_excused: bool,
+    is_disabled: bool,
     clocks: ClockTolerance,
 }
 
@@ -78,7 +78,7 @@ impl ClusterChildren {
             faults: BTreeSet::new(),
             down: BTreeSet::new(),
             drift: 0,
-            is_excused: false,
+            is_disabled: false,
             clocks: ClockTolerance::new(),
         }
     }
@@ -126,7 +126,7 @@ impl ClusterChildren {
         } else if let TraceEvent::Fault(FaultEvent::Healed { episode, .. }) = &record.event {
             self.faults.remove(episode);
         } else if let (TraceEvent::Node(event), Some(node)) = (&record.event, record.node) {
-            self.is_excused |= matches!(event, NodeEvent::Crashed { wiped: true, .. });
+            self.is_disabled |= matches!(event, NodeEvent::Crashed { wiped: true, .. });
             match event {
                 NodeEvent::Started { .. } | NodeEvent::Resumed => self.down.remove(&node),
                 NodeEvent::Crashed { .. }
@@ -142,8 +142,8 @@ impl ClusterChildren {
 
     /// Looks for lost children, once per simulated second.
     fn inspect(&mut self, now: u64, findings: &mut Findings) {
-        let is_calm = self.faults.is_empty() && self.down.is_empty();
-        if !is_calm
+        let is_stable = self.faults.is_empty() && self.down.is_empty();
+        if !is_stable
             || Duration::from_nanos(now.saturating_sub(self.inspected)) < Duration::from_secs(1)
         {
             return;
@@ -184,7 +184,7 @@ impl Checker for ClusterChildren {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if self.is_excused {
+        if self.is_disabled {
             return;
         }
         let now = record.time;
@@ -203,10 +203,10 @@ impl Checker for ClusterChildren {
         if let TraceEvent::Core(event) = &record.event {
             self.core(now, event);
         }
-        remove_ended(&mut self.instances, record);
-        remove_ended(&mut self.replaced, record);
-        remove_ended(&mut self.hosts, record);
-        remove_ended(&mut self.parents, record);
+        remove_terminated(&mut self.instances, record);
+        remove_terminated(&mut self.replaced, record);
+        remove_terminated(&mut self.hosts, record);
+        remove_terminated(&mut self.parents, record);
         if !self.wanted.is_empty() {
             self.inspect(now, findings);
         }
@@ -231,7 +231,7 @@ impl Checker for ClusterChildren {
             child_types.push(child_type.clone());
             self.session_ttl = self.session_ttl.max(*session_ttl);
         } else if let Evidence::Coordination(evidence) = evidence {
-            self.is_excused |= match evidence {
+            self.is_disabled |= match evidence {
                 CoordinationEvidence::Namespace(_) => false,
                 CoordinationEvidence::Revoking(lease) => self.sessions.contains(lease),
                 CoordinationEvidence::Deleting { start, end } => {

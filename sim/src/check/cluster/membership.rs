@@ -73,13 +73,13 @@ impl Membership {
     }
 
     /// Returns whether there has been no disturbance for the given duration.
-    fn is_calm(&self, now: u64, since: Duration) -> bool {
+    fn is_stable(&self, now: u64, since: Duration) -> bool {
         let since = u64::try_from(since.as_nanos()).unwrap_or(u64::MAX);
         self.punctual && self.faults.is_empty() && now > self.disturbed.saturating_add(since)
     }
 
     /// Records events that may disrupt communication between members.
-    fn disturb(&mut self, record: &Record) {
+    fn track_disturbance(&mut self, record: &Record) {
         match &record.event {
             TraceEvent::Fault(FaultEvent::Fired { episode, fault, .. }) => {
                 // A crash is instantaneous; nodes that are down are tracked separately.
@@ -115,7 +115,7 @@ impl Membership {
         self.disturbed = record.time;
     }
 
-    fn check_dead(&self, findings: &mut Findings) {
+    fn check_dead_are_removed(&self, findings: &mut Findings) {
         let up = |node: &NodeId| !self.down.contains(node);
         for (observer, view) in self.views.iter().filter(|(observer, _)| up(observer)) {
             if let Some((dead, seen)) = view.up.iter().find(|(node, _)| !up(node)) {
@@ -125,7 +125,7 @@ impl Membership {
         }
     }
 
-    fn hear(&mut self, observer: NodeId, event: &MembershipEvent, findings: &mut Findings) {
+    fn apply(&mut self, observer: NodeId, event: &MembershipEvent, findings: &mut Findings) {
         let view = self.views.entry(observer).or_default();
         match event {
             MembershipEvent::MemberUp { member } => {
@@ -134,7 +134,7 @@ impl Membership {
                     let detail = format!("{observer}: {member} was never started");
                     findings.violated("no_member_is_invented", detail);
                 }
-                view.come(observer, node, incarnation, findings);
+                view.member_up(observer, node, incarnation, findings);
             }
             MembershipEvent::MemberSuspected { member } => {
                 view.suspect(observer, (member.node, member.incarnation), true, findings);
@@ -143,9 +143,9 @@ impl Membership {
                 view.suspect(observer, (member.node, member.incarnation), false, findings);
             }
             MembershipEvent::MemberDown { member } | MembershipEvent::MemberLeft { member } => {
-                let gone = view.up.remove(&member.node);
-                if gone.map(|up| up.incarnation) != Some(member.incarnation) {
-                    let detail = format!("{observer}: {member} is removed, but {gone:?} was up");
+                let removed = view.up.remove(&member.node);
+                if removed.map(|up| up.incarnation) != Some(member.incarnation) {
+                    let detail = format!("{observer}: {member} is removed, but {removed:?} was up");
                     findings.violated("up_and_gone_alternate", detail);
                 }
             }
@@ -156,9 +156,9 @@ impl Membership {
     }
 
     fn check_agreement(&self, findings: &mut Findings) {
-        let nobody = View::default();
+        let empty = View::default();
         for observer in &self.core {
-            let view = self.views.get(observer).unwrap_or(&nobody);
+            let view = self.views.get(observer).unwrap_or(&empty);
             for node in self.core.iter().filter(|node| *node != observer) {
                 let seen = view.up.get(node);
                 let started = self.started.get(node);
@@ -174,7 +174,7 @@ impl Membership {
 }
 
 impl View {
-    fn come(
+    fn member_up(
         &mut self,
         observer: NodeId,
         node: NodeId,
@@ -236,21 +236,21 @@ impl Checker for Membership {
         if let TraceEvent::Core(Event::Membership(
             MembershipEvent::MemberSuspected { member } | MembershipEvent::MemberDown { member },
         )) = &record.event
-            && self.is_calm(record.time, Duration::from_secs(3))
+            && self.is_stable(record.time, Duration::from_secs(3))
             && !self.down.contains(&member.node)
         {
             let detail = format!("{:?} reports {member} as unresponsive", record.node);
             findings.violated("nobody_is_suspected_for_nothing", detail);
         }
         if let TraceEvent::Run(RunEvent::PhaseStarted { .. }) = &record.event
-            && self.is_calm(record.time, Duration::from_secs(4))
+            && self.is_stable(record.time, Duration::from_secs(4))
         {
-            self.check_dead(findings);
+            self.check_dead_are_removed(findings);
         }
-        self.disturb(record);
+        self.track_disturbance(record);
         match (&record.event, record.node) {
             (TraceEvent::Core(Event::Membership(event)), Some(observer)) => {
-                self.hear(observer, event, findings);
+                self.apply(observer, event, findings);
             }
             (TraceEvent::Node(NodeEvent::Started { incarnation }), Some(node)) => {
                 // A new incarnation starts with an empty view.

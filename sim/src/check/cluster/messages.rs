@@ -6,11 +6,11 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use crate::check::framework::{Checker, Findings, remove_ended};
+use crate::check::framework::{Checker, Findings, remove_terminated};
 use crate::trace::Record;
 
 /// The number of recent requests that are remembered for each sender.
-const REMEMBERED: usize = 8_192;
+const HISTORY_MAX: usize = 8_192;
 
 /// Checks the messages that mailboxes accept from other nodes. Needs evidence, so it checks
 /// nothing on real processes.
@@ -45,7 +45,7 @@ impl RemoteMessages {
             }
             (Some(false), false) | (None, _) => None,
         };
-        if requests.len() > REMEMBERED {
+        if requests.len() > HISTORY_MAX {
             requests.pop_first();
         }
         if let Some(problem) = problem {
@@ -65,7 +65,7 @@ impl Checker for RemoteMessages {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        remove_ended(&mut self.last, record);
+        remove_terminated(&mut self.last, record);
         self.finish(findings);
     }
 

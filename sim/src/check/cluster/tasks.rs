@@ -7,13 +7,13 @@ use steadfast::membership::Member;
 use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{ClusterEvidence, Evidence};
 
-use crate::check::framework::{Checker, ClockTolerance, Findings, remove_ended};
+use crate::check::framework::{Checker, ClockTolerance, Findings, remove_terminated};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The documented time within which an abandoned task is killed.
 const BOUND: Duration = Duration::from_secs(7);
 /// The number of released requests that are remembered, in case their tasks start late.
-const REMEMBERED: usize = 8_192;
+const HISTORY_MAX: usize = 8_192;
 
 #[derive(Debug)]
 struct Running {
@@ -51,8 +51,8 @@ impl RemoteTasks {
         }
     }
 
-    fn abandon(&mut self, time: u64, is_meant: impl Fn(&Running) -> bool) {
-        for task in self.running.values_mut().filter(|task| is_meant(task)) {
+    fn abandon(&mut self, time: u64, is_affected: impl Fn(&Running) -> bool) {
+        for task in self.running.values_mut().filter(|task| is_affected(task)) {
             task.abandoned.get_or_insert(time);
         }
     }
@@ -90,7 +90,7 @@ impl Checker for RemoteTasks {
             !is_late
         });
         self.clocks.observe(record);
-        remove_ended(&mut self.running, record);
+        remove_terminated(&mut self.running, record);
         if let TraceEvent::Node(
             NodeEvent::Crashed { incarnation, .. } | NodeEvent::Stopped { incarnation, .. },
         ) = record.event
@@ -117,7 +117,7 @@ impl Checker for RemoteTasks {
         } else if let ClusterEvidence::TaskReleased { from, id } = *evidence {
             self.abandon(time, |task| (task.caller, task.id) == (from, id));
             self.released.insert((id, from));
-            if self.released.len() > REMEMBERED {
+            if self.released.len() > HISTORY_MAX {
                 self.released.pop_first();
             }
         }

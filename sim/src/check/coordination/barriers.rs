@@ -7,7 +7,7 @@ use steadfast::event::{BarrierEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
@@ -19,7 +19,7 @@ struct Hold {
 }
 
 #[derive(Debug, Default)]
-struct Gate {
+struct Barrier {
     held: Option<Hold>,
     /// The highest generation so far.
     highest: Option<Revision>,
@@ -37,7 +37,7 @@ struct Gate {
 /// A crash lifts the node's barriers. Memory is bounded by one holder per barrier.
 #[derive(Debug, Default)]
 pub struct Barriers {
-    gates: BTreeMap<Label, Gate>,
+    barriers: BTreeMap<Label, Barrier>,
 }
 
 impl Barriers {
@@ -45,33 +45,33 @@ impl Barriers {
     #[must_use]
     pub const fn new() -> Self {
         Self {
-            gates: BTreeMap::new(),
+            barriers: BTreeMap::new(),
         }
     }
 
     fn held(&mut self, name: &Label, hold: Hold, findings: &mut Findings) {
-        let gate = self.gates.entry(name.clone()).or_default();
+        let state = self.barriers.entry(name.clone()).or_default();
         let Hold {
             node,
             session,
             generation,
         } = hold;
-        let who = format!("{session} on {node} holds {name} in generation {generation}");
-        if let Some(other) = gate.held {
+        let subject = format!("{session} on {node} holds {name} in generation {generation}");
+        if let Some(other) = state.held {
             let (session, generation) = (other.session, other.generation);
-            let detail = format!("{who}, and so does {session} in generation {generation}");
+            let detail = format!("{subject}, and so does {session} in generation {generation}");
             findings.violated("one_holds_a_barrier", detail);
         }
-        if let Some(before) = gate.highest.filter(|before| *before >= generation) {
-            findings.violated("generations_grow", format!("{who}, after {before}"));
+        if let Some(before) = state.highest.filter(|before| *before >= generation) {
+            findings.violated("generations_grow", format!("{subject}, after {before}"));
         }
-        gate.highest = gate.highest.max(Some(generation));
-        gate.held = Some(hold);
+        state.highest = state.highest.max(Some(generation));
+        state.held = Some(hold);
     }
 
     fn lifted(&mut self, name: &Label, generation: Revision) {
-        if let Some(gate) = self.gates.get_mut(name) {
-            gate.held = gate.held.filter(|hold| hold.generation != generation);
+        if let Some(state) = self.barriers.get_mut(name) {
+            state.held = state.held.filter(|hold| hold.generation != generation);
         }
     }
 
@@ -105,7 +105,7 @@ impl Barriers {
                 session,
                 generation,
             } => {
-                let held = self.gates.get(barrier).and_then(|gate| gate.held);
+                let held = self.barriers.get(barrier).and_then(|state| state.held);
                 if held.is_some_and(|hold| hold.generation == *generation) {
                     let detail = format!(
                         "{session} on {node} passes {barrier}, held in generation {generation}"
@@ -134,16 +134,16 @@ impl Checker for Barriers {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match Step::of(record) {
-            Some(Step::Fact(node, CoordinationEvent::Barrier(event))) => {
+        match Input::of(record) {
+            Some(Input::Event(node, CoordinationEvent::Barrier(event))) => {
                 self.observe_barrier(node, event, findings);
             }
-            Some(Step::Over(node)) => {
-                for gate in self.gates.values_mut() {
-                    gate.held = gate.held.filter(|hold| hold.node != node);
+            Some(Input::NodeReset(node)) => {
+                for state in self.barriers.values_mut() {
+                    state.held = state.held.filter(|hold| hold.node != node);
                 }
             }
-            Some(Step::Fact(..)) | None => {}
+            Some(Input::Event(..)) | None => {}
         }
     }
 }

@@ -96,7 +96,7 @@ impl CounterBounds {
         Ok(())
     }
 
-    fn ended(&mut self, entry: &Entry, findings: &mut Findings) -> Result<(), String> {
+    fn completed(&mut self, entry: &Entry, findings: &mut Findings) -> Result<(), String> {
         let Some((counter, call)) = self.calls.remove(&entry.process) else {
             return Ok(());
         };
@@ -111,16 +111,16 @@ impl CounterBounds {
                 };
                 let low = before.up + total.possible.down;
                 let high = total.possible.up + before.down;
-                let shown = i128::from(value);
-                let who = &entry.process;
-                if shown < low {
+                let actual = i128::from(value);
+                let process = &entry.process;
+                if actual < low {
                     let detail =
-                        format!("{who} read {value} from {counter}, expected at least {low}");
+                        format!("{process} read {value} from {counter}, expected at least {low}");
                     findings.violated("what_was_confirmed_is_there", detail);
                 }
-                if shown > high {
+                if actual > high {
                     let detail =
-                        format!("{who} read {value} from {counter}, expected at most {high}");
+                        format!("{process} read {value} from {counter}, expected at most {high}");
                     findings.violated("nothing_is_counted_twice", detail);
                 }
             }
@@ -143,7 +143,7 @@ impl Checker for CounterBounds {
         let entry = note_text(record).and_then(|text| event_of_note(text, self.history));
         let read = match entry {
             Some(Ok(entry)) if entry.is_invocation() => self.invoked(&entry),
-            Some(Ok(entry)) => self.ended(&entry, findings),
+            Some(Ok(entry)) => self.completed(&entry, findings),
             Some(Err(reason)) => Err(reason),
             None => Ok(()),
         };

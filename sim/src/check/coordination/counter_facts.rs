@@ -6,7 +6,7 @@ use steadfast::Label;
 use steadfast::event::{CoordinationEvent, CounterEvent};
 use steadfast::runtime::NodeId;
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings, note_text};
 use crate::history::{Entry, Kind, Value, event_of_note};
 use crate::trace::Record;
@@ -39,23 +39,23 @@ const fn counter(event: &CounterEvent) -> &Label {
 }
 
 /// Returns whether an event matches the result of a call.
-fn fits(event: Option<&CounterEvent>, call: &Entry, answer: &Entry) -> bool {
+fn is_consistent(event: Option<&CounterEvent>, call: &Entry, completion: &Entry) -> bool {
     use CounterEvent as E;
     let refused = matches!(event, Some(E::Refused { .. }));
-    match (answer.kind, call.op.as_deref(), &call.value) {
+    match (completion.kind, call.op.as_deref(), &call.value) {
         (Kind::Fail, ..) => refused,
         (Kind::Ok, Some("add"), Value::Int(added)) => matches!(
             event,
-            Some(E::Added { by, value, .. }) if by == added && answer.value == Value::Int(*value)
+            Some(E::Added { by, value, .. }) if by == added && completion.value == Value::Int(*value)
         ),
         (Kind::Ok, Some("read"), _) => matches!(
             event,
-            Some(E::Loaded { value, .. }) if answer.value == Value::Int(*value)
+            Some(E::Loaded { value, .. }) if completion.value == Value::Int(*value)
         ),
         (Kind::Ok, Some("write"), Value::Int(written)) => {
             matches!(event, Some(E::Stored { to, .. }) if to == written)
         }
-        (Kind::Ok, Some("cas"), _) if answer.value == Value::Bool(false) => refused,
+        (Kind::Ok, Some("cas"), _) if completion.value == Value::Bool(false) => refused,
         (Kind::Ok, Some("cas"), Value::List(change)) => matches!(
             event,
             Some(E::Stored { from, to, .. })
@@ -78,7 +78,7 @@ impl CounterFacts {
         }
     }
 
-    fn fact(&mut self, node: NodeId, event: &CounterEvent, findings: &mut Findings) {
+    fn event(&mut self, node: NodeId, event: &CounterEvent, findings: &mut Findings) {
         let name = counter(event);
         let state = match event {
             CounterEvent::Added {
@@ -115,10 +115,10 @@ impl CounterFacts {
         };
         let name = call.key.clone().unwrap_or_else(|| Label::from(""));
         let last = self.last.get(&(node, name));
-        if !fits(last, &call, &entry) {
-            let (op, asked) = (call.op.as_deref().unwrap_or(""), &call.value);
+        if !is_consistent(last, &call, &entry) {
+            let (op, argument) = (call.op.as_deref().unwrap_or(""), &call.value);
             let detail = format!(
-                "{op} {asked} returned {}, but the last event is {last:?}",
+                "{op} {argument} returned {}, but the last event is {last:?}",
                 entry.value
             );
             findings.violated("an_answer_is_announced", detail);
@@ -136,8 +136,8 @@ impl Checker for CounterFacts {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(Step::Fact(node, CoordinationEvent::Counter(event))) = Step::of(record) {
-            return self.fact(node, event, findings);
+        if let Some(Input::Event(node, CoordinationEvent::Counter(event))) = Input::of(record) {
+            return self.event(node, event, findings);
         }
         let entry = note_text(record).and_then(|text| event_of_note(text, self.history));
         // Other checkers report malformed entries.

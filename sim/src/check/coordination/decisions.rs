@@ -8,7 +8,7 @@ use steadfast::event::{ConsensusEvent, CoordinationEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::Record;
 
@@ -85,10 +85,10 @@ impl Decisions {
         }
     }
 
-    fn answered(&self, node: NodeId, answer: ProposalAnswer<'_>, findings: &mut Findings) {
-        let last = self.last.get(&(node, Label::from(answer.instance)));
-        if last != Some(&answer.decided) {
-            let detail = format!("{answer} on {node} does not match its last event");
+    fn check_result(&self, node: NodeId, result: ProposalAnswer<'_>, findings: &mut Findings) {
+        let last = self.last.get(&(node, Label::from(result.instance)));
+        if last != Some(&result.decided) {
+            let detail = format!("{result} on {node} does not match its last event");
             findings.violated("answers_are_announced", detail);
         }
     }
@@ -101,34 +101,37 @@ impl Decisions {
         findings: &mut Findings,
     ) {
         let instance = self.instances.entry(name.clone()).or_default();
-        let who = format!("{node} learned {value} at {index} in {name}");
+        let subject = format!("{node} learned {value} at {index} in {name}");
         if let Some(decided) = &instance.decision {
             if (&decided.value, decided.index) != (value, index) {
                 let Decision { value, index, node } = decided;
-                let detail = format!("{who}, but {node} learned {value} at {index}");
+                let detail = format!("{subject}, but {node} learned {value} at {index}");
                 findings.violated("one_value_is_decided", detail);
             }
             return;
         }
         match instance.proposals.get(value) {
-            None => findings.violated("what_is_decided_was_proposed", who.as_str()),
-            Some(0) => findings.violated("what_came_to_nothing_is_not_decided", who.as_str()),
+            None => findings.violated("what_is_decided_was_proposed", subject.as_str()),
+            Some(0) => findings.violated("what_came_to_nothing_is_not_decided", subject.as_str()),
             Some(_) => {}
         }
         let (value, known) = (value.clone(), self.indices.insert(index, name.clone()));
         instance.decision = Some(Decision { value, index, node });
         if let Some(other) = known {
-            findings.violated("instances_differ", format!("{who}, as {other} was decided"));
+            findings.violated(
+                "instances_differ",
+                format!("{subject}, as {other} was decided"),
+            );
         }
     }
 
     /// Handles a proposal that was definitely not chosen.
-    fn came_to_nothing(&mut self, name: &Label, value: &Label, findings: &mut Findings) {
+    fn not_chosen(&mut self, name: &Label, value: &Label, findings: &mut Findings) {
         let instance = self.instances.entry(name.clone()).or_default();
-        let left = instance.proposals.entry(value.clone()).or_default();
-        *left = left.saturating_sub(1);
+        let remaining = instance.proposals.entry(value.clone()).or_default();
+        *remaining = remaining.saturating_sub(1);
         let decided = instance.decision.as_ref();
-        if *left == 0 && decided.is_some_and(|decided| decided.value == *value) {
+        if *remaining == 0 && decided.is_some_and(|decided| decided.value == *value) {
             let detail = format!("{value} is decided in {name}, but all its proposals failed");
             findings.violated("what_came_to_nothing_is_not_decided", detail);
         }
@@ -145,12 +148,13 @@ impl Checker for Decisions {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let (Some(node), Some(answer)) =
+        if let (Some(node), Some(result)) =
             (record.node, note_text(record).and_then(ProposalAnswer::of))
         {
-            return self.answered(node, answer, findings);
+            return self.check_result(node, result, findings);
         }
-        let Some(Step::Fact(node, CoordinationEvent::Consensus(event))) = Step::of(record) else {
+        let Some(Input::Event(node, CoordinationEvent::Consensus(event))) = Input::of(record)
+        else {
             return;
         };
         let (ConsensusEvent::Proposed { instance, .. }
@@ -183,7 +187,7 @@ impl Checker for Decisions {
                 value,
                 pending: false,
                 ..
-            } => self.came_to_nothing(instance, value, findings),
+            } => self.not_chosen(instance, value, findings),
             ConsensusEvent::TimedOut { pending: true, .. } => {}
         }
     }

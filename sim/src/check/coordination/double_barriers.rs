@@ -10,8 +10,8 @@ use steadfast::event::{BarrierEvent, CoordinationEvent, SessionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::{LeaseId, Revision};
 
-use super::generation::{Generation, Standing};
-use super::step::Step;
+use super::generation::{Generation, Participant};
+use super::input::Input;
 use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::Record;
 
@@ -43,10 +43,10 @@ impl<'a> Leaving<'a> {
 
 /// How long a participant may still be counted after its node crashed or it withdrew
 /// without a response. In these scenarios, no session outlives its lease by more than this.
-const GONE_BY: Duration = Duration::from_secs(10);
+const SESSION_TTL_MAX: Duration = Duration::from_secs(10);
 
 /// Time after a reset within which every waiter must receive a result.
-const TOLD_BY: Duration = Duration::from_secs(5);
+const RESET_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// Number of most recent generations kept per barrier.
 const GENERATIONS_MAX: usize = 1_024;
@@ -74,7 +74,7 @@ pub struct DoubleBarriers {
     /// The live sessions and their nodes.
     sessions: BTreeMap<LeaseId, NodeId>,
     /// Sessions that may have been counted without an event, and when each was last seen.
-    vanished: BTreeMap<LeaseId, u64>,
+    unconfirmed: BTreeMap<LeaseId, u64>,
     /// The time of the latest record.
     now: u64,
     /// Whether the workload is unknown, so that only attendance can be checked.
@@ -88,7 +88,7 @@ impl DoubleBarriers {
         Self {
             barriers: BTreeMap::new(),
             sessions: BTreeMap::new(),
-            vanished: BTreeMap::new(),
+            unconfirmed: BTreeMap::new(),
             now: 0,
             is_lenient: false,
         }
@@ -113,12 +113,12 @@ impl DoubleBarriers {
         let generations = self.barriers.entry(barrier.clone()).or_default();
         if !generations.contains_key(&generation)
             && generations.len() >= GENERATIONS_MAX
-            && let Some((oldest, over)) = generations.pop_first()
+            && let Some((oldest, evicted)) = generations.pop_first()
         {
-            judge(
+            check_attendance(
                 (barrier, oldest),
-                &over,
-                &self.vanished,
+                &evicted,
+                &self.unconfirmed,
                 self.is_lenient,
                 findings,
             );
@@ -131,13 +131,13 @@ impl DoubleBarriers {
         &mut self,
         barrier: &str,
         session: LeaseId,
-    ) -> impl Iterator<Item = (&mut Standing, Option<u64>)> {
+    ) -> impl Iterator<Item = (&mut Participant, Option<u64>)> {
         let generations = self.barriers.get_mut(barrier);
         let generations = generations.into_iter().flat_map(BTreeMap::values_mut);
         generations.filter_map(move |generation| {
             let reset = generation.reset;
-            let standing = generation.members.get_mut(&session)?;
-            Some((standing, reset))
+            let participant = generation.members.get_mut(&session)?;
+            Some((participant, reset))
         })
     }
 
@@ -155,10 +155,10 @@ impl DoubleBarriers {
             return;
         }
         let known = self.generation(barrier, generation, findings);
-        let who = format!("{session} passes {barrier} in {generation}");
+        let subject = format!("{session} passes {barrier} in {generation}");
         match known.members.get_mut(&session) {
-            Some(standing) => *standing = Standing::Inside,
-            None => findings.violated("whoever_passes_was_counted", who.as_str()),
+            Some(participant) => *participant = Participant::Inside,
+            None => findings.violated("whoever_passes_was_counted", subject.as_str()),
         }
         if let Some(detail) = known.left_behind.remove(&session) {
             findings.violated("nobody_leaves_before_all_do", detail);
@@ -166,7 +166,7 @@ impl DoubleBarriers {
         known.passed += 1;
         known.last_passed = Some(now);
         if known.passed > known.expected {
-            let detail = format!("{who}, as one of {}", known.passed);
+            let detail = format!("{subject}, as one of {}", known.passed);
             findings.violated("no_more_than_expected_pass", detail);
         }
     }
@@ -179,18 +179,18 @@ impl DoubleBarriers {
     ) {
         let is_lenient = self.is_lenient;
         let known = self.generation(barrier, generation, findings);
-        known.members.insert(session, Standing::Gone);
+        known.members.insert(session, Participant::Absent);
         if is_lenient {
             return;
         }
         let counted = known.members.values();
-        let counted = counted.filter(|standing| **standing != Standing::GaveUp);
+        let counted = counted.filter(|participant| **participant != Participant::Cancelled);
         // If the count exceeds the expected number, some participant has withdrawn without
         // confirmation yet, possibly one that appears to be waiting.
         let certain = counted.count() as u64 <= known.expected;
-        for (other, standing) in known.members.iter().filter(|(_, it)| it.blocks()) {
-            let detail = format!("{session} left {barrier} {generation}, {other} {standing}");
-            if *standing == Standing::Inside {
+        for (other, participant) in known.members.iter().filter(|(_, it)| it.blocks()) {
+            let detail = format!("{session} left {barrier} {generation}, {other} {participant}");
+            if *participant == Participant::Inside {
                 return findings.violated("nobody_leaves_before_all_do", detail);
             }
             // The waiter may have been replaced, with neither change confirmed yet. Only its
@@ -202,13 +202,13 @@ impl DoubleBarriers {
     }
 
     /// Handles a participant that receives a result or withdraws.
-    fn answered(&mut self, barrier: &str, session: LeaseId, findings: &mut Findings) {
+    fn finished_waiting(&mut self, barrier: &str, session: LeaseId, findings: &mut Findings) {
         if self.is_lenient {
             return;
         }
         let now = self.now;
-        for (standing, reset) in self.of_session(barrier, session) {
-            told((barrier, session), *standing, reset, now, findings);
+        for (participant, reset) in self.of_session(barrier, session) {
+            check_reset_delay((barrier, session), *participant, reset, now, findings);
         }
     }
 
@@ -231,14 +231,14 @@ impl DoubleBarriers {
                 self.sessions.insert(*session, node);
                 let known = self.generation(barrier, *generation, findings);
                 known.expected = *expected;
-                known.members.insert(*session, Standing::Waiting);
+                known.members.insert(*session, Participant::Waiting);
             }
             E::Passed {
                 barrier,
                 session,
                 generation,
             } => {
-                self.answered(barrier, *session, findings);
+                self.finished_waiting(barrier, *session, findings);
                 self.passed((barrier, *generation), *session, now, findings);
             }
             E::Left {
@@ -251,19 +251,19 @@ impl DoubleBarriers {
                 session,
                 generation,
             } => {
-                self.answered(barrier, *session, findings);
+                self.finished_waiting(barrier, *session, findings);
                 if generation.is_none() {
-                    self.vanished.insert(*session, now);
+                    self.unconfirmed.insert(*session, now);
                 }
-                for (standing, _) in self.of_session(barrier, *session) {
-                    standing.withdraws();
+                for (participant, _) in self.of_session(barrier, *session) {
+                    participant.withdraw();
                 }
                 // A participant that saw the reset before its arrival was confirmed may
                 // have been counted.
                 if let Some(generation) = generation {
                     let known = self.generation(barrier, *generation, findings);
                     if known.reset.is_some() {
-                        known.members.entry(*session).or_insert(Standing::Gone);
+                        known.members.entry(*session).or_insert(Participant::Absent);
                     }
                 }
             }
@@ -277,9 +277,9 @@ impl DoubleBarriers {
             E::Refused {
                 barrier, session, ..
             } => {
-                self.answered(barrier, *session, findings);
-                for (standing, _) in self.of_session(barrier, *session) {
-                    standing.refused();
+                self.finished_waiting(barrier, *session, findings);
+                for (participant, _) in self.of_session(barrier, *session) {
+                    participant.reject();
                 }
             }
             E::Held { .. } | E::Lifted { .. } => {}
@@ -294,7 +294,7 @@ impl DoubleBarriers {
             SessionEvent::Ended { session, .. } => {
                 // A crash can still come before a waiter is notified of the session's end.
                 let mut generations = self.barriers.values().flat_map(BTreeMap::values);
-                if !generations.any(|it| it.members.get(session) == Some(&Standing::Waiting)) {
+                if !generations.any(|it| it.members.get(session) == Some(&Participant::Waiting)) {
                     self.sessions.remove(session);
                 }
             }
@@ -303,15 +303,15 @@ impl DoubleBarriers {
     }
 
     /// Handles a node crash, after which no events are emitted for its sessions.
-    fn over(&mut self, node: NodeId, now: u64) {
-        let lost = self.sessions.extract_if(.., |_, home| *home == node);
+    fn node_down(&mut self, node: NodeId, now: u64) {
+        let lost = self.sessions.extract_if(.., |_, owner| *owner == node);
         let lost: Vec<_> = lost.map(|(session, _)| session).collect();
         for session in lost {
-            self.vanished.insert(session, now);
+            self.unconfirmed.insert(session, now);
             let generations = self.barriers.values_mut();
             for generation in generations.flat_map(BTreeMap::values_mut) {
-                if let Some(standing) = generation.members.get_mut(&session) {
-                    standing.vanishes();
+                if let Some(participant) = generation.members.get_mut(&session) {
+                    participant.node_crashed();
                 }
             }
         }
@@ -319,45 +319,46 @@ impl DoubleBarriers {
 }
 
 /// Checks that a participant waiting at a reset is notified in time.
-fn told(
+fn check_reset_delay(
     (barrier, session): (&str, LeaseId),
-    standing: Standing,
+    participant: Participant,
     reset: Option<u64>,
     now: u64,
     findings: &mut Findings,
 ) {
-    let waits = reset.filter(|_| standing == Standing::Waiting);
+    let waits = reset.filter(|_| participant == Participant::Waiting);
     let late = waits.map(|reset| Duration::from_nanos(now.saturating_sub(reset)));
-    if let Some(late) = late.filter(|late| *late > TOLD_BY) {
+    if let Some(late) = late.filter(|late| *late > RESET_TIMEOUT) {
         let detail = format!("{session} waits {late:?} after the reset of {barrier}");
         findings.violated("a_reset_answers_all_who_wait", detail);
     }
 }
 
 /// Checks that a passed generation can have reached the expected count.
-fn judge(
+fn check_attendance(
     (barrier, name): (&Label, Revision),
     generation: &Generation,
-    vanished: &BTreeMap<LeaseId, u64>,
+    unconfirmed: &BTreeMap<LeaseId, u64>,
     is_lenient: bool,
     findings: &mut Findings,
 ) {
     let Some(passed) = generation.last_passed else {
         return;
     };
-    let oldest = passed.saturating_sub(GONE_BY.as_nanos() as u64);
+    let oldest = passed.saturating_sub(SESSION_TTL_MAX.as_nanos() as u64);
     let counted = generation.members.iter();
-    let counted = counted.filter(|(_, standing)| is_lenient || **standing != Standing::GaveUp);
+    let counted =
+        counted.filter(|(_, participant)| is_lenient || **participant != Participant::Cancelled);
     let counted = counted.count() as u64;
-    let silent = vanished.iter();
-    let silent = silent.filter(|(session, heard)| {
-        (is_lenient || **heard >= oldest) && !generation.members.contains_key(session)
+    let possible = unconfirmed.iter();
+    let possible = possible.filter(|(session, last_seen)| {
+        (is_lenient || **last_seen >= oldest) && !generation.members.contains_key(session)
     });
-    let silent = silent.count() as u64;
-    if counted + silent < generation.expected {
+    let possible = possible.count() as u64;
+    if counted + possible < generation.expected {
         let expected = generation.expected;
         let detail = format!(
-            "{barrier} passed in {name} with {counted} (+{silent} possible) of {expected} arrivals"
+            "{barrier} passed in {name} with {counted} (+{possible} possible) of {expected} arrivals"
         );
         findings.violated("nobody_passes_before_all_are_there", detail);
     }
@@ -376,39 +377,39 @@ impl Checker for DoubleBarriers {
         let now = record.time;
         self.now = now;
         if let Some(leaving) = note_text(record).and_then(Leaving::of) {
-            for (standing, _) in self.of_session(leaving.barrier, leaving.session) {
-                standing.leaves();
+            for (participant, _) in self.of_session(leaving.barrier, leaving.session) {
+                participant.start_leaving();
             }
             return;
         }
-        match Step::of(record) {
-            Some(Step::Fact(node, CoordinationEvent::Barrier(event))) => {
+        match Input::of(record) {
+            Some(Input::Event(node, CoordinationEvent::Barrier(event))) => {
                 self.observe_barrier(node, event, now, findings);
             }
-            Some(Step::Fact(node, CoordinationEvent::Session(event))) => {
+            Some(Input::Event(node, CoordinationEvent::Session(event))) => {
                 self.observe_session(node, event);
             }
-            Some(Step::Over(node)) => self.over(node, now),
-            Some(Step::Fact(..)) | None => {}
+            Some(Input::NodeReset(node)) => self.node_down(node, now),
+            Some(Input::Event(..)) | None => {}
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
         for (barrier, generations) in &self.barriers {
             for (name, generation) in generations {
-                judge(
+                check_attendance(
                     (barrier, *name),
                     generation,
-                    &self.vanished,
+                    &self.unconfirmed,
                     self.is_lenient,
                     findings,
                 );
                 if self.is_lenient {
                     continue;
                 }
-                for (session, standing) in &generation.members {
-                    let who = (barrier.as_str(), *session);
-                    told(who, *standing, generation.reset, self.now, findings);
+                for (session, participant) in &generation.members {
+                    let subject = (barrier.as_str(), *session);
+                    check_reset_delay(subject, *participant, generation.reset, self.now, findings);
                 }
             }
         }

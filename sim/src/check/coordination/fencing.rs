@@ -6,7 +6,7 @@ use std::fmt;
 use steadfast::Label;
 use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent};
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::Record;
 
@@ -81,11 +81,11 @@ impl Checker for Fencing {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(Step::Fact(
+        if let Some(Input::Event(
             _,
             CoordinationEvent::Lock(LockEvent::Granted { lock: name, .. })
             | CoordinationEvent::Election(ElectionEvent::Elected { election: name, .. }),
-        )) = Step::of(record)
+        )) = Input::of(record)
             && let Some(granted) = &mut self.granted
         {
             granted.insert(name.clone());

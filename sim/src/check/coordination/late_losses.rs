@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{ClockTolerance, begins_real_time};
 use crate::trace::Record;
 
@@ -52,18 +52,18 @@ impl<K: Ord + Clone> LateLosses<K> {
 
     /// Records a takeover from a holder. `detail` is reported if the loss event does not
     /// arrive.
-    pub(super) fn expect(&mut self, what: K, node: NodeId, since: u64, detail: String) {
+    pub(super) fn expect(&mut self, key: K, node: NodeId, since: u64, detail: String) {
         let expected = Expected {
             node,
             since,
             detail,
         };
-        self.expected.insert(what, expected);
+        self.expected.insert(key, expected);
     }
 
     /// Handles a loss event. Returns whether it was expected.
-    pub(super) fn came(&mut self, what: &K) -> bool {
-        self.expected.remove(what).is_some()
+    pub(super) fn resolve(&mut self, key: &K) -> bool {
+        self.expected.remove(key).is_some()
     }
 
     /// Processes a record. Returns the violation detail if a loss is overdue.
@@ -73,7 +73,7 @@ impl<K: Ord + Clone> LateLosses<K> {
             return None;
         }
         self.clocks.observe(record);
-        if let Some(Step::Over(node)) = Step::of(record) {
+        if let Some(Input::NodeReset(node)) = Input::of(record) {
             self.expected.retain(|_, expected| expected.node != node);
         }
         let (clocks, now) = (&self.clocks, record.time);
@@ -81,7 +81,7 @@ impl<K: Ord + Clone> LateLosses<K> {
             now > clocks.latest(expected.node, expected.since, now, Duration::ZERO)
         };
         let late = self.expected.iter().find(|(_, expected)| is_late(expected));
-        let late = late.map(|(what, _)| what.clone())?;
+        let late = late.map(|(key, _)| key.clone())?;
         self.expected.remove(&late).map(|expected| expected.detail)
     }
 }

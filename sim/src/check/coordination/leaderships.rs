@@ -8,13 +8,13 @@ use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
+use super::input::Input;
 use super::late_losses::LateLosses;
-use super::step::Step;
 use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 #[derive(Debug, Clone, Copy)]
-struct Lead {
+struct Leadership {
     node: NodeId,
     session: LeaseId,
     term: FencingToken,
@@ -22,7 +22,7 @@ struct Lead {
 
 #[derive(Debug, Default)]
 struct Election {
-    leader: Option<Lead>,
+    leader: Option<Leadership>,
     /// The highest term so far.
     term: Option<FencingToken>,
     /// Sessions whose leadership was resumed by another, and that have yet to emit its end.
@@ -57,33 +57,37 @@ impl Leaderships {
         }
     }
 
-    fn leads(
+    fn elected(
         &mut self,
         (name, time): (&Label, u64),
-        lead: Lead,
+        leadership: Leadership,
         resumed: bool,
         findings: &mut Findings,
     ) {
         let election = self.elections.entry(name.clone()).or_default();
-        let Lead {
+        let Leadership {
             node,
             session,
             term,
-        } = lead;
-        let who = format!("{session} on {node} leads {name} with {term}");
+        } = leadership;
+        let subject = format!("{session} on {node} leads {name} with {term}");
         // Within a node, leadership moves between sessions atomically.
-        let passed = |other: &Lead| resumed && other.term == term && other.node == node;
-        let predecessor = election.leader.filter(passed).map(|other| other.session);
+        let is_transferred =
+            |other: &Leadership| resumed && other.term == term && other.node == node;
+        let predecessor = election
+            .leader
+            .filter(is_transferred)
+            .map(|other| other.session);
         election
             .succeeded
             .extend(predecessor.filter(|it| *it != session));
-        if let Some(other) = election.leader.filter(|other| !passed(other)) {
-            let Lead {
+        if let Some(other) = election.leader.filter(|other| !is_transferred(other)) {
+            let Leadership {
                 node,
                 session,
                 term,
             } = other;
-            let detail = format!("{who}, and so does {session} on {node} with {term}");
+            let detail = format!("{subject}, and so does {session} on {node} with {term}");
             if self.late.is_allowed() {
                 self.late
                     .expect((name.clone(), session), node, time, detail);
@@ -94,21 +98,24 @@ impl Leaderships {
         if resumed {
             if election.term.is_some_and(|last| last != term) {
                 let last = election.term.map(|last| last.to_string());
-                let detail = format!("{who} again, after {}", last.unwrap_or_default());
+                let detail = format!("{subject} again, after {}", last.unwrap_or_default());
                 findings.violated("only_the_last_leader_goes_on", detail);
             }
         } else if let Some(before) = election.term.filter(|before| *before >= term) {
-            findings.violated("terms_grow", format!("{who}, after {before}"));
+            findings.violated("terms_grow", format!("{subject}, after {before}"));
         }
         election.term = election.term.max(Some(term));
-        election.leader = Some(lead);
+        election.leader = Some(leadership);
     }
 
     fn ended(&mut self, name: &Label, session: LeaseId, how: &str, findings: &mut Findings) {
         let election = self.elections.entry(name.clone()).or_default();
-        if election.leader.is_none_or(|lead| lead.session != session) {
+        if election
+            .leader
+            .is_none_or(|leadership| leadership.session != session)
+        {
             if election.succeeded.remove(&session)
-                || how == "lost" && self.late.came(&(name.clone(), session))
+                || how == "lost" && self.late.resolve(&(name.clone(), session))
             {
                 return;
             }
@@ -138,13 +145,13 @@ impl Leaderships {
                 session,
                 term,
             } => {
-                let lead = Lead {
+                let leadership = Leadership {
                     node,
                     session: *session,
                     term: *term,
                 };
                 let resumed = matches!(event, E::Resumed { .. });
-                self.leads((election, time), lead, resumed, findings);
+                self.elected((election, time), leadership, resumed, findings);
             }
             E::Resigned {
                 election, session, ..
@@ -158,8 +165,12 @@ impl Leaderships {
                 term: Some(term),
             } => {
                 let election = self.elections.entry(election.clone()).or_default();
-                let given_up = |lead: &Lead| lead.session == *session && lead.term == *term;
-                election.leader = election.leader.filter(|lead| !given_up(lead));
+                let is_withdrawn = |leadership: &Leadership| {
+                    leadership.session == *session && leadership.term == *term
+                };
+                election.leader = election
+                    .leader
+                    .filter(|leadership| !is_withdrawn(leadership));
             }
             E::Campaigned { .. }
             | E::Proclaimed { .. }
@@ -184,16 +195,16 @@ impl Checker for Leaderships {
         if let Some(detail) = self.late.observe(record) {
             findings.violated("one_leads", detail);
         }
-        match Step::of(record) {
-            Some(Step::Fact(node, CoordinationEvent::Election(event))) => {
+        match Input::of(record) {
+            Some(Input::Event(node, CoordinationEvent::Election(event))) => {
                 self.observe_election((node, record.time), event, findings);
             }
-            Some(Step::Over(node)) => {
+            Some(Input::NodeReset(node)) => {
                 for election in self.elections.values_mut() {
-                    election.leader = election.leader.filter(|lead| lead.node != node);
+                    election.leader = election.leader.filter(|leadership| leadership.node != node);
                 }
             }
-            Some(Step::Fact(..)) | None => {}
+            Some(Input::Event(..)) | None => {}
         }
     }
 }

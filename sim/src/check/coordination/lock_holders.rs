@@ -8,8 +8,8 @@ use steadfast::event::{CoordinationEvent, LockEvent, SessionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
+use super::input::Input;
 use super::late_losses::LateLosses;
-use super::step::Step;
 use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
@@ -41,7 +41,7 @@ struct Hold {
 struct Lock {
     holders: BTreeMap<FencingToken, Hold>,
     /// The highest token of an exclusive holder.
-    alone: Option<FencingToken>,
+    exclusive: Option<FencingToken>,
     /// The highest token of any holder.
     any: Option<FencingToken>,
 }
@@ -60,7 +60,7 @@ impl Lock {
             holders.collect::<Vec<_>>().join(", ")
         };
         let others = self.holders.values().map(|hold| hold.kind);
-        let fits = match kind {
+        let is_compatible = match kind {
             LockKind::Mutex | LockKind::Write => self.holders.is_empty(),
             LockKind::Read => others.clone().all(|kind| kind == LockKind::Read),
             LockKind::Semaphore { permits, capacity } => {
@@ -71,7 +71,7 @@ impl Lock {
                 taken.fold(permits, u64::saturating_add) <= capacity
             }
         };
-        (!fits).then(described)
+        (!is_compatible).then(described)
     }
 }
 
@@ -115,27 +115,27 @@ impl LockHolders {
         findings: &mut Findings,
     ) {
         let (kind, session, node) = (hold.kind, hold.session, hold.node);
-        let alone = matches!(kind, LockKind::Mutex | LockKind::Write);
+        let exclusive = matches!(kind, LockKind::Mutex | LockKind::Write);
         let lock = self.locks.entry((family(kind), name.clone())).or_default();
         let late = &mut self.late;
-        let who = format!("{kind} {name} was granted to {session} on {node} with {token}");
+        let subject = format!("{kind} {name} was granted to {session} on {node} with {token}");
         if let Some(others) = lock.conflict(kind) {
-            let detail = format!("{who}, in conflict with {others}");
+            let detail = format!("{subject}, in conflict with {others}");
             if late.is_allowed() {
                 for (token, hold) in std::mem::take(&mut lock.holders) {
-                    let place = (family(kind), name.clone(), token);
-                    late.expect(place, hold.node, time, detail.clone());
+                    let key = (family(kind), name.clone(), token);
+                    late.expect(key, hold.node, time, detail.clone());
                 }
             } else {
                 findings.violated("holders_fit", detail);
             }
         }
-        let before = if alone { lock.any } else { lock.alone };
+        let before = if exclusive { lock.any } else { lock.exclusive };
         if let Some(before) = before.filter(|before| *before >= token) {
-            findings.violated("tokens_grow", format!("{who}, after {before}"));
+            findings.violated("tokens_grow", format!("{subject}, after {before}"));
         }
-        if alone {
-            lock.alone = lock.alone.max(Some(token));
+        if exclusive {
+            lock.exclusive = lock.exclusive.max(Some(token));
         }
         lock.any = lock.any.max(Some(token));
         lock.holders.insert(token, hold);
@@ -152,7 +152,7 @@ impl LockHolders {
         // A release implies that the lock was held, except for a semaphore, where it is
         // unknown whose permits were lost.
         let may_be_late = how == "lost" || family(kind) == Family::Semaphore;
-        let is_late = may_be_late && self.late.came(&(family(kind), name.clone(), token));
+        let is_late = may_be_late && self.late.resolve(&(family(kind), name.clone(), token));
         if self.lock(name, kind).holders.remove(&token).is_none() && !is_late {
             let detail = format!("{kind} {name} with {token} was {how}, but not held");
             findings.violated("only_what_is_held_ends", detail);
@@ -202,7 +202,7 @@ impl LockHolders {
             } => {
                 // A withdrawn request has usually not been granted.
                 self.lock(lock, *kind).holders.remove(token);
-                self.late.came(&(family(*kind), lock.clone(), *token));
+                self.late.resolve(&(family(*kind), lock.clone(), *token));
             }
             E::Requested { .. }
             | E::Queued { .. }
@@ -243,19 +243,19 @@ impl Checker for LockHolders {
         if let Some(detail) = self.late.observe(record) {
             findings.violated("holders_fit", detail);
         }
-        match Step::of(record) {
-            Some(Step::Fact(node, CoordinationEvent::Lock(event))) => {
+        match Input::of(record) {
+            Some(Input::Event(node, CoordinationEvent::Lock(event))) => {
                 self.observe_lock((node, record.time), event, findings);
             }
-            Some(Step::Fact(_, CoordinationEvent::Session(event))) => {
+            Some(Input::Event(_, CoordinationEvent::Session(event))) => {
                 self.observe_session(event, findings);
             }
-            Some(Step::Over(node)) => {
+            Some(Input::NodeReset(node)) => {
                 for lock in self.locks.values_mut() {
                     lock.holders.retain(|_, hold| hold.node != node);
                 }
             }
-            Some(Step::Fact(..)) | None => {}
+            Some(Input::Event(..)) | None => {}
         }
     }
 }

@@ -8,13 +8,13 @@ mod decisions;
 mod double_barriers;
 mod fencing;
 mod generation;
+mod input;
 mod late_losses;
 mod leaderships;
 mod lock_holders;
 mod namespaces;
 mod observers;
 mod request_lifecycle;
-mod step;
 #[cfg(test)]
 mod tests;
 

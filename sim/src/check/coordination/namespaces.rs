@@ -23,16 +23,16 @@ pub(crate) struct PerNamespace<C> {
     new: fn() -> C,
     name: &'static str,
     /// The key is `None` for the events of runtimes that are not audited.
-    parts: BTreeMap<Option<Namespace>, Part<C>>,
+    instances: BTreeMap<Option<Namespace>, Instance<C>>,
     /// The namespace of the next coordination event.
     next: Option<Namespace>,
     is_disturbed: bool,
 }
 
-struct Part<C> {
+struct Instance<C> {
     checker: C,
     is_used: bool,
-    is_excused: bool,
+    is_disabled: bool,
     live: BTreeSet<LeaseId>,
     /// All sessions of the run, if the store is unidentified.
     seen: BTreeSet<LeaseId>,
@@ -61,12 +61,12 @@ const fn shows_revocation(event: &CoordinationEvent) -> bool {
     )
 }
 
-impl<C: Checker> Part<C> {
+impl<C: Checker> Instance<C> {
     const fn new(checker: C) -> Self {
         Self {
             checker,
             is_used: false,
-            is_excused: false,
+            is_disabled: false,
             live: BTreeSet::new(),
             seen: BTreeSet::new(),
             withheld: None,
@@ -83,14 +83,14 @@ impl<C: Checker> Part<C> {
             self.live.remove(session);
         }
         if is_second_store || !is_identified && shows_revocation(event) {
-            self.is_excused = true;
+            self.is_disabled = true;
             self.withheld = None;
         }
     }
 
     /// Passes a record to the checker, or the end of the run if there is none.
     fn check(&mut self, record: Option<&Record>) {
-        if self.is_excused || self.withheld.is_some() {
+        if self.is_disabled || self.withheld.is_some() {
             return;
         }
         let mut findings = Findings::new();
@@ -109,7 +109,7 @@ impl<C: Checker> PerNamespace<C> {
         Self {
             new,
             name: checker.name(),
-            parts: BTreeMap::from([(None, Part::new(checker))]),
+            instances: BTreeMap::from([(None, Instance::new(checker))]),
             next: None,
             is_disturbed: false,
         }
@@ -118,29 +118,32 @@ impl<C: Checker> PerNamespace<C> {
     fn coordination(&mut self, record: &Record, event: &CoordinationEvent) {
         let (namespace, new) = (self.next.take(), self.new);
         let is_identified = is_identified(namespace.as_ref());
-        let part = self.parts.entry(namespace);
-        let part = part.or_insert_with(|| Part::new(new()));
-        part.track(event, is_identified);
+        let instance = self.instances.entry(namespace);
+        let instance = instance.or_insert_with(|| Instance::new(new()));
+        instance.track(event, is_identified);
         // The checkers ignore the workload's host, so their view would be incomplete.
-        part.is_excused |= record.node.is_none();
+        instance.is_disabled |= record.node.is_none();
         if self.is_disturbed {
             return;
         }
-        let was_clean = part.withheld.is_none();
-        part.check(Some(record));
+        let was_clean = instance.withheld.is_none();
+        instance.check(Some(record));
         // Another node may take over a leadership before the leader notices.
         let is_resumed = matches!(
             event,
             CoordinationEvent::Election(ElectionEvent::Resumed { .. })
         );
-        if is_resumed && was_clean && part.withheld.take().is_some() {
-            part.is_excused = true;
+        if is_resumed && was_clean && instance.withheld.take().is_some() {
+            instance.is_disabled = true;
         }
     }
 
-    /// Returns whether the part may hold only some of the events of its store.
+    /// Returns whether the instance may hold only some of the events of its store.
     fn is_ambiguous(&self, own: Option<&Namespace>) -> bool {
-        let used = self.parts.iter().filter(|(_, part)| part.is_used);
+        let used = self
+            .instances
+            .iter()
+            .filter(|(_, instance)| instance.is_used);
         used.map(|(other, _)| other.as_ref()).any(|other| {
             let shares_root = own.zip(other).is_none_or(|(a, b)| a.root == b.root);
             other != own && shares_root && !(is_identified(own) && is_identified(other))
@@ -148,10 +151,10 @@ impl<C: Checker> PerNamespace<C> {
     }
 
     /// Reports the violations that no later event can excuse.
-    fn report(&self, is_over: bool, findings: &mut Findings) {
-        for (namespace, part) in &self.parts {
-            if let Some(violation) = &part.withheld
-                && (is_over || is_identified(namespace.as_ref()))
+    fn report(&self, is_finished: bool, findings: &mut Findings) {
+        for (namespace, instance) in &self.instances {
+            if let Some(violation) = &instance.withheld
+                && (is_finished || is_identified(namespace.as_ref()))
                 && !self.is_ambiguous(namespace.as_ref())
             {
                 findings.violated(&violation.invariant, violation.detail.as_str());
@@ -186,8 +189,8 @@ impl<C: Checker> Checker for PerNamespace<C> {
                 self.is_disturbed = true;
             }
             TraceEvent::Run(_) | TraceEvent::Node(_) if !self.is_disturbed => {
-                let parts = self.parts.values_mut();
-                parts.for_each(|part| part.check(Some(record)));
+                let instances = self.instances.values_mut();
+                instances.for_each(|instance| instance.check(Some(record)));
             }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
@@ -206,17 +209,19 @@ impl<C: Checker> Checker for PerNamespace<C> {
         match evidence {
             CoordinationEvidence::Namespace(namespace) => self.next = Some(namespace.clone()),
             CoordinationEvidence::Revoking(lease) => {
-                for part in self.parts.values_mut() {
-                    part.is_excused |= part.live.contains(lease);
+                for instance in self.instances.values_mut() {
+                    instance.is_disabled |= instance.live.contains(lease);
                 }
             }
             CoordinationEvidence::Deleting { start, end } => {
-                for (namespace, part) in &mut self.parts {
-                    part.is_excused |= namespace.as_ref().map_or(part.is_used, |namespace| {
-                        // The keys of a coordinator are those from `root/` up to `root0`.
-                        let bound = |last| [namespace.root.as_bytes(), &[last]].concat();
-                        *start < bound(b'0') && end.as_ref().is_none_or(|end| *end > bound(b'/'))
-                    });
+                for (namespace, instance) in &mut self.instances {
+                    instance.is_disabled |=
+                        namespace.as_ref().map_or(instance.is_used, |namespace| {
+                            // The keys of a coordinator are those from `root/` up to `root0`.
+                            let bound = |last| [namespace.root.as_bytes(), &[last]].concat();
+                            *start < bound(b'0')
+                                && end.as_ref().is_none_or(|end| *end > bound(b'/'))
+                        });
                 }
             }
         }
@@ -224,7 +229,9 @@ impl<C: Checker> Checker for PerNamespace<C> {
 
     fn finish(&mut self, findings: &mut Findings) {
         if !self.is_disturbed {
-            self.parts.values_mut().for_each(|part| part.check(None));
+            self.instances
+                .values_mut()
+                .for_each(|instance| instance.check(None));
         }
         self.report(true, findings);
     }

@@ -8,13 +8,13 @@ use steadfast::event::{CoordinationEvent, ElectionEvent};
 use steadfast::runtime::NodeId;
 use steadfast::store::Revision;
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
 /// An observer's latest observation.
 #[derive(Debug, Clone, Copy)]
-struct Sight {
+struct Observation {
     revision: Revision,
     /// The highest term so far.
     term: Option<FencingToken>,
@@ -34,8 +34,8 @@ const COMPARED_MAX: usize = 1_024;
 /// Memory is bounded by the number of observers and 1,024 observations per election.
 #[derive(Debug, Default)]
 pub struct Observers {
-    observers: BTreeMap<(NodeId, Label, u64), Sight>,
-    sightings: BTreeMap<Label, BTreeMap<Revision, Option<FencingToken>>>,
+    observers: BTreeMap<(NodeId, Label, u64), Observation>,
+    leaders: BTreeMap<Label, BTreeMap<Revision, Option<FencingToken>>>,
 }
 
 fn leader(term: Option<FencingToken>) -> String {
@@ -48,7 +48,7 @@ impl Observers {
     pub const fn new() -> Self {
         Self {
             observers: BTreeMap::new(),
-            sightings: BTreeMap::new(),
+            leaders: BTreeMap::new(),
         }
     }
 
@@ -59,37 +59,37 @@ impl Observers {
         revision: Revision,
         findings: &mut Findings,
     ) {
-        let who = format!(
+        let subject = format!(
             "observer {observer} of {name} on {node} sees {} at {revision}",
             leader(term)
         );
         if term.is_some_and(|term| term.0 > revision) {
-            findings.violated("a_term_comes_from_its_state", who.clone());
+            findings.violated("a_term_comes_from_its_state", subject.clone());
         }
-        let place = (node, name.clone(), observer);
-        let before = self.observers.get(&place).copied();
+        let key = (node, name.clone(), observer);
+        let before = self.observers.get(&key).copied();
         if let Some(before) = before {
             let later = revision > before.revision && (term.is_none() || term >= before.term);
             if !later {
                 let (seen, at) = (leader(before.term), before.revision);
-                let detail = format!("{who}, after it saw {seen} and was at {at}");
+                let detail = format!("{subject}, after it saw {seen} and was at {at}");
                 findings.violated("an_observer_never_goes_back", detail);
             }
         }
         let highest = term.max(before.and_then(|before| before.term));
-        let sight = Sight {
+        let observation = Observation {
             revision,
             term: highest,
         };
-        self.observers.insert(place, sight);
-        let sightings = self.sightings.entry(name.clone()).or_default();
-        let known = *sightings.entry(revision).or_insert(term);
+        self.observers.insert(key, observation);
+        let leaders = self.leaders.entry(name.clone()).or_default();
+        let known = *leaders.entry(revision).or_insert(term);
         if known != term {
-            let detail = format!("{who}, and another one sees {}", leader(known));
+            let detail = format!("{subject}, and another one sees {}", leader(known));
             findings.violated("observers_agree", detail);
         }
-        if sightings.len() > COMPARED_MAX {
-            sightings.pop_first();
+        if leaders.len() > COMPARED_MAX {
+            leaders.pop_first();
         }
     }
 }
@@ -104,8 +104,8 @@ impl Checker for Observers {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        match Step::of(record) {
-            Some(Step::Fact(
+        match Input::of(record) {
+            Some(Input::Event(
                 node,
                 CoordinationEvent::Election(ElectionEvent::Observed {
                     election,
@@ -114,10 +114,10 @@ impl Checker for Observers {
                     revision,
                 }),
             )) => self.observed((node, election, *observer), *term, *revision, findings),
-            Some(Step::Over(node)) => {
+            Some(Input::NodeReset(node)) => {
                 self.observers.retain(|(other, _, _), _| *other != node);
             }
-            Some(Step::Fact(..)) | None => {}
+            Some(Input::Event(..)) | None => {}
         }
     }
 }

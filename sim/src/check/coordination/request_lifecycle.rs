@@ -11,7 +11,7 @@ use steadfast::event::{CoordinationEvent, ElectionEvent, LockEvent, SessionEvent
 use steadfast::runtime::NodeId;
 use steadfast::store::LeaseId;
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings, REAL_SLACK, begins_real_time, note_text};
 use crate::trace::Record;
 
@@ -55,7 +55,7 @@ impl<'a> RequestAnswer<'a> {
 
 /// The state of an entry in the queue of a lock or an election.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum EntryState {
     /// Waiting since the given time.
     Waits(u64),
     /// Held since the given time.
@@ -66,15 +66,15 @@ enum Place {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Life {
+enum SessionState {
     Open,
     Ended,
     Removed,
 }
 
 /// An event for a queue entry, common to locks and elections.
-enum Fact {
-    Asked,
+enum EntryEvent {
+    Requested,
     Queued(FencingToken),
     Granted(FencingToken, Duration),
     Resumed(FencingToken),
@@ -99,10 +99,10 @@ enum Fact {
 /// Memory is bounded by the number of sessions, requests and queue entries in the run.
 #[derive(Debug, Default)]
 pub struct RequestLifecycle {
-    sessions: BTreeMap<LeaseId, (NodeId, Life)>,
+    sessions: BTreeMap<LeaseId, (NodeId, SessionState)>,
     /// The time of each session's last request for a name.
-    asked: BTreeMap<(Label, LeaseId), u64>,
-    places: BTreeMap<(Label, LeaseId, FencingToken), Place>,
+    requested: BTreeMap<(Label, LeaseId), u64>,
+    entries: BTreeMap<(Label, LeaseId, FencingToken), EntryState>,
     /// The last event for each name and session.
     last: BTreeMap<(Label, LeaseId), &'static str>,
     /// Whether events may be recorded later than the time that they report.
@@ -112,9 +112,9 @@ pub struct RequestLifecycle {
 /// Returns whether two measurements of a duration differ by more than 10% plus a fixed
 /// slack.
 fn differ(one: Duration, other: Duration, is_real: bool) -> bool {
-    const LITTLE: Duration = Duration::from_millis(2);
-    let little = if is_real { REAL_SLACK } else { LITTLE };
-    one.abs_diff(other) > one.max(other) / 10 + little
+    const SLACK: Duration = Duration::from_millis(2);
+    let slack = if is_real { REAL_SLACK } else { SLACK };
+    one.abs_diff(other) > one.max(other) / 10 + slack
 }
 
 impl RequestLifecycle {
@@ -123,179 +123,196 @@ impl RequestLifecycle {
     pub const fn new() -> Self {
         Self {
             sessions: BTreeMap::new(),
-            asked: BTreeMap::new(),
-            places: BTreeMap::new(),
+            requested: BTreeMap::new(),
+            entries: BTreeMap::new(),
             last: BTreeMap::new(),
             is_real: false,
         }
     }
 
     fn session(&mut self, node: NodeId, event: &SessionEvent, findings: &mut Findings) {
-        let (session, fits, now) = match event {
-            SessionEvent::Opened { session, .. } => {
-                (*session, !self.sessions.contains_key(session), Life::Open)
-            }
-            SessionEvent::Ended { session, .. } => {
-                (*session, self.is(*session, Life::Open), Life::Ended)
-            }
-            SessionEvent::Removed { session } => {
-                (*session, self.is(*session, Life::Ended), Life::Removed)
-            }
+        let (session, is_valid, now) = match event {
+            SessionEvent::Opened { session, .. } => (
+                *session,
+                !self.sessions.contains_key(session),
+                SessionState::Open,
+            ),
+            SessionEvent::Ended { session, .. } => (
+                *session,
+                self.is_in(*session, SessionState::Open),
+                SessionState::Ended,
+            ),
+            SessionEvent::Removed { session } => (
+                *session,
+                self.is_in(*session, SessionState::Ended),
+                SessionState::Removed,
+            ),
         };
-        if !fits {
-            let before = self.sessions.get(&session).map(|(_, life)| life);
+        if !is_valid {
+            let before = self.sessions.get(&session).map(|(_, state)| state);
             let detail = format!("{session} is {now:?}, after {before:?}");
             findings.violated("a_session_has_one_life", detail);
         }
         self.sessions.insert(session, (node, now));
     }
 
-    fn is(&self, session: LeaseId, life: Life) -> bool {
+    fn is_in(&self, session: LeaseId, state: SessionState) -> bool {
         self.sessions
             .get(&session)
-            .is_some_and(|(_, known)| *known == life)
+            .is_some_and(|(_, known)| *known == state)
     }
 
     /// Applies an event. Returns the elapsed duration and the one that the event reports.
-    fn follow(
+    fn apply(
         &mut self,
         (name, session): (&Label, LeaseId),
-        fact: &Fact,
+        event: &EntryEvent,
         now: u64,
         findings: &mut Findings,
     ) -> Option<(Duration, Duration)> {
-        let who = (name.clone(), session);
+        let key = (name.clone(), session);
         let since = |then: u64| Duration::from_nanos(now.saturating_sub(then));
-        let place = |token: &FencingToken| (name.clone(), session, *token);
-        let mut strange = |what: &str, token: FencingToken, was: Option<Place>| {
+        let entry_key = |token: &FencingToken| (name.clone(), session, *token);
+        let mut invalid = |what: &str, token: FencingToken, was: Option<EntryState>| {
             let detail = format!("{name} of {session} with {token} {what}, after {was:?}");
             findings.violated("a_place_has_one_story", detail);
         };
-        let (word, times) = match fact {
-            Fact::Asked => {
-                self.asked.insert(who.clone(), now);
+        let (word, times) = match event {
+            EntryEvent::Requested => {
+                self.requested.insert(key.clone(), now);
                 ("asked", None)
             }
-            Fact::Queued(token) => {
-                let was = self.places.insert(place(token), Place::Waits(now));
+            EntryEvent::Queued(token) => {
+                let was = self
+                    .entries
+                    .insert(entry_key(token), EntryState::Waits(now));
                 if was.is_some() {
-                    strange("waits", *token, was);
+                    invalid("waits", *token, was);
                 }
                 ("queued", None)
             }
-            Fact::Granted(token, waited) => {
-                let was = self.places.insert(place(token), Place::Held(now));
-                if !matches!(was, Some(Place::Waits(_))) {
-                    strange("is granted", *token, was);
+            EntryEvent::Granted(token, waited) => {
+                let was = self.entries.insert(entry_key(token), EntryState::Held(now));
+                if !matches!(was, Some(EntryState::Waits(_))) {
+                    invalid("is granted", *token, was);
                 }
-                let asked = self.asked.get(&who).map(|asked| (since(*asked), *waited));
-                ("granted", asked)
+                let requested = self
+                    .requested
+                    .get(&key)
+                    .map(|requested| (since(*requested), *waited));
+                ("granted", requested)
             }
-            Fact::Resumed(token) => {
-                self.places.insert(place(token), Place::Held(now));
+            EntryEvent::Resumed(token) => {
+                self.entries.insert(entry_key(token), EntryState::Held(now));
                 ("granted", None)
             }
-            Fact::Holding(token) => {
-                let was = self.places.get(&place(token)).copied();
-                if !matches!(was, Some(Place::Held(_))) {
-                    strange("is reported as held", *token, was);
+            EntryEvent::Holding(token) => {
+                let was = self.entries.get(&entry_key(token)).copied();
+                if !matches!(was, Some(EntryState::Held(_))) {
+                    invalid("is reported as held", *token, was);
                 }
                 ("held", None)
             }
-            Fact::Ended(token, held) => {
-                let was = self.places.insert(place(token), Place::Over);
+            EntryEvent::Ended(token, held) => {
+                let was = self.entries.insert(entry_key(token), EntryState::Over);
                 match was {
-                    Some(Place::Held(then)) => ("ended", Some((since(then), *held))),
-                    Some(Place::Waits(_) | Place::Over | Place::Removed) | None => {
-                        strange("ends", *token, was);
+                    Some(EntryState::Held(then)) => ("ended", Some((since(then), *held))),
+                    Some(EntryState::Waits(_) | EntryState::Over | EntryState::Removed) | None => {
+                        invalid("ends", *token, was);
                         ("ended", None)
                     }
                 }
             }
-            Fact::Refused => ("refused", None),
-            Fact::Withdrawn(token) => {
+            EntryEvent::Refused => ("refused", None),
+            EntryEvent::Withdrawn(token) => {
                 if let Some(token) = token {
-                    self.places.insert(place(token), Place::Over);
+                    self.entries.insert(entry_key(token), EntryState::Over);
                 }
                 ("withdrawn", None)
             }
-            Fact::Removed(token) => {
+            EntryEvent::Removed(token) => {
                 let was = token.and_then(|token| {
                     let key = (name.clone(), session, token);
-                    self.places.insert(key, Place::Removed)
+                    self.entries.insert(key, EntryState::Removed)
                 });
-                if let (Some(token), Some(Place::Held(_) | Place::Waits(_) | Place::Removed)) =
-                    (token, was)
+                if let (
+                    Some(token),
+                    Some(EntryState::Held(_) | EntryState::Waits(_) | EntryState::Removed),
+                ) = (token, was)
                 {
-                    strange("is removed", *token, was);
+                    invalid("is removed", *token, was);
                 }
                 ("removed", None)
             }
         };
-        self.last.insert(who, word);
+        self.last.insert(key, word);
         times
     }
 
     /// Applies an event and checks that it is valid in the current state.
-    fn fact(
+    fn check_event(
         &mut self,
         (name, session): (&Label, LeaseId),
-        fact: &Fact,
+        event: &EntryEvent,
         now: u64,
         findings: &mut Findings,
     ) {
         let begins = matches!(
-            fact,
-            Fact::Asked | Fact::Queued(_) | Fact::Granted(..) | Fact::Resumed(_)
+            event,
+            EntryEvent::Requested
+                | EntryEvent::Queued(_)
+                | EntryEvent::Granted(..)
+                | EntryEvent::Resumed(_)
         );
-        if begins && !self.is(session, Life::Open) {
+        if begins && !self.is_in(session, SessionState::Open) {
             let detail = format!("{session} requests or acquires {name}, but is not open");
             findings.violated("a_session_has_one_life", detail);
         }
-        let times = self.follow((name, session), fact, now, findings);
+        let times = self.apply((name, session), event, now, findings);
         let is_real = self.is_real;
-        let wrong = times.filter(|(passed, said)| differ(*passed, *said, is_real));
-        if let Some((passed, said)) = wrong {
-            let detail = format!("{name} of {session} reports {said:?}, but {passed:?} elapsed");
+        let wrong = times.filter(|(elapsed, reported)| differ(*elapsed, *reported, is_real));
+        if let Some((elapsed, reported)) = wrong {
+            let detail =
+                format!("{name} of {session} reports {reported:?}, but {elapsed:?} elapsed");
             findings.violated("times_are_right", detail);
         }
     }
 
-    fn answer(&self, answer: RequestAnswer<'_>, findings: &mut Findings) {
-        let who = (Label::from(answer.name), answer.session);
-        let last = self.last.get(&who).copied().unwrap_or("nothing");
+    fn check_result(&self, result: RequestAnswer<'_>, findings: &mut Findings) {
+        let key = (Label::from(result.name), result.session);
+        let last = self.last.get(&key).copied().unwrap_or("nothing");
         // A rejected request that was already queued is withdrawn afterwards.
-        if last != answer.word && !(last == "withdrawn" && answer.word == "refused") {
-            findings.violated("answers_are_announced", format!("{answer}, after {last}"));
+        if last != result.word && !(last == "withdrawn" && result.word == "refused") {
+            findings.violated("answers_are_announced", format!("{result}, after {last}"));
         }
     }
 }
 
-/// Converts a lock event to its name, session and `Fact`.
-const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, Fact) {
+/// Converts a lock event to its name, session and `EntryEvent`.
+const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, EntryEvent) {
     use LockEvent as E;
     match event {
-        E::Requested { lock, session, .. } => (lock, *session, Fact::Asked),
+        E::Requested { lock, session, .. } => (lock, *session, EntryEvent::Requested),
         E::Queued {
             lock,
             session,
             token,
             ..
-        } => (lock, *session, Fact::Queued(*token)),
+        } => (lock, *session, EntryEvent::Queued(*token)),
         E::Granted {
             lock,
             session,
             token,
             waited,
             ..
-        } => (lock, *session, Fact::Granted(*token, *waited)),
-        E::Refused { lock, session, .. } => (lock, *session, Fact::Refused),
+        } => (lock, *session, EntryEvent::Granted(*token, *waited)),
+        E::Refused { lock, session, .. } => (lock, *session, EntryEvent::Refused),
         E::Withdrawn {
             lock,
             session,
             token,
             ..
-        } => (lock, *session, Fact::Withdrawn(*token)),
+        } => (lock, *session, EntryEvent::Withdrawn(*token)),
         E::Downgraded {
             lock,
             session,
@@ -307,7 +324,7 @@ const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, Fact) {
             session,
             token,
             ..
-        } => (lock, *session, Fact::Holding(*token)),
+        } => (lock, *session, EntryEvent::Holding(*token)),
         E::Released {
             lock,
             session,
@@ -321,18 +338,18 @@ const fn of_lock(event: &LockEvent) -> (&Label, LeaseId, Fact) {
             token,
             held,
             ..
-        } => (lock, *session, Fact::Ended(*token, *held)),
+        } => (lock, *session, EntryEvent::Ended(*token, *held)),
         E::Removed {
             lock,
             session,
             token,
-        } => (lock, *session, Fact::Removed(*token)),
+        } => (lock, *session, EntryEvent::Removed(*token)),
     }
 }
 
-/// Converts an election event to its name, session and `Fact`. Returns `None` for
+/// Converts an election event to its name, session and `EntryEvent`. Returns `None` for
 /// observations.
-const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, Fact)> {
+const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, EntryEvent)> {
     use ElectionEvent as E;
     Some(match event {
         E::Campaigned {
@@ -340,31 +357,31 @@ const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, Fact)> {
             session,
             term,
             ..
-        } => (election, *session, Fact::Queued(*term)),
+        } => (election, *session, EntryEvent::Queued(*term)),
         E::Elected {
             election,
             session,
             term,
             waited,
-        } => (election, *session, Fact::Granted(*term, *waited)),
+        } => (election, *session, EntryEvent::Granted(*term, *waited)),
         E::Resumed {
             election,
             session,
             term,
-        } => (election, *session, Fact::Resumed(*term)),
+        } => (election, *session, EntryEvent::Resumed(*term)),
         E::Proclaimed {
             election,
             session,
             term,
-        } => (election, *session, Fact::Holding(*term)),
+        } => (election, *session, EntryEvent::Holding(*term)),
         E::Refused {
             election, session, ..
-        } => (election, *session, Fact::Refused),
+        } => (election, *session, EntryEvent::Refused),
         E::Withdrawn {
             election,
             session,
             term,
-        } => (election, *session, Fact::Withdrawn(*term)),
+        } => (election, *session, EntryEvent::Withdrawn(*term)),
         E::Resigned {
             election,
             session,
@@ -377,11 +394,11 @@ const fn of_election(event: &ElectionEvent) -> Option<(&Label, LeaseId, Fact)> {
             term,
             led,
             ..
-        } => (election, *session, Fact::Ended(*term, *led)),
+        } => (election, *session, EntryEvent::Ended(*term, *led)),
         // Several sessions may have tried to lead with the same term, and each removes it.
         E::Removed {
             election, session, ..
-        } => (election, *session, Fact::Removed(None)),
+        } => (election, *session, EntryEvent::Removed(None)),
         E::Observed { .. } => return None,
     })
 }
@@ -396,32 +413,32 @@ impl Checker for RequestLifecycle {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        if let Some(answer) = note_text(record).and_then(RequestAnswer::of) {
-            return self.answer(answer, findings);
+        if let Some(result) = note_text(record).and_then(RequestAnswer::of) {
+            return self.check_result(result, findings);
         }
         self.is_real |= begins_real_time(record);
         let now = record.time;
-        match Step::of(record) {
-            Some(Step::Fact(_, CoordinationEvent::Lock(event))) => {
-                let (name, session, fact) = of_lock(event);
-                self.fact((name, session), &fact, now, findings);
+        match Input::of(record) {
+            Some(Input::EntryEvent(_, CoordinationEvent::Lock(event))) => {
+                let (name, session, event) = of_lock(event);
+                self.check_event((name, session), &event, now, findings);
             }
-            Some(Step::Fact(_, CoordinationEvent::Election(event))) => {
-                if let Some((name, session, fact)) = of_election(event) {
-                    self.fact((name, session), &fact, now, findings);
+            Some(Input::EntryEvent(_, CoordinationEvent::Election(event))) => {
+                if let Some((name, session, event)) = of_election(event) {
+                    self.check_event((name, session), &event, now, findings);
                 }
             }
-            Some(Step::Fact(node, CoordinationEvent::Session(event))) => {
+            Some(Input::EntryEvent(node, CoordinationEvent::Session(event))) => {
                 self.session(node, event, findings);
             }
-            Some(Step::Fact(
+            Some(Input::EntryEvent(
                 _,
                 CoordinationEvent::Barrier(_)
                 | CoordinationEvent::Counter(_)
                 | CoordinationEvent::Consensus(_),
             ))
             | None => {}
-            Some(Step::Over(node)) => self.sessions.retain(|_, (home, _)| *home != node),
+            Some(Input::NodeReset(node)) => self.sessions.retain(|_, (owner, _)| *owner != node),
         }
     }
 }

@@ -43,7 +43,7 @@ const RATE_MIN: f64 = 0.001;
 
 /// A fault that changes the rate at which time passes on some nodes.
 #[derive(Debug)]
-struct Influence {
+struct ClockFault {
     episode: u32,
     target: Target,
     /// The factor by which timers fire later; 1 for no slowdown.
@@ -53,12 +53,12 @@ struct Influence {
     from: u64,
     until: u64,
     /// The time at which some nodes were healed early, and those nodes.
-    spared: Option<(u64, Vec<NodeId>)>,
+    healed_early: Option<(u64, Vec<NodeId>)>,
 }
 
-impl Influence {
-    fn touches(&self, node: NodeId, from: u64, to: u64) -> bool {
-        let until = match &self.spared {
+impl ClockFault {
+    fn affects(&self, node: NodeId, from: u64, to: u64) -> bool {
+        let until = match &self.healed_early {
             Some((healed, nodes)) if nodes.contains(&node) => self.until.min(*healed),
             Some(_) | None => self.until,
         };
@@ -77,7 +77,7 @@ struct Pauses {
 /// plan.
 #[derive(Debug)]
 pub(crate) struct ClockTolerance {
-    influences: Vec<Influence>,
+    faults: Vec<ClockFault>,
     pauses: BTreeMap<NodeId, Pauses>,
     /// Allowed lateness of a fault-free node.
     slack: Duration,
@@ -89,7 +89,7 @@ impl ClockTolerance {
     /// Creates a tracker with no faults.
     pub(crate) const fn new() -> Self {
         Self {
-            influences: Vec::new(),
+            faults: Vec::new(),
             pauses: BTreeMap::new(),
             slack: SLACK,
             delay: Duration::ZERO,
@@ -106,8 +106,8 @@ impl ClockTolerance {
                 }
             }
             TraceEvent::Run(RunEvent::CoreHealed { core }) => {
-                for influence in &mut self.influences {
-                    influence.spared = Some((record.time, core.clone()));
+                for fault in &mut self.faults {
+                    fault.healed_early = Some((record.time, core.clone()));
                 }
             }
             TraceEvent::Run(_) if begins_real_time(record) => {
@@ -126,8 +126,8 @@ impl ClockTolerance {
     /// clock since world time `from`, given the faults up to `now`.
     pub(crate) fn earliest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
         let (_, _, fastest) = self.rates(node, from, now);
-        let passed = scaled(local.saturating_sub(self.delay), 1.0 / fastest);
-        from.saturating_add(passed).saturating_sub(ROUNDING)
+        let elapsed = scaled(local.saturating_sub(self.delay), 1.0 / fastest);
+        from.saturating_add(elapsed).saturating_sub(ROUNDING)
     }
 
     /// Returns the latest world time by which the node must have handled a timer of `local`
@@ -135,9 +135,9 @@ impl ClockTolerance {
     /// paused.
     pub(crate) fn latest(&self, node: NodeId, from: u64, now: u64, local: Duration) -> u64 {
         let (slow, slowest, _) = self.rates(node, from, now);
-        let passed = scaled(local.saturating_add(self.slack), slow / slowest);
-        from.saturating_add(passed)
-            .saturating_add(self.stood_still(node, from, now))
+        let elapsed = scaled(local.saturating_add(self.slack), slow / slowest);
+        from.saturating_add(elapsed)
+            .saturating_add(self.paused_nanos(node, from, now))
             .saturating_add(ROUNDING)
     }
 
@@ -150,31 +150,30 @@ impl ClockTolerance {
             return (world, world);
         }
         let (shortest, longest) = (world.saturating_sub(self.delay), world + self.delay);
-        let least = scaled(shortest, slowest).saturating_sub(ROUNDING);
-        let most = scaled(longest, fastest).saturating_add(ROUNDING);
-        (Duration::from_nanos(least), Duration::from_nanos(most))
+        let min = scaled(shortest, slowest).saturating_sub(ROUNDING);
+        let max = scaled(longest, fastest).saturating_add(ROUNDING);
+        (Duration::from_nanos(min), Duration::from_nanos(max))
     }
 
     /// Returns whether a clock fault or a pause affected the node between two world times.
     pub(crate) fn is_disturbed(&self, node: NodeId, from: u64, to: u64) -> bool {
-        let mut influences = self.influences.iter();
-        influences.any(|influence| influence.touches(node, from, to))
-            || self.stood_still(node, from, to) > 0
+        let mut faults = self.faults.iter();
+        faults.any(|fault| fault.affects(node, from, to)) || self.paused_nanos(node, from, to) > 0
     }
 
     /// Returns the slowdown factor and the lowest and highest clock rates.
     fn rates(&self, node: NodeId, from: u64, to: u64) -> (f64, f64, f64) {
-        let (mut slow, mut behind, mut ahead) = (1.0, 0.0, 0.0);
-        let touching = self.influences.iter();
-        for influence in touching.filter(|influence| influence.touches(node, from, to)) {
-            slow *= influence.slow;
-            behind += influence.drift.min(0.0);
-            ahead += influence.drift.max(0.0);
+        let (mut slow, mut slower, mut faster) = (1.0, 0.0, 0.0);
+        let active = self.faults.iter();
+        for fault in active.filter(|fault| fault.affects(node, from, to)) {
+            slow *= fault.slow;
+            slower += fault.drift.min(0.0);
+            faster += fault.drift.max(0.0);
         }
-        (slow, f64::max(1.0 + behind, RATE_MIN), 1.0 + ahead)
+        (slow, f64::max(1.0 + slower, RATE_MIN), 1.0 + faster)
     }
 
-    fn stood_still(&self, node: NodeId, from: u64, now: u64) -> u64 {
+    fn paused_nanos(&self, node: NodeId, from: u64, now: u64) -> u64 {
         let Some(pauses) = self.pauses.get(&node) else {
             return 0;
         };
@@ -206,20 +205,20 @@ impl ClockTolerance {
                     | Fault::DiskError { .. }
                     | Fault::DiskFull => return,
                 };
-                self.influences.push(Influence {
+                self.faults.push(ClockFault {
                     episode: *episode,
                     target: target.clone(),
                     slow,
                     drift,
                     from: time,
                     until: u64::MAX,
-                    spared: None,
+                    healed_early: None,
                 });
             }
             FaultEvent::Healed { episode, .. } => {
-                let influences = self.influences.iter_mut();
-                for influence in influences.filter(|influence| influence.episode == *episode) {
-                    influence.until = influence.until.min(time);
+                let faults = self.faults.iter_mut();
+                for fault in faults.filter(|fault| fault.episode == *episode) {
+                    fault.until = fault.until.min(time);
                 }
             }
             FaultEvent::Armed { .. } | FaultEvent::Effective { .. } => {}
@@ -283,8 +282,8 @@ mod tests {
             clocks.latest(N1, 5, 9_000 * MS, SECOND),
             1_000 * MS + 5 + LATE
         );
-        let (least, most) = clocks.elapsed(N1, 0, 1_000 * MS);
-        assert_eq!((least, most), (SECOND, SECOND));
+        let (min, max) = clocks.elapsed(N1, 0, 1_000 * MS);
+        assert_eq!((min, max), (SECOND, SECOND));
     }
 
     #[test]

@@ -17,7 +17,7 @@ impl<K: Ord> Deadlines<K> {
     /// Removes and returns the earliest key whose deadline is before `now`. Resolved keys
     /// are not removed in advance, so the caller must check whether the key is still
     /// relevant.
-    pub(crate) fn overdue(&mut self, now: u64) -> Option<K> {
+    pub(crate) fn pop_overdue(&mut self, now: u64) -> Option<K> {
         if self.0.first()?.0 >= now {
             return None;
         }
@@ -34,9 +34,9 @@ mod tests {
         let mut deadlines = Deadlines::new();
         deadlines.set(20, 'b');
         deadlines.set(10, 'a');
-        assert_eq!(deadlines.overdue(10), None);
-        assert_eq!(deadlines.overdue(30), Some('a'));
-        assert_eq!(deadlines.overdue(30), Some('b'));
-        assert_eq!(deadlines.overdue(30), None);
+        assert_eq!(deadlines.pop_overdue(10), None);
+        assert_eq!(deadlines.pop_overdue(30), Some('a'));
+        assert_eq!(deadlines.pop_overdue(30), Some('b'));
+        assert_eq!(deadlines.pop_overdue(30), None);
     }
 }

@@ -13,4 +13,4 @@ mod records;
 pub use checker::{Checker, Findings};
 pub(crate) use clock_tolerance::{ClockTolerance, REAL_SLACK, REAL_TIME, begins_real_time};
 pub(crate) use deadlines::Deadlines;
-pub(crate) use records::{note_text, remove_ended};
+pub(crate) use records::{note_text, remove_terminated};

@@ -9,7 +9,7 @@ use crate::trace::{NodeEvent, Record, RunEvent, TraceEvent};
 
 /// Removes the processes that a record terminates: one that exits, or all processes of a
 /// node that crashed or stopped.
-pub(crate) fn remove_ended<T>(processes: &mut BTreeMap<ProcessId, T>, record: &Record) {
+pub(crate) fn remove_terminated<T>(processes: &mut BTreeMap<ProcessId, T>, record: &Record) {
     match &record.event {
         TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) => {
             processes.remove(process);

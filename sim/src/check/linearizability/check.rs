@@ -7,8 +7,8 @@ use steadfast::Label;
 use super::bounds::Bounds;
 use super::model::Model;
 use super::search::{
-    Found, Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, Sweep, first_stale, has_caused_order,
-    refute, whole,
+    Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, SearchResult, Sweep, all_items, first_stale,
+    has_caused_order, refute,
 };
 use super::verdict::{CheckResult, UnknownReason, Verdict};
 use super::witness::Witness;
@@ -16,16 +16,16 @@ use super::witness::explain;
 use crate::history::{HistoryOf, Operation, Outcome, Vocabulary};
 
 /// Step limit of the fast search, per operation.
-const PATIENCE_STEPS: u64 = 50;
+const FAST_STEPS_PER_ITEM: u64 = 50;
 
 /// Minimum step limit of the fast search.
-const PATIENCE_STEPS_MIN: u64 = 100_000;
+const FAST_STEPS_MIN: u64 = 100_000;
 
 /// The fast search may use the memory limit divided by this value.
-const HASTE_MEMORY_SHARE: usize = 4;
+const FAST_MEMORY_SHARE: usize = 4;
 
 /// Step limit of a sweep.
-const PASS_STEPS: u64 = 3_000_000;
+const SWEEP_STEPS: u64 = 3_000_000;
 
 /// The operations of each object.
 type Objects<'a, M> =
@@ -97,23 +97,23 @@ pub(super) fn check_keys<M: Model>(
     let mut unknown: Option<UnknownReason> = None;
     let mut orders = BTreeMap::new();
     for (key, operations) in objects {
-        let looked = look(model, &operations, bounds);
-        judgement.steps += looked.steps;
-        judgement.memory_bytes = judgement.memory_bytes.max(looked.memory_bytes);
-        match looked.found {
-            Found::Order if every && !looked.order.is_empty() => {
-                orders.insert(key, looked.order);
+        let result = check_key(model, &operations, bounds);
+        judgement.steps += result.steps;
+        judgement.memory_bytes = judgement.memory_bytes.max(result.memory_bytes);
+        match result.found {
+            SearchResult::Linearizable if every && !result.order.is_empty() => {
+                orders.insert(key, result.order);
             }
-            Found::Order => {}
-            Found::NoOrder if witnesses.len() == EXPLAINED_MAX => unexplained.push(key),
-            Found::NoOrder => {
-                let between = (looked.farthest, looked.wrong);
+            SearchResult::Linearizable => {}
+            SearchResult::Illegal if witnesses.len() == EXPLAINED_MAX => unexplained.push(key),
+            SearchResult::Illegal => {
+                let between = (result.farthest, result.illegal_at);
                 witnesses.push(explain(model, key, &operations, between, bounds));
                 if !every {
                     break;
                 }
             }
-            Found::Nothing(bound) => {
+            SearchResult::Unknown(bound) => {
                 let first = unknown.get_or_insert(UnknownReason {
                     key,
                     keys: 0,
@@ -138,12 +138,12 @@ pub(super) fn check_keys<M: Model>(
 }
 
 /// The result for one object.
-struct Looked {
-    found: Found,
+struct KeyResult {
+    found: SearchResult,
     farthest: u64,
     /// The position of a completion at which the history is certainly not linearizable, if
     /// known.
-    wrong: u64,
+    illegal_at: u64,
     steps: u64,
     memory_bytes: usize,
     /// The invocation positions in linearization order, if a search found one.
@@ -157,95 +157,101 @@ struct Looked {
 /// A depth-first search is fastest when a linearization is easy to find, but may never
 /// finish after an early wrong guess about an indeterminate operation. A sweep finishes if
 /// few configurations are possible at any time.
-fn look<'a, M: Model>(model: &'a M, operations: &Operations<'a, M>, bounds: Bounds) -> Looked {
-    let items = whole(model, operations);
-    let patience = (items.len() as u64 * PATIENCE_STEPS).max(PATIENCE_STEPS_MIN);
-    let little = Bounds {
-        steps: bounds.steps.min(patience),
+fn check_key<'a, M: Model>(
+    model: &'a M,
+    operations: &Operations<'a, M>,
+    bounds: Bounds,
+) -> KeyResult {
+    let items = all_items(model, operations);
+    let fast_steps = (items.len() as u64 * FAST_STEPS_PER_ITEM).max(FAST_STEPS_MIN);
+    let short_bounds = Bounds {
+        steps: bounds.steps.min(fast_steps),
         ..bounds
     };
     // Large states fill the memory before the fast search gets far.
-    let haste = Bounds {
-        memory_bytes: bounds.memory_bytes / HASTE_MEMORY_SHARE,
-        ..little
+    let fast_bounds = Bounds {
+        memory_bytes: bounds.memory_bytes / FAST_MEMORY_SHARE,
+        ..short_bounds
     };
-    let mut hasty = Search::new(model, &items, haste);
-    hasty.hasten();
-    let mut looked = looked(&mut hasty, &items);
-    let thorough = hasty.is_thorough();
-    drop(hasty);
-    if looked.found == Found::Order || (looked.found == Found::NoOrder && thorough) {
-        return looked;
+    let mut fast = Search::new(model, &items, fast_bounds);
+    fast.set_greedy();
+    let mut result = run_search(&mut fast, &items);
+    let is_exhaustive = fast.is_exhaustive();
+    drop(fast);
+    if result.found == SearchResult::Linearizable
+        || (result.found == SearchResult::Illegal && is_exhaustive)
+    {
+        return result;
     }
     let contradicts = |farthest| {
         let mut left = REFUTE_STEPS_MAX;
         refute(model, operations, farthest, bounds, &mut left).is_some()
     };
-    if contradicts(looked.farthest) {
-        looked.found = Found::NoOrder;
-        return looked;
+    if contradicts(result.farthest) {
+        result.found = SearchResult::Illegal;
+        return result;
     }
     if let Some(end) = first_stale(model, operations) {
         // The first contradiction is more informative than this one.
-        let passed = pass(model, &items, bounds);
-        looked.found = Found::NoOrder;
-        looked.wrong = end;
-        looked.farthest = looked.farthest.max(passed.farthest.min(end));
-        looked.steps += passed.steps;
-        looked.memory_bytes = looked.memory_bytes.max(passed.memory_bytes);
-        return looked;
+        let swept = run_sweep(model, &items, bounds);
+        result.found = SearchResult::Illegal;
+        result.illegal_at = end;
+        result.farthest = result.farthest.max(swept.farthest.min(end));
+        result.steps += swept.steps;
+        result.memory_bytes = result.memory_bytes.max(swept.memory_bytes);
+        return result;
     }
     if has_caused_order(model, operations) {
-        looked.found = Found::Order;
-        return looked;
+        result.found = SearchResult::Linearizable;
+        return result;
     }
-    let mut steps = looked.steps;
-    if !thorough {
-        looked = self::looked(&mut Search::new(model, &items, little), &items);
-        steps += looked.steps;
+    let mut steps = result.steps;
+    if !is_exhaustive {
+        result = run_search(&mut Search::new(model, &items, short_bounds), &items);
+        steps += result.steps;
     }
-    if matches!(looked.found, Found::Nothing(_)) {
-        looked = pass(model, &items, bounds);
-        steps += looked.steps;
+    if matches!(result.found, SearchResult::Unknown(_)) {
+        result = run_sweep(model, &items, bounds);
+        steps += result.steps;
     }
-    if matches!(looked.found, Found::Nothing(_)) {
-        looked = self::looked(&mut Search::new(model, &items, bounds), &items);
-        steps += looked.steps;
+    if matches!(result.found, SearchResult::Unknown(_)) {
+        result = run_search(&mut Search::new(model, &items, bounds), &items);
+        steps += result.steps;
     }
-    looked.steps = steps;
-    if matches!(looked.found, Found::Nothing(_)) && contradicts(looked.farthest) {
-        looked.found = Found::NoOrder;
+    result.steps = steps;
+    if matches!(result.found, SearchResult::Unknown(_)) && contradicts(result.farthest) {
+        result.found = SearchResult::Illegal;
     }
-    looked
+    result
 }
 
 /// Runs a sweep with a low step limit.
-fn pass<M: Model>(model: &M, items: &[Item<'_, M>], bounds: Bounds) -> Looked {
-    let brief = Bounds {
-        steps: bounds.steps.min(PASS_STEPS),
+fn run_sweep<M: Model>(model: &M, items: &[Item<'_, M>], bounds: Bounds) -> KeyResult {
+    let sweep_bounds = Bounds {
+        steps: bounds.steps.min(SWEEP_STEPS),
         ..bounds
     };
-    let mut sweep = Sweep::new(model, items, brief);
-    Looked {
+    let mut sweep = Sweep::new(model, items, sweep_bounds);
+    KeyResult {
         found: sweep.run(),
         farthest: sweep.farthest(),
-        wrong: NEVER,
+        illegal_at: NEVER,
         steps: sweep.steps(),
         memory_bytes: sweep.bytes(),
         order: Vec::new(),
     }
 }
 
-fn looked<'a, M: Model>(search: &mut Search<'a, M>, items: &[Item<'a, M>]) -> Looked {
+fn run_search<'a, M: Model>(search: &mut Search<'a, M>, items: &[Item<'a, M>]) -> KeyResult {
     let found = search.run();
     let order = match found {
-        Found::Order => search.order(),
-        Found::NoOrder | Found::Nothing(_) => Vec::new(),
+        SearchResult::Linearizable => search.order(),
+        SearchResult::Illegal | SearchResult::Unknown(_) => Vec::new(),
     };
-    Looked {
+    KeyResult {
         found,
         farthest: search.farthest(),
-        wrong: NEVER,
+        illegal_at: NEVER,
         steps: search.steps(),
         memory_bytes: search.bytes(),
         order: order.into_iter().map(|item| items[item].invoked).collect(),

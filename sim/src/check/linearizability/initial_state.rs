@@ -38,8 +38,8 @@ impl<M: Model> Vocabulary for WithInitialState<M> {
         self.model.op(call)
     }
 
-    fn call(&self, said: Invocation<'_>) -> Result<M::Call, String> {
-        self.model.call(said)
+    fn call(&self, invocation: Invocation<'_>) -> Result<M::Call, String> {
+        self.model.call(invocation)
     }
 
     fn answer(&self, call: &M::Call, value: &Value) -> Result<M::Answer, String> {

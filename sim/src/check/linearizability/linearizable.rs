@@ -29,7 +29,7 @@ pub struct Linearizable<M: Model> {
     history: HistoryOf<M>,
     model: M,
     bounds: Bounds,
-    broken: bool,
+    is_unreadable: bool,
 }
 
 impl<M: Model> Linearizable<M> {
@@ -42,7 +42,7 @@ impl<M: Model> Linearizable<M> {
             history: History::new(OPERATIONS_MAX),
             model,
             bounds: Bounds::default(),
-            broken: false,
+            is_unreadable: false,
         }
     }
 
@@ -53,7 +53,7 @@ impl<M: Model> Linearizable<M> {
         self
     }
 
-    fn take(&mut self, record: &Record, note: &str) -> Result<(), String> {
+    fn add_note(&mut self, record: &Record, note: &str) -> Result<(), String> {
         let Some(entry) = event_of_note(note, self.name) else {
             return Ok(());
         };
@@ -86,17 +86,17 @@ where
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             return;
         };
-        if self.broken {
+        if self.is_unreadable {
             return;
         }
-        if let Err(reason) = self.take(record, text) {
-            self.broken = true;
+        if let Err(reason) = self.add_note(record, text) {
+            self.is_unreadable = true;
             findings.violated("readable", format!("{text}: {reason}"));
         }
     }
 
     fn finish(&mut self, findings: &mut Findings) {
-        if self.broken {
+        if self.is_unreadable {
             return;
         }
         if self.history.operations().is_empty() {

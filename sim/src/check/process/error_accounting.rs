@@ -33,7 +33,7 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// senders of abnormal exit signals.
 #[derive(Default)]
 pub struct ErrorAccounting {
-    open: BTreeMap<FailureId, Open>,
+    open: BTreeMap<FailureId, OpenFailure>,
     delivered: BTreeMap<(NodeId, Incarnation), Ordinals>,
     receipts: BTreeMap<(NodeId, Incarnation), Receipts>,
     /// The process that settles the next failure, and whether its thread is unwinding.
@@ -41,7 +41,7 @@ pub struct ErrorAccounting {
     stopping: bool,
 }
 
-struct Open {
+struct OpenFailure {
     what: Label,
     holder: Option<ProcessId>,
     /// Whether an incident refers to this failure.
@@ -51,7 +51,7 @@ struct Open {
 /// The ordinals assigned so far: a contiguous range from 1, plus those above a gap.
 #[derive(Default)]
 struct Ordinals {
-    upto: u64,
+    contiguous: u64,
     above: BTreeSet<u64>,
 }
 
@@ -73,13 +73,13 @@ impl ErrorAccounting {
                 process,
                 what,
             } => {
-                let book = (failure.node, failure.incarnation);
-                let delivered = self.delivered.entry(book).or_default();
+                let key = (failure.node, failure.incarnation);
+                let delivered = self.delivered.entry(key).or_default();
                 if !delivered.add(failure.ordinal) {
                     let detail = format!("{failure} was delivered twice, now for: {what}");
                     findings.violated("a_failure_is_delivered_once", detail);
                 }
-                let open = Open {
+                let open = OpenFailure {
                     what: what.clone(),
                     holder: *process,
                     reported: false,
@@ -131,11 +131,11 @@ impl ErrorAccounting {
         }
     }
 
-    fn close(&mut self, failure: FailureId, findings: &mut Findings) -> Option<Open> {
+    fn close(&mut self, failure: FailureId, findings: &mut Findings) -> Option<OpenFailure> {
         let open = self.open.remove(&failure);
         if open.is_none() {
-            let book = (failure.node, failure.incarnation);
-            let known = self.delivered.get(&book);
+            let key = (failure.node, failure.incarnation);
+            let known = self.delivered.get(&key);
             if known.is_some_and(|known| known.contains(failure.ordinal)) {
                 let detail = format!("{failure} was settled again");
                 findings.violated("a_failure_is_settled_once", detail);
@@ -148,7 +148,11 @@ impl ErrorAccounting {
     }
 
     /// Removes an incarnation's state and returns its open failures.
-    fn close_book(&mut self, node: NodeId, incarnation: Incarnation) -> BTreeMap<FailureId, Open> {
+    fn remove_incarnation(
+        &mut self,
+        node: NodeId,
+        incarnation: Incarnation,
+    ) -> BTreeMap<FailureId, OpenFailure> {
         self.delivered.remove(&(node, incarnation));
         let id = |incarnation, ordinal| FailureId {
             node,
@@ -157,12 +161,12 @@ impl ErrorAccounting {
         };
         let mut own = self.open.split_off(&id(incarnation, 0));
         let next = Incarnation(incarnation.0.saturating_add(1));
-        let mut rest = own.split_off(&id(next, 0));
-        self.open.append(&mut rest);
+        let mut later = own.split_off(&id(next, 0));
+        self.open.append(&mut later);
         own
     }
 
-    fn report_open(open: &BTreeMap<FailureId, Open>, when: &str, findings: &mut Findings) {
+    fn report_open(open: &BTreeMap<FailureId, OpenFailure>, when: &str, findings: &mut Findings) {
         let Some((failure, first)) = open.first_key_value() else {
             return;
         };
@@ -200,11 +204,11 @@ impl Checker for ErrorAccounting {
             }
             (TraceEvent::Node(NodeEvent::Crashed { incarnation, .. }), Some(node)) => {
                 // A crashed incarnation cannot settle its open failures, so discard them.
-                drop(self.close_book(node, *incarnation));
+                drop(self.remove_incarnation(node, *incarnation));
                 self.receipts.remove(&(node, *incarnation));
             }
             (TraceEvent::Node(NodeEvent::Stopped { incarnation, .. }), Some(node)) => {
-                let open = self.close_book(node, *incarnation);
+                let open = self.remove_incarnation(node, *incarnation);
                 Self::report_open(&open, "although its node has stopped", findings);
                 if let Some(receipts) = self.receipts.remove(&(node, *incarnation)) {
                     receipts.close(findings);
@@ -261,7 +265,7 @@ impl Checker for ErrorAccounting {
 
 impl Ordinals {
     fn contains(&self, ordinal: u64) -> bool {
-        ordinal <= self.upto || self.above.contains(&ordinal)
+        ordinal <= self.contiguous || self.above.contains(&ordinal)
     }
 
     /// Adds an ordinal. Returns `true` if it is new.
@@ -270,8 +274,8 @@ impl Ordinals {
             return false;
         }
         self.above.insert(ordinal);
-        while self.above.remove(&self.upto.saturating_add(1)) {
-            self.upto += 1;
+        while self.above.remove(&self.contiguous.saturating_add(1)) {
+            self.contiguous += 1;
         }
         true
     }

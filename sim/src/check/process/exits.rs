@@ -28,27 +28,27 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 /// pauses. A supervisor that is killed, or whose node crashes, is exempt. Memory is bounded
 /// by the number of live processes.
 pub struct Exits {
-    nodes: BTreeMap<(NodeId, Incarnation), NodeContents>,
-    unseen: Deadlines<ProcessId>,
+    nodes: BTreeMap<(NodeId, Incarnation), NodeState>,
+    pending: Deadlines<ProcessId>,
     clocks: ClockTolerance,
 }
 
 #[derive(Default)]
-struct NodeContents {
+struct NodeState {
     /// The highest local process ID so far.
     last: u64,
-    alive: BTreeMap<u64, Living>,
+    alive: BTreeMap<u64, LiveProcess>,
     supervisors: BTreeSet<u64>,
     /// Exits that the supervisor has not observed yet.
-    unseen: BTreeMap<u64, Unseen>,
+    pending: BTreeMap<u64, PendingExit>,
 }
 
-struct Living {
+struct LiveProcess {
     parent: Option<u64>,
     path: Label,
 }
 
-struct Unseen {
+struct PendingExit {
     supervisor: u64,
     path: Label,
     reason: ExitReason,
@@ -64,14 +64,14 @@ impl Exits {
     pub const fn new() -> Self {
         Self {
             nodes: BTreeMap::new(),
-            unseen: Deadlines::new(),
+            pending: Deadlines::new(),
             clocks: ClockTolerance::new(),
         }
     }
 
-    fn node_contents(&mut self, process: ProcessId) -> &mut NodeContents {
-        let home = (process.node, process.incarnation);
-        self.nodes.entry(home).or_default()
+    fn node_state(&mut self, process: ProcessId) -> &mut NodeState {
+        let key = (process.node, process.incarnation);
+        self.nodes.entry(key).or_default()
     }
 
     fn process(&mut self, time: u64, event: &ProcessEvent, findings: &mut Findings) {
@@ -81,44 +81,41 @@ impl Exits {
                 parent,
                 path,
             } => {
-                let node_contents = self.node_contents(*process);
-                if process.local <= node_contents.last {
+                let state = self.node_state(*process);
+                if process.local <= state.last {
                     let detail = format!("{process} {path} has the ID of an earlier process");
                     findings.violated("a_process_starts_once", detail);
                 }
-                node_contents.last = node_contents.last.max(process.local);
+                state.last = state.last.max(process.local);
                 let (parent, path) = (parent.map(|parent| parent.local), path.clone());
-                node_contents
+                state
                     .alive
-                    .insert(process.local, Living { parent, path });
+                    .insert(process.local, LiveProcess { parent, path });
             }
             ProcessEvent::Exited { process, reason } => {
                 if self
-                    .node_contents(*process)
+                    .node_state(*process)
                     .exit(time, *process, reason, findings)
                 {
                     let until = self.latest(*process, time, time);
-                    self.unseen.set(until, *process);
+                    self.pending.set(until, *process);
                 }
             }
             ProcessEvent::MessageDiscarded { process, .. } => {
-                self.node_contents(*process).expect_alive(
-                    *process,
-                    "discarded a message",
-                    findings,
-                );
+                self.node_state(*process)
+                    .expect_alive(*process, "discarded a message", findings);
             }
         }
     }
 
     fn supervision(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
         let (supervisor, _) = subject(event);
-        let node_contents = self.node_contents(supervisor);
-        node_contents.expect_alive(supervisor, "continued supervising", findings);
+        let state = self.node_state(supervisor);
+        state.expect_alive(supervisor, "continued supervising", findings);
         if let SupervisionEvent::SupervisorStarted { .. } = event {
-            node_contents.supervisors.insert(supervisor.local);
+            state.supervisors.insert(supervisor.local);
         }
-        if !node_contents.supervisors.contains(&supervisor.local) {
+        if !state.supervisors.contains(&supervisor.local) {
             return;
         }
         if let SupervisionEvent::ChildExited {
@@ -128,13 +125,13 @@ impl Exits {
             ..
         } = event
         {
-            node_contents.see(supervisor, child, *process, reason, findings);
+            state.observe_exit(supervisor, child, *process, reason, findings);
         }
         if let SupervisionEvent::SupervisorStopped { .. } = event {
-            let mut left = node_contents.unseen.iter();
-            let missed = left.find(|(_, unseen)| unseen.supervisor == supervisor.local);
-            if let Some((local, unseen)) = missed {
-                let path = &unseen.path;
+            let mut exits = state.pending.iter();
+            let missed = exits.find(|(_, pending)| pending.supervisor == supervisor.local);
+            if let Some((local, pending)) = missed {
+                let path = &pending.path;
                 let detail =
                     format!("{supervisor} stopped without seeing the exit of {path} ({local})");
                 findings.violated("an_exit_is_seen_once", detail);
@@ -148,22 +145,22 @@ impl Exits {
     }
 
     fn expire(&mut self, now: u64, findings: &mut Findings) {
-        while let Some(process) = self.unseen.overdue(now) {
-            let home = (process.node, process.incarnation);
-            let unseen = self
+        while let Some(process) = self.pending.pop_overdue(now) {
+            let key = (process.node, process.incarnation);
+            let pending = self
                 .nodes
-                .get(&home)
-                .and_then(|home| home.unseen.get(&process.local));
-            let Some(unseen) = unseen else { continue };
-            let until = self.latest(process, unseen.time, now);
+                .get(&key)
+                .and_then(|key| key.pending.get(&process.local));
+            let Some(pending) = pending else { continue };
+            let until = self.latest(process, pending.time, now);
             if until >= now {
-                self.unseen.set(until, process);
+                self.pending.set(until, process);
                 continue;
             }
             let detail = format!(
                 "the exit of {process} {} was not seen by its supervisor ({}) within {:?}",
-                unseen.path,
-                unseen.supervisor,
+                pending.path,
+                pending.supervisor,
                 Self::SEEN_WITHIN
             );
             findings.violated("an_exit_is_seen_once", detail);
@@ -195,7 +192,7 @@ impl Checker for Exits {
                 process: Some(process),
                 ..
             })) => {
-                self.node_contents(*process)
+                self.node_state(*process)
                     .expect_alive(*process, "received a failure", findings);
             }
             TraceEvent::Core(_) => {}
@@ -215,7 +212,7 @@ impl Checker for Exits {
     }
 }
 
-impl NodeContents {
+impl NodeState {
     /// Handles an exit. Returns whether a supervisor must observe it.
     fn exit(
         &mut self,
@@ -224,7 +221,7 @@ impl NodeContents {
         reason: &ExitReason,
         findings: &mut Findings,
     ) -> bool {
-        let Some(living) = self.alive.remove(&process.local) else {
+        let Some(live) = self.alive.remove(&process.local) else {
             let how = if process.local <= self.last {
                 "exited again"
             } else {
@@ -236,24 +233,24 @@ impl NodeContents {
         };
         if self.supervisors.remove(&process.local) {
             // The exits of its children can no longer be observed.
-            self.unseen
-                .retain(|_, unseen| unseen.supervisor != process.local);
+            self.pending
+                .retain(|_, pending| pending.supervisor != process.local);
         }
-        let parent = living.parent;
+        let parent = live.parent;
         let Some(supervisor) = parent.filter(|parent| self.supervisors.contains(parent)) else {
             return false;
         };
-        let unseen = Unseen {
+        let pending = PendingExit {
             supervisor,
-            path: living.path,
+            path: live.path,
             reason: reason.clone(),
             time,
         };
-        self.unseen.insert(process.local, unseen);
+        self.pending.insert(process.local, pending);
         true
     }
 
-    fn see(
+    fn observe_exit(
         &mut self,
         supervisor: ProcessId,
         child: &Label,
@@ -261,13 +258,13 @@ impl NodeContents {
         reason: &ExitReason,
         findings: &mut Findings,
     ) {
-        let home = (supervisor.node, supervisor.incarnation);
-        if home != (process.node, process.incarnation) {
+        let key = (supervisor.node, supervisor.incarnation);
+        if key != (process.node, process.incarnation) {
             let detail = format!("{supervisor} saw the exit of {process}, of another node");
             findings.violated("an_exit_is_seen_by_the_parent", detail);
             return;
         }
-        let Some(unseen) = self.unseen.get(&process.local) else {
+        let Some(pending) = self.pending.get(&process.local) else {
             let alive = self.alive.contains_key(&process.local);
             if alive || process.local > self.last {
                 let detail = format!("{supervisor} saw {child} exit, but {process} has not");
@@ -278,22 +275,22 @@ impl NodeContents {
             }
             return;
         };
-        if unseen.supervisor != supervisor.local {
+        if pending.supervisor != supervisor.local {
             let detail = format!(
                 "{supervisor} saw the exit of {}, not its child",
-                unseen.path
+                pending.path
             );
             findings.violated("an_exit_is_seen_by_the_parent", detail);
             return;
         }
-        if unseen.reason != *reason {
+        if pending.reason != *reason {
             let detail = format!(
                 "{process} {} exited with `{}`, its supervisor saw `{reason}`",
-                unseen.path, unseen.reason
+                pending.path, pending.reason
             );
             findings.violated("an_exit_keeps_its_reason", detail);
         }
-        self.unseen.remove(&process.local);
+        self.pending.remove(&process.local);
     }
 
     fn expect_alive(&self, process: ProcessId, what: &str, findings: &mut Findings) {

@@ -7,14 +7,14 @@ use steadfast::runtime::Incarnation;
 
 /// The processes and raw tasks of a node's current incarnation.
 #[derive(Default)]
-pub(super) struct NodeContents {
+pub(super) struct NodeState {
     pub(super) incarnation: Option<Incarnation>,
     /// The last terminated incarnation, and how it terminated.
-    pub(super) over: Option<(Incarnation, &'static str)>,
+    pub(super) terminated: Option<(Incarnation, &'static str)>,
     pub(super) processes: BTreeMap<u64, Process>,
     pub(super) tasks: BTreeMap<u64, Task>,
     /// Processes whose task has not been spawned yet.
-    pub(super) awaited: Vec<(u64, Label)>,
+    pub(super) awaiting_task: Vec<(u64, Label)>,
 }
 
 pub(super) struct Process {
@@ -36,29 +36,32 @@ pub(super) struct Task {
     pub(super) since: Option<u64>,
 }
 
-impl NodeContents {
-    pub(super) fn over(incarnation: Incarnation, how: &'static str) -> Self {
+impl NodeState {
+    pub(super) fn terminated(incarnation: Incarnation, how: &'static str) -> Self {
         Self {
-            over: Some((incarnation, how)),
+            terminated: Some((incarnation, how)),
             ..Self::default()
         }
     }
 
     /// Returns how the incarnation terminated, if it has. With `None`, applies to the node.
-    pub(super) fn is_over(&self, incarnation: Option<Incarnation>) -> Option<&'static str> {
-        let (last, how) = self.over?;
-        let over = match incarnation {
+    pub(super) fn termination(&self, incarnation: Option<Incarnation>) -> Option<&'static str> {
+        let (last, how) = self.terminated?;
+        let terminated = match incarnation {
             Some(incarnation) => incarnation <= last,
             None => self.incarnation.is_none(),
         };
-        over.then_some(how)
+        terminated.then_some(how)
     }
 
     /// Assigns a task to its process and returns that process. Starts may nest, so the most
     /// recent process waiting under the name is chosen.
     pub(super) fn claim(&mut self, name: &Label, ordinal: u64) -> Option<u64> {
-        let waiting = self.awaited.iter().rposition(|(_, path)| path == name)?;
-        let (local, _) = self.awaited.remove(waiting);
+        let waiting = self
+            .awaiting_task
+            .iter()
+            .rposition(|(_, path)| path == name)?;
+        let (local, _) = self.awaiting_task.remove(waiting);
         self.processes.get_mut(&local)?.task = Some(ordinal);
         Some(local)
     }
@@ -74,21 +77,21 @@ impl NodeContents {
         list(locals, name)
     }
 
-    pub(super) fn list_living(&self) -> Option<String> {
+    pub(super) fn list_alive(&self) -> Option<String> {
         let stray = |(_, task): &(&u64, &Task)| task.process.is_none() && task.since.is_none();
         let tasks: Vec<_> = self.tasks.iter().filter(stray).collect();
-        let mut living = Vec::new();
+        let mut alive = Vec::new();
         if !self.processes.is_empty() {
-            living.push(format!(
+            alive.push(format!(
                 "processes {}",
                 self.list_processes(self.processes.keys())
             ));
         }
         if !tasks.is_empty() {
             let name = |(_, task): &(&u64, &Task)| format!("{} of {}", task.name, task.place);
-            living.push(format!("tasks {}", list(tasks.iter(), name)));
+            alive.push(format!("tasks {}", list(tasks.iter(), name)));
         }
-        (!living.is_empty()).then(|| living.join(" and "))
+        (!alive.is_empty()).then(|| alive.join(" and "))
     }
 }
 

@@ -9,7 +9,7 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::audit::{Evidence, WorkEvidence};
 use steadfast::runtime::{Incarnation, NodeId};
 
-use super::node_state::{NodeContents, Process, Task};
+use super::node_state::{NodeState, Process, Task};
 use super::owners::Owners;
 use crate::check::framework::{Checker, ClockTolerance, Deadlines, Findings};
 use crate::trace::subject::subject;
@@ -40,7 +40,7 @@ use crate::trace::{NodeEvent, Record, TaskEvent, TaskId, TraceEvent};
 /// It therefore has a grace period of 50 ms of simulated time, extended on a slow or paused
 /// node. Memory is bounded by the number of live processes and tasks.
 pub struct Orphans {
-    nodes: BTreeMap<NodeId, NodeContents>,
+    nodes: BTreeMap<NodeId, NodeState>,
     grace: Deadlines<TaskId>,
     owners: Owners,
     clocks: ClockTolerance,
@@ -58,14 +58,14 @@ impl Orphans {
         }
     }
 
-    fn node_contents(&mut self, node: NodeId) -> &mut NodeContents {
+    fn node_state(&mut self, node: NodeId) -> &mut NodeState {
         self.nodes.entry(node).or_default()
     }
 
     fn core(&mut self, record: &Record, event: &Event, findings: &mut Findings) {
         let Some(node) = record.node else { return };
-        if let Some(over) = self.node_contents(node).is_over(actor(event)) {
-            let detail = format!("{node} emitted an event after it had {over}");
+        if let Some(terminated) = self.node_state(node).termination(emitter(event)) {
+            let detail = format!("{node} emitted an event after it had {terminated}");
             findings.violated("nothing_is_seen_after_the_end", detail);
             return;
         }
@@ -88,12 +88,12 @@ impl Orphans {
         path: &Label,
         findings: &mut Findings,
     ) {
-        let node_contents = self.node_contents(process.node);
+        let state = self.node_state(process.node);
         if let Some(parent) = parent {
-            let home = (parent.node, parent.incarnation) == (process.node, process.incarnation);
-            match node_contents.processes.get_mut(&parent.local) {
-                Some(above) if home => {
-                    above.children.insert(process.local);
+            let is_local = (parent.node, parent.incarnation) == (process.node, process.incarnation);
+            match state.processes.get_mut(&parent.local) {
+                Some(parent_entry) if is_local => {
+                    parent_entry.children.insert(process.local);
                 }
                 Some(_) | None => {
                     let detail = format!("{process} {path} started under {parent}, not alive");
@@ -101,36 +101,36 @@ impl Orphans {
                 }
             }
         }
-        node_contents.awaited.push((process.local, path.clone()));
+        state.awaiting_task.push((process.local, path.clone()));
         let entry = Process {
             parent: parent.map(|parent| parent.local),
             path: path.clone(),
             children: BTreeSet::new(),
             task: None,
         };
-        node_contents.processes.insert(process.local, entry);
+        state.processes.insert(process.local, entry);
     }
 
     fn exited(&mut self, process: ProcessId, time: u64, findings: &mut Findings) {
-        let node_contents = self.node_contents(process.node);
-        let Some(entry) = node_contents.processes.remove(&process.local) else {
+        let state = self.node_state(process.node);
+        let Some(entry) = state.processes.remove(&process.local) else {
             return;
         };
-        node_contents
-            .awaited
+        state
+            .awaiting_task
             .retain(|(local, _)| *local != process.local);
         if !entry.children.is_empty() {
-            let children = node_contents.list_processes(entry.children.iter());
+            let children = state.list_processes(entry.children.iter());
             let detail = format!("{process} {} exited before {children}", entry.path);
             findings.violated("no_child_outlives_its_parent", detail);
         }
         if let Some(parent) = entry.parent
-            && let Some(parent) = node_contents.processes.get_mut(&parent)
+            && let Some(parent) = state.processes.get_mut(&parent)
         {
             parent.children.remove(&process.local);
         }
         if let Some(ordinal) = entry.task {
-            if let Some(task) = node_contents.tasks.get_mut(&ordinal) {
+            if let Some(task) = state.tasks.get_mut(&ordinal) {
                 task.process = None;
             }
             let task = TaskId {
@@ -155,13 +155,10 @@ impl Orphans {
                 return;
             }
         };
-        let node_contents = self.node_contents(task.node);
-        let known = node_contents.tasks.contains_key(&task.ordinal);
-        if let Some(over) = node_contents
-            .is_over(Some(task.incarnation))
-            .filter(|_| !known)
-        {
-            let detail = format!("task {task} was seen after its node had {over}");
+        let state = self.node_state(task.node);
+        let known = state.tasks.contains_key(&task.ordinal);
+        if let Some(terminated) = state.termination(Some(task.incarnation)).filter(|_| !known) {
+            let detail = format!("task {task} was seen after its node had {terminated}");
             findings.violated("nothing_is_seen_after_the_end", detail);
             return;
         }
@@ -182,13 +179,13 @@ impl Orphans {
         place: &Label,
         time: u64,
     ) {
-        let node_contents = self.node_contents(task.node);
-        let process = node_contents.claim(name, task.ordinal);
+        let state = self.node_state(task.node);
+        let process = state.claim(name, task.ordinal);
         // A process is owned by its parent, not by the task that spawned it.
         let owner = owner.filter(|_| process.is_none());
-        let owner_lives = match owner {
+        let is_owner_alive = match owner {
             None => true,
-            Some(owner) => match node_contents.tasks.get_mut(&owner.ordinal) {
+            Some(owner) => match state.tasks.get_mut(&owner.ordinal) {
                 Some(owner) => {
                     owner.owned.insert(task.ordinal);
                     true
@@ -204,26 +201,26 @@ impl Orphans {
             owner: owner.map(|owner| owner.ordinal),
             since: None,
         };
-        node_contents.tasks.insert(task.ordinal, entry);
-        if !owner_lives {
+        state.tasks.insert(task.ordinal, entry);
+        if !is_owner_alive {
             self.grant_grace(task, time);
         }
     }
 
     fn task_ended(&mut self, task: TaskId, time: u64, findings: &mut Findings) {
-        let node_contents = self.node_contents(task.node);
-        let Some(entry) = node_contents.tasks.remove(&task.ordinal) else {
+        let state = self.node_state(task.node);
+        let Some(entry) = state.tasks.remove(&task.ordinal) else {
             return;
         };
         if let Some(owner) = entry.owner
-            && let Some(owner) = node_contents.tasks.get_mut(&owner)
+            && let Some(owner) = state.tasks.get_mut(&owner)
         {
             owner.owned.remove(&task.ordinal);
         }
         if let Some(process) = entry.process {
             let detail = format!(
                 "task {task} of {} ended, but the process did not exit",
-                node_contents.list_processes([process].iter())
+                state.list_processes([process].iter())
             );
             findings.violated("a_process_has_its_task", detail);
         }
@@ -233,7 +230,7 @@ impl Orphans {
     }
 
     fn grant_grace(&mut self, task: TaskId, time: u64) {
-        if let Some(entry) = self.node_contents(task.node).tasks.get_mut(&task.ordinal) {
+        if let Some(entry) = self.node_state(task.node).tasks.get_mut(&task.ordinal) {
             entry.since.get_or_insert(time);
             let until = self.clocks.latest(task.node, time, time, Duration::ZERO);
             self.grace.set(until, task);
@@ -241,11 +238,11 @@ impl Orphans {
     }
 
     fn expire(&mut self, now: u64, findings: &mut Findings) {
-        while let Some(task) = self.grace.overdue(now) {
-            let Some(node_contents) = self.nodes.get_mut(&task.node) else {
+        while let Some(task) = self.grace.pop_overdue(now) {
+            let Some(state) = self.nodes.get_mut(&task.node) else {
                 continue;
             };
-            let found = node_contents.tasks.get(&task.ordinal);
+            let found = state.tasks.get(&task.ordinal);
             let Some((entry, since)) = found.and_then(|entry| Some((entry, entry.since?))) else {
                 continue;
             };
@@ -261,35 +258,35 @@ impl Orphans {
                 Duration::from_nanos(now - since)
             );
             findings.violated("no_task_outlives_its_owner", detail);
-            node_contents.tasks.remove(&task.ordinal);
+            state.tasks.remove(&task.ordinal);
         }
     }
 
     fn node(&mut self, node: NodeId, event: &NodeEvent, findings: &mut Findings) {
-        let node_contents = self.node_contents(node);
+        let state = self.node_state(node);
         match event {
             NodeEvent::Started { incarnation } => {
-                *node_contents = NodeContents {
+                *state = NodeState {
                     incarnation: Some(*incarnation),
-                    over: node_contents.over,
-                    ..NodeContents::default()
+                    terminated: state.terminated,
+                    ..NodeState::default()
                 };
             }
             NodeEvent::Crashed { incarnation, .. } => {
-                *node_contents = NodeContents::over(*incarnation, "crashed");
+                *state = NodeState::terminated(*incarnation, "crashed");
             }
             NodeEvent::Stopped { incarnation, .. } => {
-                let living = node_contents.list_living();
-                if let Some(living) = living {
-                    let detail = format!("{node} has stopped, but {living} are alive");
+                let alive = state.list_alive();
+                if let Some(alive) = alive {
+                    let detail = format!("{node} has stopped, but {alive} are alive");
                     findings.violated("nothing_lives_after_a_stop", detail);
                 }
-                let mut tasks = std::mem::take(&mut node_contents.tasks);
+                let mut tasks = std::mem::take(&mut state.tasks);
                 // Keep tasks that are being aborted, so that their grace period is still
                 // checked.
                 tasks.retain(|_, task| task.since.is_some());
-                *node_contents = NodeContents::over(*incarnation, "stopped");
-                node_contents.tasks = tasks;
+                *state = NodeState::terminated(*incarnation, "stopped");
+                state.tasks = tasks;
             }
             NodeEvent::Paused | NodeEvent::Resumed | NodeEvent::Stopping { .. } => {}
         }
@@ -355,7 +352,7 @@ impl Checker for Orphans {
 }
 
 /// Returns the incarnation that emitted an event, if the event identifies it.
-const fn actor(event: &Event) -> Option<Incarnation> {
+const fn emitter(event: &Event) -> Option<Incarnation> {
     match event {
         Event::Process(
             ProcessEvent::Spawned { process, .. }

@@ -8,7 +8,7 @@ use steadfast::Label;
 use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::ProcessId;
 
-use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_ended};
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
 use crate::trace::{Record, TraceEvent};
 
 /// The live processes that are not being stopped.
@@ -59,13 +59,13 @@ impl Owners {
         {
             self.stopping(*process);
         } else {
-            remove_ended(&mut self.running, record);
+            remove_terminated(&mut self.running, record);
         }
     }
 
     /// Reports the processes that have outlived an owner by more than the grace period.
     pub(super) fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
-        while let Some(process) = self.due.overdue(now) {
+        while let Some(process) = self.due.pop_overdue(now) {
             let Some(Running {
                 path,
                 abandoned: Some((since, owner)),

@@ -28,9 +28,9 @@ pub(super) struct Receipts {
     /// Failures that are about to be escalated through the link of a process.
     linked: BTreeMap<FailureId, ProcessId>,
     /// The senders of abnormal exit signals that a live process has received.
-    heard: BTreeSet<ProcessId>,
+    signalled_by: BTreeSet<ProcessId>,
     /// Failed processes, each with its parent, which has not received the exit, and the reason.
-    unheard: BTreeMap<ProcessId, (ProcessId, String)>,
+    unreceived_exits: BTreeMap<ProcessId, (ProcessId, String)>,
 }
 
 #[derive(Default)]
@@ -88,16 +88,16 @@ impl Receipts {
                 is_child_exit,
                 reason,
             } => self.signalled(*to, *from, *is_child_exit, reason),
-            E::Supervises(id) => self.change(*id, |it| it.failed_children = Some(Vec::new())),
-            E::Interrupted(id) => self.change(*id, |it| it.is_interrupted = true),
-            E::BodyEnded(id) => self.change(*id, |it| it.body = Body::Ended),
-            E::ValueReturned(id) => self.change(*id, |it| it.has_returned_value = true),
+            E::Supervises(id) => self.update(*id, |it| it.failed_children = Some(Vec::new())),
+            E::Interrupted(id) => self.update(*id, |it| it.is_interrupted = true),
+            E::BodyEnded(id) => self.update(*id, |it| it.body = Body::Ended),
+            E::ValueReturned(id) => self.update(*id, |it| it.has_returned_value = true),
         }
     }
 
-    fn change(&mut self, process: ProcessId, change: impl FnOnce(&mut Process)) {
+    fn update(&mut self, process: ProcessId, update: impl FnOnce(&mut Process)) {
         if let Some(process) = self.processes.get_mut(&process) {
-            change(process);
+            update(process);
         }
     }
 
@@ -114,20 +114,20 @@ impl Receipts {
         };
         match from {
             Some(child) if is_child_exit => {
-                self.unheard.remove(&child);
+                self.unreceived_exits.remove(&child);
                 if let Some(failed) = &mut receiver.failed_children {
                     failed.extend(failure_text(reason).map(|text| (child, text)));
                 }
             }
             Some(_) | None => {
-                self.heard.extend(from);
-                self.carried(reason);
+                self.signalled_by.extend(from);
+                self.discharge(reason);
             }
         }
     }
 
     /// Discharges the escalated failures that an exit reason contains.
-    fn carried(&mut self, reason: &ExitReason) {
+    fn discharge(&mut self, reason: &ExitReason) {
         if !self.escalated.is_empty() {
             let text = reason.to_string();
             self.escalated
@@ -136,7 +136,7 @@ impl Receipts {
     }
 
     pub(super) fn delivered(&mut self, holder: ProcessId, what: &str) {
-        self.change(holder, |supervisor| {
+        self.update(holder, |supervisor| {
             let Some(failed) = &mut supervisor.failed_children else {
                 return;
             };
@@ -145,15 +145,15 @@ impl Receipts {
             let best = matches
                 .filter(|(_, (_, text))| what.contains(text))
                 .max_by_key(|(_, (child, text))| (what.contains(&child.to_string()), text.len()));
-            if let Some((place, _)) = best {
-                failed.remove(place);
+            if let Some((index, _)) = best {
+                failed.remove(index);
             }
         });
     }
 
     pub(super) fn incident(&mut self, failure: FailureId, what: &str) {
         self.returned.remove(&failure);
-        self.unheard.retain(|child, (_, text)| {
+        self.unreceived_exits.retain(|child, (_, text)| {
             !(what.contains(&child.to_string()) && what.contains(&**text))
         });
     }
@@ -171,7 +171,7 @@ impl Receipts {
                 }
             }
             Settlement::Escalated => match (self.linked.remove(&failure), settled.by) {
-                (Some(from), _) if !self.heard.remove(&from) => {
+                (Some(from), _) if !self.signalled_by.remove(&from) => {
                     let detail = format!(
                         "{failure} was escalated through a link of {from}, but no live process \
                          received the exit signal: {what}"
@@ -213,7 +213,7 @@ impl Receipts {
         let Some(process) = self.processes.remove(&id) else {
             return;
         };
-        self.carried(reason);
+        self.discharge(reason);
         let is_superseded = process.is_interrupted || reason.is_abnormal();
         for (failure, (_, what)) in self.escalated.extract_if(.., |_, (by, _)| *by == id) {
             if !is_superseded && !process.has_returned_value {
@@ -224,7 +224,10 @@ impl Receipts {
                 findings.violated(ESCALATED, detail);
             }
         }
-        for (child, (_, text)) in self.unheard.extract_if(.., |_, (parent, _)| *parent == id) {
+        for (child, (_, text)) in self
+            .unreceived_exits
+            .extract_if(.., |_, (parent, _)| *parent == id)
+        {
             let detail = format!(
                 "{child} failed, but its parent {id} did not receive the exit and no incident \
                  was reported: {text}"
@@ -239,7 +242,7 @@ impl Receipts {
         if let (Some(parent), Body::Ended) = (process.parent, process.body)
             && let Some(text) = failure_text(reason)
         {
-            self.unheard.insert(id, (parent, text));
+            self.unreceived_exits.insert(id, (parent, text));
         }
     }
 

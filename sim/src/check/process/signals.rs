@@ -205,7 +205,7 @@ pub struct Signals {
 #[derive(Default)]
 struct Process {
     parent: Option<ProcessId>,
-    notes: bool,
+    records_notes: bool,
     traps: bool,
     links: BTreeSet<ProcessId>,
     /// The processes that monitor this one.
@@ -267,7 +267,7 @@ impl Signals {
         }
     }
 
-    fn tell(&mut self, record: &Record, to: ProcessId, signal: ToldSignal) {
+    fn enqueue(&mut self, record: &Record, to: ProcessId, signal: ToldSignal) {
         if let Some(process) = self.processes.get_mut(&to) {
             process
                 .signals
@@ -279,7 +279,7 @@ impl Signals {
         match note {
             SignalNote::Begins { process, traps } => {
                 if let Some(process) = self.processes.get_mut(&process) {
-                    process.notes = true;
+                    process.records_notes = true;
                     process.traps = traps;
                 }
             }
@@ -291,7 +291,7 @@ impl Signals {
             SignalNote::Links { .. }
             | SignalNote::Unlinks { .. }
             | SignalNote::Monitors { .. }
-            | SignalNote::Demonitors { .. } => self.tie(record, &note),
+            | SignalNote::Demonitors { .. } => self.update_relation(record, &note),
             SignalNote::Asked {
                 from,
                 process,
@@ -308,7 +308,7 @@ impl Signals {
                 process,
                 signal,
                 urgent_first,
-            } => self.told(record, process, &signal, urgent_first, findings),
+            } => self.received(record, process, &signal, urgent_first, findings),
             SignalNote::Ends { process, reason } => {
                 if let Some(process) = self.processes.get_mut(&process) {
                     process.returned = Some(reason);
@@ -326,7 +326,7 @@ impl Signals {
     }
 
     /// Adds or removes a link or a monitor.
-    fn tie(&mut self, record: &Record, note: &SignalNote) {
+    fn update_relation(&mut self, record: &Record, note: &SignalNote) {
         match *note {
             SignalNote::Links { process, other } => {
                 if self.processes.contains_key(&other) {
@@ -338,8 +338,8 @@ impl Signals {
                         }
                     }
                 } else {
-                    let gone = (Some(other), &ExitReason::NoProcess, true);
-                    self.exit(record, process, gone);
+                    let exited = (Some(other), &ExitReason::NoProcess, true);
+                    self.exit(record, process, exited);
                 }
             }
             SignalNote::Unlinks { process, other } => {
@@ -362,7 +362,7 @@ impl Signals {
                         process: other,
                         reason: ExitReason::NoProcess,
                     };
-                    self.tell(record, process, signal);
+                    self.enqueue(record, process, signal);
                 }
             }
             SignalNote::Demonitors { process, monitor } => {
@@ -374,8 +374,8 @@ impl Signals {
                 }
                 if let Some(process) = self.processes.get_mut(&process) {
                     process.signals.retain(|(_, _, signal)| {
-                        !matches!(signal, ToldSignal::Down { monitor: gone, .. }
-                            if *gone == monitor)
+                        !matches!(signal, ToldSignal::Down { monitor: exited, .. }
+                            if *exited == monitor)
                     });
                 }
             }
@@ -389,7 +389,7 @@ impl Signals {
         }
     }
 
-    fn told(
+    fn received(
         &mut self,
         record: &Record,
         id: ProcessId,
@@ -401,18 +401,18 @@ impl Signals {
             return;
         };
         let mut waiting = process.signals.iter();
-        let Some(place) = waiting.position(|(_, _, waiting)| waiting == signal) else {
+        let Some(index) = waiting.position(|(_, _, waiting)| waiting == signal) else {
             let detail = format!("{id} received {signal:?}, not one of {:?}", process.signals);
             findings.violated("a_signal_has_a_cause", detail);
             return;
         };
         let is_request =
             |signal: &ToldSignal| matches!(signal, ToldSignal::Exit { linked: false, .. });
-        let Some((cause, since, _)) = process.signals.remove(place) else {
+        let Some((cause, since, _)) = process.signals.remove(index) else {
             return;
         };
-        let mut left = process.signals.iter();
-        let overtaken = left.find(|(earlier, _, other)| {
+        let mut pending = process.signals.iter();
+        let overtaken = pending.find(|(earlier, _, other)| {
             if urgent_first && is_request(signal) != is_request(other) {
                 is_request(other)
             } else {
@@ -441,21 +441,21 @@ impl Signals {
         reason: &ExitReason,
         findings: &mut Findings,
     ) {
-        let Some(gone) = self.processes.remove(&id) else {
+        let Some(exited) = self.processes.remove(&id) else {
             return;
         };
-        if gone.notes {
-            let parent = gone.parent.and_then(|parent| self.processes.get(&parent));
+        if exited.records_notes {
+            let parent = exited.parent.and_then(|parent| self.processes.get(&parent));
             // An exiting process kills its remaining descendants.
             let with_parent = parent.is_none_or(|parent| {
-                !parent.notes
+                !parent.records_notes
                     || parent.returned.is_some()
                     || parent.killed.is_some()
                     || parent.exit.is_some()
             });
-            let expected = match (&gone.returned, gone.killed, &gone.exit) {
+            let expected = match (&exited.returned, exited.killed, &exited.exit) {
                 (Some(returned), ..) => Some(returned),
-                (None, Some(_), Some((exit, _))) if gone.may_outlast_kill && exit == reason => {
+                (None, Some(_), Some((exit, _))) if exited.may_outlast_kill && exit == reason => {
                     Some(exit)
                 }
                 (None, Some(_), _) => Some(&ExitReason::Killed),
@@ -466,34 +466,34 @@ impl Signals {
                 let detail = format!("{id} ends with `{reason}`, not {expected:?}");
                 findings.violated("an_end_has_its_reason", detail);
             }
-            self.check_end(record, id, &gone, findings);
+            self.check_exit_deadline(record, id, &exited, findings);
             self.ended.insert(id, reason.clone());
         }
-        for partner in gone.links {
+        for partner in exited.links {
             if let Some(partner) = self.processes.get_mut(&partner) {
                 partner.links.remove(&id);
             }
             self.exit(record, partner, (Some(id), reason, true));
         }
-        for (monitor, watcher) in gone.monitors {
+        for (monitor, watcher) in exited.monitors {
             let signal = ToldSignal::Down {
                 monitor,
                 process: id,
                 reason: reason.clone(),
             };
-            self.tell(record, watcher, signal);
+            self.enqueue(record, watcher, signal);
         }
-        if let Some(parent) = gone.parent {
+        if let Some(parent) = exited.parent {
             let signal = ToldSignal::ChildExited {
                 process: id,
                 reason: reason.clone(),
             };
-            self.tell(record, parent, signal);
+            self.enqueue(record, parent, signal);
         }
     }
 
     /// Checks that a process that must exit does so in time.
-    fn check_end(
+    fn check_exit_deadline(
         &self,
         record: &Record,
         id: ProcessId,
@@ -518,12 +518,12 @@ impl Signals {
     }
 
     /// Checks that no signal is overdue once the run is quiescent.
-    fn rest(&self, record: &Record, findings: &mut Findings) {
+    fn check_quiescent(&self, record: &Record, findings: &mut Findings) {
         for (id, process) in &self.processes {
-            if !process.notes || !self.core.contains(&id.node) {
+            if !process.records_notes || !self.core.contains(&id.node) {
                 continue;
             }
-            self.check_end(record, *id, process, findings);
+            self.check_exit_deadline(record, *id, process, findings);
             let late = process.signals.iter().find(|(_, since, _)| {
                 record.time
                     > self
@@ -554,8 +554,8 @@ impl Signals {
                 process,
                 ..
             } => {
-                let asked = (Some(*supervisor), &ExitReason::SHUTDOWN, false);
-                self.exit(record, *process, asked);
+                let request = (Some(*supervisor), &ExitReason::SHUTDOWN, false);
+                self.exit(record, *process, request);
             }
             SupervisionEvent::SupervisorStarted { .. }
             | SupervisionEvent::SupervisorReconfigured { .. }
@@ -613,7 +613,9 @@ impl Checker for Signals {
                 self.clocks.observe(record);
                 match event {
                     RunEvent::CoreHealed { core } => self.core.clone_from(core),
-                    RunEvent::PhaseStarted { phase: Phase::Stop } => self.rest(record, findings),
+                    RunEvent::PhaseStarted { phase: Phase::Stop } => {
+                        self.check_quiescent(record, findings)
+                    }
                     RunEvent::PhaseStarted { .. } | RunEvent::Note { .. } | RunEvent::Finished => {}
                 }
                 match note_text(record).and_then(SignalNote::parse) {

@@ -7,7 +7,7 @@ use steadfast::event::{LogEntry, LogPosition, StoreEvent};
 use steadfast::runtime::NodeId;
 
 use super::disk::Disk;
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
@@ -31,7 +31,7 @@ struct Log {
     /// The entries that some node has treated as committed, without gaps.
     committed: BTreeMap<u64, LogEntry>,
     /// Nodes that truncated a committed entry and must install a snapshot next.
-    cut: BTreeMap<NodeId, LogEntry>,
+    truncated_committed: BTreeMap<NodeId, LogEntry>,
     /// The voters of the last committed configuration entry.
     voters: Voters,
 }
@@ -87,14 +87,14 @@ impl Log {
             .since(since)
             .find(|entry| self.committed.get(&entry.at.index) == Some(entry));
         if let Some(entry) = committed {
-            self.cut.insert(node, entry.clone());
+            self.truncated_committed.insert(node, entry.clone());
         }
         disk.truncate(since);
     }
 
     /// Reports a node that continues without a committed entry that it truncated.
-    fn went_on(&mut self, node: NodeId, findings: &mut Findings) {
-        if let Some(entry) = self.cut.remove(&node) {
+    fn check_truncation(&mut self, node: NodeId, findings: &mut Findings) {
+        if let Some(entry) = self.truncated_committed.remove(&node) {
             let detail = format!("{node} truncates {}, which was committed", at(entry.at));
             findings.violated("committed_stays", detail);
         }
@@ -109,7 +109,7 @@ impl Log {
             );
             findings.violated("committed_stays", detail);
         }
-        self.cut.remove(&node);
+        self.truncated_committed.remove(&node);
         self.disks.entry(node).or_default().install(last);
     }
 
@@ -181,11 +181,11 @@ impl Log {
         if let Some(voters) = &entry.voters {
             self.voters.clone_from(voters);
         }
-        let decided = |voters: &Voters| self.is_held(&entry, voters);
+        let has_quorum = |voters: &Voters| self.is_held(&entry, voters);
         // A leader uses the latest configuration in its log, whether committed or not.
         let later = self.disks[&node].since(entry.at.index + 1);
         let mut later = later.filter_map(|entry| entry.voters.as_ref());
-        if !decided(&self.voters) && !later.any(decided) {
+        if !has_quorum(&self.voters) && !later.any(has_quorum) {
             let holders = self.disks.iter().filter(|(_, disk)| disk.holds(&entry));
             let holders: Vec<String> = holders.map(|(node, _)| node.to_string()).collect();
             let detail = format!(
@@ -209,7 +209,7 @@ impl Log {
         entries: &[LogEntry],
         findings: &mut Findings,
     ) {
-        self.cut.remove(&node);
+        self.truncated_committed.remove(&node);
         let disk = self.disks.entry(node).or_default();
         let before = self.corrupted.contains(&node).then(|| disk.clone());
         let lost = disk.open(snapshot, entries);
@@ -247,9 +247,9 @@ impl Checker for RaftLogs {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (node, event) = match Step::of(record) {
-            Some(Step::Fact(node, event)) => (node, event),
-            Some(Step::Wiped(target)) => {
+        let (node, event) = match Input::of(record) {
+            Some(Input::Event(node, event)) => (node, event),
+            Some(Input::Wiped(target)) => {
                 for log in self.logs.values_mut() {
                     log.lost.extend(
                         log.disks
@@ -258,7 +258,7 @@ impl Checker for RaftLogs {
                 }
                 return;
             }
-            Some(Step::Corrupted(target)) => {
+            Some(Input::Corrupted(target)) => {
                 for log in self.logs.values_mut() {
                     let nodes = log.disks.keys().filter(|node| target.covers_node(**node));
                     log.corrupted.extend(nodes);
@@ -279,7 +279,7 @@ impl Checker for RaftLogs {
             }
             StoreEvent::Stored { store, entries } => {
                 let log = self.logs.entry(store.clone()).or_default();
-                log.went_on(node, findings);
+                log.check_truncation(node, findings);
                 for entry in entries {
                     log.proposed(node, entry, findings);
                     log.wrote(node, std::slice::from_ref(entry), findings);

@@ -1,8 +1,8 @@
 //! Checks Raft's invariants against the log events of every node.
 
 mod disk;
+mod input;
 mod logs;
-mod step;
 mod terms;
 #[cfg(test)]
 mod tests;

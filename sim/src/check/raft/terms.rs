@@ -6,7 +6,7 @@ use steadfast::Label;
 use steadfast::event::{LogEntry, StoreEvent};
 use steadfast::runtime::NodeId;
 
-use super::step::Step;
+use super::input::Input;
 use crate::check::framework::{Checker, Findings};
 use crate::trace::Record;
 
@@ -67,8 +67,8 @@ impl Votes {
             let detail = format!("{node} becomes leader twice in term {term}");
             findings.violated("a_lead_begins_once", detail);
         }
-        let nobody = BTreeSet::new();
-        let voted = self.voted.get(&(term, node)).unwrap_or(&nobody);
+        let no_votes = BTreeSet::new();
+        let voted = self.voted.get(&(term, node)).unwrap_or(&no_votes);
         let mut sets = self.needed.get(&(term, node)).into_iter().flatten();
         if sets.any(|set| set.intersection(voted).count() * 2 <= set.len()) {
             let voted: Vec<String> = voted.iter().map(ToString::to_string).collect();
@@ -90,8 +90,8 @@ impl Votes {
         }
         self.last.insert(node, vote);
         self.voted.entry(vote).or_default().insert(node);
-        let decides = self.changes.get(&node).and_then(|all| all.values().last());
-        if let Some(voters) = decides.filter(|_| candidate == node) {
+        let configuration = self.changes.get(&node).and_then(|all| all.values().last());
+        if let Some(voters) = configuration.filter(|_| candidate == node) {
             self.needed.insert(vote, voters.clone());
         }
     }
@@ -142,15 +142,15 @@ impl Checker for RaftTerms {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        let (node, event) = match Step::of(record) {
-            Some(Step::Fact(node, event)) => (node, event),
-            Some(Step::Wiped(target)) => {
+        let (node, event) = match Input::of(record) {
+            Some(Input::Event(node, event)) => (node, event),
+            Some(Input::Wiped(target)) => {
                 for votes in self.stores.values_mut() {
                     votes.last.retain(|node, _| !target.covers_node(*node));
                 }
                 return;
             }
-            Some(Step::Corrupted(target)) => {
+            Some(Input::Corrupted(target)) => {
                 for votes in self.stores.values_mut() {
                     let nodes = votes.last.keys().filter(|node| target.covers_node(**node));
                     votes.corrupted.extend(nodes);

@@ -48,7 +48,7 @@ impl Agreement {
         }
     }
 
-    fn judge(&self, findings: &mut Findings) {
+    fn check_convergence(&self, findings: &mut Findings) {
         let mut core = Vec::new();
         for node in self.core.iter().filter(|node| self.up.contains_key(node)) {
             match self.views.view(*node, &self.registry) {
@@ -61,7 +61,7 @@ impl Agreement {
             }
         }
         for (node, view) in &core {
-            self.judge_rows(*node, view, findings);
+            self.check_rows(*node, view, findings);
         }
         let disputed = self.disputed();
         for pair in core.windows(2) {
@@ -86,7 +86,7 @@ impl Agreement {
         }
     }
 
-    fn judge_rows(&self, node: NodeId, view: &View, findings: &mut Findings) {
+    fn check_rows(&self, node: NodeId, view: &View, findings: &mut Findings) {
         for (key, held) in view.iter() {
             let process = held.process;
             if self.is_outside(process.node) {
@@ -171,7 +171,9 @@ impl Checker for Agreement {
                 }
             }
             TraceEvent::Run(RunEvent::CoreHealed { core }) => self.core.clone_from(core),
-            TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => self.judge(findings),
+            TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => {
+                self.check_convergence(findings)
+            }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
             | TraceEvent::Task(_)

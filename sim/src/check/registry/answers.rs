@@ -140,8 +140,8 @@ pub(super) fn list(rows: &[Row]) -> String {
         texts.push(format!("{more} more"));
     }
     // Include a count, or results that differ only after the cutoff would look the same.
-    let different: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
-    format!("{} [{}]", different.len(), texts.join(", "))
+    let distinct: BTreeSet<_> = rows.iter().map(|row| (&row.name, row.process)).collect();
+    format!("{} [{}]", distinct.len(), texts.join(", "))
 }
 
 fn row(row: &Row) -> String {

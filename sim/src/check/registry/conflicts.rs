@@ -30,19 +30,19 @@ type Name = (Label, RegistryKey);
 #[derive(Default)]
 pub struct Conflicts {
     alive: BTreeSet<ProcessId>,
-    claims: BTreeMap<Name, BTreeMap<ProcessId, Standing>>,
+    claims: BTreeMap<Name, BTreeMap<ProcessId, Claimant>>,
     names: BTreeMap<ProcessId, BTreeSet<Name>>,
     /// Losses for which only one of the two events has been emitted.
-    untold: BTreeSet<(ProcessId, Name)>,
+    unpaired: BTreeSet<(ProcessId, Name)>,
     /// Notified losses of processes that have not requested the name again.
     lost: BTreeSet<(ProcessId, Name)>,
 }
 
 #[derive(Clone, Copy)]
-struct Standing {
+struct Claimant {
     claim: Claim,
     /// Whether the process ever released the name.
-    has_let_go: bool,
+    has_released: bool,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -52,7 +52,7 @@ enum Claim {
     /// Lost the name to the given process.
     Lost(ProcessId),
     /// Released the name, or had it removed.
-    LetGo,
+    Released,
 }
 
 impl Conflicts {
@@ -63,7 +63,7 @@ impl Conflicts {
             alive: BTreeSet::new(),
             claims: BTreeMap::new(),
             names: BTreeMap::new(),
-            untold: BTreeSet::new(),
+            unpaired: BTreeSet::new(),
             lost: BTreeSet::new(),
         }
     }
@@ -82,7 +82,7 @@ impl Conflicts {
                     findings.violated("a_loser_stays_away", detail);
                 }
                 // A loss that is reverted before its notification does not count.
-                self.untold.remove(&(*process, name.clone()));
+                self.unpaired.remove(&(*process, name.clone()));
                 self.claim(*process, name, Claim::Holds);
             }
             RegistryEvent::NameUnregistered {
@@ -96,7 +96,7 @@ impl Conflicts {
                 let claim = match cause {
                     Cause::Conflict { winner, .. } => Claim::Lost(*winner),
                     Cause::Unregistered | Cause::Exited | Cause::NodeGone | Cause::ScopeClosed => {
-                        Claim::LetGo
+                        Claim::Released
                     }
                 };
                 if let Claim::Lost(winner) = claim {
@@ -138,22 +138,22 @@ impl Conflicts {
     fn claim(&mut self, process: ProcessId, name: Name, claim: Claim) {
         self.names.entry(process).or_default().insert(name.clone());
         let claims = self.claims.entry(name).or_default();
-        let standing = claims.entry(process).or_insert(Standing {
+        let claimant = claims.entry(process).or_insert(Claimant {
             claim,
-            has_let_go: false,
+            has_released: false,
         });
-        standing.claim = claim;
-        standing.has_let_go |= claim == Claim::LetGo;
+        claimant.claim = claim;
+        claimant.has_released |= claim == Claim::Released;
     }
 
     fn toggle(&mut self, loser: ProcessId, name: Name) {
         let loss = (loser, name);
-        if !self.untold.remove(&loss) {
-            self.untold.insert(loss);
+        if !self.unpaired.remove(&loss) {
+            self.unpaired.insert(loss);
         }
     }
 
-    fn forget(&mut self, process: ProcessId) {
+    fn remove_process(&mut self, process: ProcessId) {
         for name in self.names.remove(&process).unwrap_or_default() {
             if let Some(claims) = self.claims.get_mut(&name) {
                 claims.remove(&process);
@@ -162,25 +162,25 @@ impl Conflicts {
                 }
             }
             let loss = (process, name);
-            self.untold.remove(&loss);
+            self.unpaired.remove(&loss);
             self.lost.remove(&loss);
         }
     }
 
-    fn judge(&self, findings: &mut Findings) {
-        if let Some((loser, (registry, key))) = self.untold.first() {
+    fn check_resolved(&self, findings: &mut Findings) {
+        if let Some((loser, (registry, key))) = self.unpaired.first() {
             let detail =
                 format!("only one of two events reports that {loser} lost {key} in {registry}");
             findings.violated("a_loser_is_told", detail);
         }
         for ((registry, key), claims) in &self.claims {
-            let held = |standing: &Standing| standing.claim == Claim::Holds;
+            let held = |claimant: &Claimant| claimant.claim == Claim::Holds;
             if claims.values().any(held) {
                 continue;
             }
             let losers = claims
                 .keys()
-                .find_map(|first| self.all_lost(claims, *first));
+                .find_map(|first| self.losing_chain(claims, *first));
             if let Some(losers) = losers {
                 let losers: Vec<_> = losers.iter().map(ProcessId::to_string).collect();
                 let losers = losers.join(" to ");
@@ -192,9 +192,9 @@ impl Conflicts {
 
     /// Follows the chain of winners from a loser. Returns the chain if it contains no
     /// process that could have kept the name.
-    fn all_lost(
+    fn losing_chain(
         &self,
-        claims: &BTreeMap<ProcessId, Standing>,
+        claims: &BTreeMap<ProcessId, Claimant>,
         first: ProcessId,
     ) -> Option<Vec<ProcessId>> {
         let mut losers = Vec::new();
@@ -203,12 +203,13 @@ impl Conflicts {
             let again = losers.contains(&last);
             losers.push(last);
             match claims.get(&last) {
-                Some(Standing {
+                Some(Claimant {
                     claim: Claim::Lost(winner),
-                    has_let_go: false,
+                    has_released: false,
                 }) if !again => last = *winner,
-                Some(Standing {
-                    has_let_go: false, ..
+                Some(Claimant {
+                    has_released: false,
+                    ..
                 }) if again => return Some(losers),
                 // The winner never held the name, so the loss is invalid.
                 None if self.alive.contains(&last) => return Some(losers),
@@ -237,15 +238,19 @@ impl Checker for Conflicts {
             }
             TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) => {
                 self.alive.remove(process);
-                self.forget(*process);
+                self.remove_process(*process);
             }
             TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
                 let of_node = |process: &ProcessId| Some(process.node) == record.node;
                 self.alive.retain(|process| !of_node(process));
-                let gone: Vec<_> = self.names.keys().copied().filter(of_node).collect();
-                gone.into_iter().for_each(|process| self.forget(process));
+                let terminated: Vec<_> = self.names.keys().copied().filter(of_node).collect();
+                terminated
+                    .into_iter()
+                    .for_each(|process| self.remove_process(process));
             }
-            TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => self.judge(findings),
+            TraceEvent::Run(RunEvent::PhaseStarted { phase: Phase::Stop }) => {
+                self.check_resolved(findings)
+            }
             TraceEvent::Run(_) => {
                 if let Some(Ok(Reading::Wants {
                     registry,

@@ -18,7 +18,7 @@ use crate::trace::{NodeEvent, Record, TraceEvent};
 const BACKEND: &str = "consistent";
 
 /// Time allowed for a resumed node to detect that its session expired, in nanoseconds.
-const AWAKE_WITHIN: u64 = 1_000_000;
+const RESUME_GRACE: u64 = 1_000_000;
 
 /// Checks registries that are backed by a store shared by all nodes.
 ///
@@ -37,7 +37,7 @@ pub struct Exclusive {
     views: Views,
     leaving: BTreeSet<(ProcessId, Label, RegistryKey)>,
     /// Paused and recently resumed nodes, with the time until which they are exempt.
-    still: BTreeMap<NodeId, u64>,
+    paused: BTreeMap<NodeId, u64>,
 }
 
 impl Exclusive {
@@ -47,11 +47,11 @@ impl Exclusive {
         Self {
             views: Views::new(),
             leaving: BTreeSet::new(),
-            still: BTreeMap::new(),
+            paused: BTreeMap::new(),
         }
     }
 
-    fn fact(&mut self, node: NodeId, time: u64, event: &RegistryEvent, findings: &mut Findings) {
+    fn event(&mut self, node: NodeId, time: u64, event: &RegistryEvent, findings: &mut Findings) {
         if let RegistryEvent::NameRegistered {
             registry,
             key,
@@ -60,19 +60,19 @@ impl Exclusive {
         } = event
             && process.node == node
         {
-            let left = (*process, registry.clone(), key.clone());
-            self.leaving.remove(&left);
-            self.judge((node, time), registry, key, *process, findings);
+            let claim = (*process, registry.clone(), key.clone());
+            self.leaving.remove(&claim);
+            self.check_holder((node, time), registry, key, *process, findings);
         } else if let RegistryEvent::BackendSwitched { registry, .. } = event {
             let view = self.views.view(node, registry);
             let own = view.into_iter().flat_map(View::iter);
             for (key, held) in own.filter(|(_, held)| held.process.node == node) {
-                self.judge((node, time), registry, key, held.process, findings);
+                self.check_holder((node, time), registry, key, held.process, findings);
             }
         }
     }
 
-    fn judge(
+    fn check_holder(
         &self,
         (node, time): (NodeId, u64),
         registry: &Label,
@@ -80,22 +80,22 @@ impl Exclusive {
         process: ProcessId,
         findings: &mut Findings,
     ) {
-        let shares = |view: &View| view.backend.as_deref() == Some(BACKEND);
+        let is_shared = |view: &View| view.backend.as_deref() == Some(BACKEND);
         let own = self.views.view(node, registry);
-        if !own.is_some_and(|view| shares(view) && view.is_unique(&key.scope)) {
+        if !own.is_some_and(|view| is_shared(view) && view.is_unique(&key.scope)) {
             return;
         }
         let others = self.views.iter().filter(|(other, name, view)| {
-            let awake = self.still.get(other).is_none_or(|until| *until < time);
-            *other != node && *name == registry && shares(view) && awake
+            let is_running = self.paused.get(other).is_none_or(|until| *until < time);
+            *other != node && *name == registry && is_shared(view) && is_running
         });
         let holders = others.flat_map(|(other, _, view)| {
             let held = view.held(key).iter().map(|held| held.process);
             held.filter(move |holder| holder.node == other)
         });
         let mut holders = holders.filter(|holder| {
-            let leaves = (*holder, registry.clone(), key.clone());
-            !self.leaving.contains(&leaves)
+            let claim = (*holder, registry.clone(), key.clone());
+            !self.leaving.contains(&claim)
         });
         if let Some(holder) = holders.next() {
             let detail = format!("{key} is held by both {process} and {holder}");
@@ -118,16 +118,16 @@ impl Checker for Exclusive {
         let Some(node) = record.node else { return };
         match &record.event {
             TraceEvent::Core(Event::Registry(event)) => {
-                self.fact(node, record.time, event, findings);
+                self.event(node, record.time, event, findings);
             }
             TraceEvent::Node(NodeEvent::Paused) => {
-                self.still.insert(node, u64::MAX);
+                self.paused.insert(node, u64::MAX);
             }
             TraceEvent::Node(NodeEvent::Resumed) => {
-                self.still.insert(node, record.time + AWAKE_WITHIN);
+                self.paused.insert(node, record.time + RESUME_GRACE);
             }
             TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
-                self.still.remove(&node);
+                self.paused.remove(&node);
                 self.leaving.retain(|(process, ..)| process.node != node);
             }
             TraceEvent::Run(_) => {

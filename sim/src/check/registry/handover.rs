@@ -35,15 +35,15 @@ impl Handover {
     }
 
     /// Removes the children of an exited supervisor.
-    fn forget(&mut self, supervisor: ProcessId) {
+    fn remove_supervisor(&mut self, supervisor: ProcessId) {
         let from = (supervisor, Label::from(""));
         let children = self.latest.range(from..);
         let children: Vec<_> = children
-            .map(|(place, _)| place.clone())
-            .take_while(|(above, _)| *above == supervisor)
+            .map(|(key, _)| key.clone())
+            .take_while(|(parent, _)| *parent == supervisor)
             .collect();
-        for place in children {
-            self.latest.remove(&place);
+        for key in children {
+            self.latest.remove(&key);
         }
     }
 
@@ -55,14 +55,14 @@ impl Handover {
                 process,
                 ..
             } => {
-                let place = (*supervisor, child.clone());
-                let Some(before) = self.latest.insert(place, *process) else {
+                let key = (*supervisor, child.clone());
+                let Some(previous) = self.latest.insert(key, *process) else {
                     return;
                 };
                 for (registry, view) in self.views.of(process.node) {
-                    if let Some(key) = view.keys_of(before).first() {
+                    if let Some(key) = view.keys_of(previous).first() {
                         let detail = format!(
-                            "{child} was started as {process} while {before} held {key} in {registry}"
+                            "{child} was started as {process} while {previous} held {key} in {registry}"
                         );
                         findings.violated("a_successor_finds_no_predecessor", detail);
                     }
@@ -104,7 +104,7 @@ impl Checker for Handover {
         match &record.event {
             TraceEvent::Core(Event::Supervision(event)) => self.supervision(event, findings),
             TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, .. })) => {
-                self.forget(*process);
+                self.remove_supervisor(*process);
             }
             TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
                 self.latest

@@ -42,8 +42,8 @@ impl Checker for Holders {
     }
 
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
-        for misfit in self.views.observe(record) {
-            findings.violated(misfit.invariant, misfit.detail);
+        for inconsistency in self.views.observe(record) {
+            findings.violated(inconsistency.invariant, inconsistency.detail);
         }
     }
 }

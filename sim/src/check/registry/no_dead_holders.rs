@@ -46,7 +46,7 @@ impl NoDeadHolders {
     /// Checks that a process unregistered as exited does exit next.
     fn exiting(&mut self, record: &Record, findings: &mut Findings) {
         let Some(node) = record.node else { return };
-        let said = match &record.event {
+        let unregistered = match &record.event {
             TraceEvent::Core(Event::Registry(RegistryEvent::NameUnregistered {
                 process,
                 cause: Cause::Exited,
@@ -62,12 +62,12 @@ impl NoDeadHolders {
             | TraceEvent::Disk(_)
             | TraceEvent::Fault(_) => None,
         };
-        let before = match said {
+        let before = match unregistered {
             Some(process) => self.exiting.insert(node, process),
             None => self.exiting.remove(&node),
         };
         let exits = |process| {
-            said == Some(process)
+            unregistered == Some(process)
                 || matches!(
                     &record.event,
                     TraceEvent::Core(Event::Process(ProcessEvent::Exited { process: exited, .. }))

@@ -47,13 +47,13 @@ impl Asked {
             && self
                 .fields
                 .iter()
-                .all(|(field, condition)| passes(condition, metadata.get(field)))
+                .all(|(field, condition)| satisfies(condition, metadata.get(field)))
     }
 }
 
 /// Evaluates a condition. An absent field satisfies only `Absent`. Values are comparable
 /// only within their type, and a list also matches each of its elements.
-fn passes(condition: &Condition, actual: Option<&MetadataValue>) -> bool {
+fn satisfies(condition: &Condition, actual: Option<&MetadataValue>) -> bool {
     let same = |actual: &MetadataValue, wanted: &MetadataValue| {
         actual == wanted || matches!(actual, MetadataValue::List(items) if items.contains(wanted))
     };
@@ -65,12 +65,12 @@ fn passes(condition: &Condition, actual: Option<&MetadataValue>) -> bool {
         (Condition::NoneOf(values), Some(actual)) => {
             values.iter().all(|wanted| !same(actual, wanted))
         }
-        (Condition::Less(bound), Some(actual)) => before(actual, bound),
-        (Condition::Greater(bound), Some(actual)) => before(bound, actual),
+        (Condition::Less(bound), Some(actual)) => is_less(actual, bound),
+        (Condition::Greater(bound), Some(actual)) => is_less(bound, actual),
     }
 }
 
-fn before(one: &MetadataValue, other: &MetadataValue) -> bool {
+fn is_less(one: &MetadataValue, other: &MetadataValue) -> bool {
     match (one, other) {
         (MetadataValue::Bool(one), MetadataValue::Bool(other)) => !one & other,
         (MetadataValue::Int(one), MetadataValue::Int(other)) => one < other,

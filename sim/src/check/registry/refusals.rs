@@ -51,8 +51,9 @@ impl Refusals {
         }
         let view = record.node.and_then(|node| self.views.view(node, registry));
         let held = view.map_or(&[][..], |view| view.held(key));
-        let comes = Some(holder.node) != record.node && self.held.contains(&(*holder, key.clone()));
-        if !comes && held.iter().all(|held| held.process != *holder) {
+        let is_in_flight =
+            Some(holder.node) != record.node && self.held.contains(&(*holder, key.clone()));
+        if !is_in_flight && held.iter().all(|held| held.process != *holder) {
             let seen: Vec<_> = held.iter().map(|held| held.process.to_string()).collect();
             let seen = match seen.as_slice() {
                 [] => "it has no holder".to_owned(),

@@ -36,8 +36,8 @@ impl Reports {
         }
     }
 
-    fn fact(&mut self, node: NodeId, event: &RegistryEvent, findings: &mut Findings) {
-        let of = |view: &View, wanted: NodeId| {
+    fn event(&mut self, node: NodeId, event: &RegistryEvent, findings: &mut Findings) {
+        let count_of = |view: &View, wanted: NodeId| {
             let rows = view.iter();
             rows.filter(|(_, held)| held.process.node == wanted).count()
         };
@@ -49,7 +49,7 @@ impl Reports {
         } = event
             && let Some(view) = self.views.view(node, registry)
         {
-            let own = of(view, node) as u64;
+            let own = count_of(view, node) as u64;
             if view.backend.as_ref().is_some_and(|known| known != from) || own != *entries {
                 let detail = format!("{entries} moved from {from}, {own} of {:?}", view.backend);
                 findings.violated("a_switch_moves_everything", detail);
@@ -77,10 +77,10 @@ impl Reports {
         } = event
             && let Some(view) = self.views.view(node, registry)
         {
-            let left = view.iter().find(|(_, held)| {
+            let stale = view.iter().find(|(_, held)| {
                 (held.process.node, held.process.incarnation) == (*peer, *peer_incarnation)
             });
-            if let Some((key, held)) = left {
+            if let Some((key, held)) = stale {
                 let detail = format!(
                     "{node} has dropped {peer}, and sees {key} of {}",
                     held.process
@@ -103,7 +103,7 @@ impl Checker for Reports {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let (Some(node), TraceEvent::Core(Event::Registry(event))) = (record.node, &record.event)
         {
-            self.fact(node, event, findings);
+            self.event(node, event, findings);
         }
         if let (Some(node), TraceEvent::Node(NodeEvent::Started { .. })) =
             (record.node, &record.event)

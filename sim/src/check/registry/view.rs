@@ -10,7 +10,7 @@ use steadfast::runtime::NodeId;
 
 /// One registration in a view.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(super) struct Held {
+pub(super) struct Registration {
     pub(super) process: ProcessId,
     pub(super) metadata: Metadata,
     /// `None` after a backend switch, which may renumber revisions.
@@ -19,13 +19,13 @@ pub(super) struct Held {
 
 /// An event that is inconsistent with earlier ones.
 #[derive(Debug, PartialEq, Eq)]
-pub(super) struct Misfit {
+pub(super) struct Inconsistency {
     pub(super) invariant: &'static str,
     pub(super) detail: String,
 }
 
-fn misfit(invariant: &'static str, detail: String) -> Misfit {
-    Misfit { invariant, detail }
+fn inconsistency(invariant: &'static str, detail: String) -> Inconsistency {
+    Inconsistency { invariant, detail }
 }
 
 /// The registrations that one node sees in one registry.
@@ -34,7 +34,7 @@ pub(super) struct View {
     pub(super) backend: Option<Label>,
     scopes: BTreeMap<Label, Keys>,
     /// Registrations by scope and name, in insertion order.
-    names: BTreeMap<RegistryKey, Vec<Held>>,
+    names: BTreeMap<RegistryKey, Vec<Registration>>,
     /// Number of registrations per process.
     counts: BTreeMap<ProcessId, usize>,
     /// The latest revision of each node's registrations.
@@ -51,18 +51,18 @@ impl View {
 
     /// Applies an event and returns its inconsistencies. The event takes effect regardless,
     /// so that one error is not reported repeatedly.
-    pub(super) fn apply(&mut self, event: &RegistryEvent) -> Vec<Misfit> {
+    pub(super) fn apply(&mut self, event: &RegistryEvent) -> Vec<Inconsistency> {
         use RegistryEvent as E;
-        let mut misfits = Vec::new();
+        let mut found = Vec::new();
         match event {
             E::RegistryStarted { backend, .. } => *self = Self::of_backend(backend),
             E::ScopeOpened { scope, keys, .. } => {
                 if self.scopes.insert(scope.clone(), *keys).is_some() {
                     let detail = format!("scope {scope} was opened again");
-                    misfits.push(misfit("a_scope_opens_and_closes", detail));
+                    found.push(inconsistency("a_scope_opens_and_closes", detail));
                 }
             }
-            E::ScopeClosed { scope, .. } => self.close(scope, &mut misfits),
+            E::ScopeClosed { scope, .. } => self.close(scope, &mut found),
             E::NameRegistered {
                 key,
                 process,
@@ -70,8 +70,8 @@ impl View {
                 revision,
                 ..
             } => {
-                self.advance(key, *process, *revision, &mut misfits);
-                self.register(key, *process, metadata, *revision, &mut misfits);
+                self.advance(key, *process, *revision, &mut found);
+                self.register(key, *process, metadata, *revision, &mut found);
             }
             E::NameUpdated {
                 key,
@@ -80,8 +80,8 @@ impl View {
                 revision,
                 ..
             } => {
-                self.advance(key, *process, *revision, &mut misfits);
-                self.update(key, *process, metadata, *revision, &mut misfits);
+                self.advance(key, *process, *revision, &mut found);
+                self.update(key, *process, metadata, *revision, &mut found);
             }
             E::NameUnregistered {
                 key,
@@ -89,7 +89,7 @@ impl View {
                 revision,
                 cause,
                 ..
-            } => self.unregister(key, *process, *revision, cause, &mut misfits),
+            } => self.unregister(key, *process, *revision, cause, &mut found),
             E::BackendSwitched { to, .. } => self.switch(to),
             E::NameRefused { .. }
             | E::ConflictLost { .. }
@@ -100,11 +100,11 @@ impl View {
             | E::SwitchRefused { .. }
             | E::BackendHealthChanged { .. } => {}
         }
-        misfits
+        found
     }
 
     /// Returns the registrations of a name, in insertion order.
-    pub(super) fn held(&self, key: &RegistryKey) -> &[Held] {
+    pub(super) fn held(&self, key: &RegistryKey) -> &[Registration] {
         self.names.get(key).map_or(&[], Vec::as_slice)
     }
 
@@ -131,7 +131,7 @@ impl View {
     }
 
     /// Returns all registrations, in name order.
-    pub(super) fn iter(&self) -> impl Iterator<Item = (&RegistryKey, &Held)> {
+    pub(super) fn iter(&self) -> impl Iterator<Item = (&RegistryKey, &Registration)> {
         let names = self.names.iter();
         names.flat_map(|(key, held)| held.iter().map(move |held| (key, held)))
     }
@@ -140,7 +140,7 @@ impl View {
     pub(super) fn scope<'a>(
         &'a self,
         scope: &str,
-    ) -> impl Iterator<Item = (&'a RegistryKey, &'a Held)> {
+    ) -> impl Iterator<Item = (&'a RegistryKey, &'a Registration)> {
         let from = RegistryKey::new(scope, "");
         let scope = from.scope.clone();
         let names = self.names.range(from..);
@@ -157,12 +157,12 @@ impl View {
         key: &RegistryKey,
         process: ProcessId,
         revision: u64,
-        misfits: &mut Vec<Misfit>,
+        found: &mut Vec<Inconsistency>,
     ) {
         let last = self.revisions.entry(process.node).or_default();
         if revision <= *last {
             let detail = format!("{key} changed to revision {revision} after revision {last}");
-            misfits.push(misfit("revisions_grow", detail));
+            found.push(inconsistency("revisions_grow", detail));
         }
         *last = revision.max(*last);
     }
@@ -173,12 +173,12 @@ impl View {
         process: ProcessId,
         metadata: &Metadata,
         revision: u64,
-        misfits: &mut Vec<Misfit>,
+        found: &mut Vec<Inconsistency>,
     ) {
         let keys = self.scopes.get(&key.scope);
         if keys.is_none() {
             let detail = format!("{process} registered as {key}, in a scope that is not open");
-            misfits.push(misfit("a_scope_opens_and_closes", detail));
+            found.push(inconsistency("a_scope_opens_and_closes", detail));
         }
         let held = self.names.entry(key.clone()).or_default();
         if keys != Some(&Keys::Duplicate)
@@ -186,10 +186,10 @@ impl View {
         {
             let holder = other.process;
             let detail = format!("{process} registered as {key}, held by {holder}");
-            misfits.push(misfit("a_name_has_one_holder", detail));
-            lower(&mut self.counts, holder);
+            found.push(inconsistency("a_name_has_one_holder", detail));
+            decrement(&mut self.counts, holder);
         }
-        held.push(Held {
+        held.push(Registration {
             process,
             metadata: metadata.clone(),
             revision: Some(revision),
@@ -203,21 +203,21 @@ impl View {
         process: ProcessId,
         metadata: &Metadata,
         revision: u64,
-        misfits: &mut Vec<Misfit>,
+        found: &mut Vec<Inconsistency>,
     ) {
         let held = self.names.get_mut(key).and_then(|held| held.first_mut());
         match held.filter(|held| held.process == process) {
             Some(held) => {
                 if held.metadata == *metadata {
                     let detail = format!("{key} was updated to the metadata that it had");
-                    misfits.push(misfit("an_update_changes_something", detail));
+                    found.push(inconsistency("an_update_changes_something", detail));
                 }
                 held.metadata = metadata.clone();
                 held.revision = Some(revision);
             }
             None => {
                 let detail = format!("{key} of {process} was updated, which it does not hold");
-                misfits.push(misfit("only_what_is_held_changes", detail));
+                found.push(inconsistency("only_what_is_held_changes", detail));
             }
         }
     }
@@ -228,49 +228,49 @@ impl View {
         process: ProcessId,
         revision: u64,
         cause: &Cause,
-        misfits: &mut Vec<Misfit>,
+        found: &mut Vec<Inconsistency>,
     ) {
-        let fits = |held: &Held| {
+        let is_exact = |held: &Registration| {
             held.process == process && held.revision.is_none_or(|known| known == revision)
         };
         let held = self.names.get_mut(key);
         let taken = held.and_then(|held| {
-            let exact = held.iter().position(fits);
+            let exact = held.iter().position(is_exact);
             let other = || held.iter().position(|held| held.process == process);
             Some((exact.is_some(), held.remove(exact.or_else(other)?)))
         });
-        let Some((exact, was)) = taken else {
+        let Some((exact, removed)) = taken else {
             let detail = format!("{key} of {process} was removed ({cause}), but was not held");
-            misfits.push(misfit("only_what_is_held_changes", detail));
+            found.push(inconsistency("only_what_is_held_changes", detail));
             return;
         };
         if !exact {
-            let known = was.revision.unwrap_or(0);
+            let known = removed.revision.unwrap_or(0);
             let detail = format!("{key} was removed with revision {revision}, but had {known}");
-            misfits.push(misfit("a_registration_keeps_its_revision", detail));
+            found.push(inconsistency("a_registration_keeps_its_revision", detail));
         }
         if self.names.get(key).is_some_and(Vec::is_empty) {
             self.names.remove(key);
         }
-        lower(&mut self.counts, process);
+        decrement(&mut self.counts, process);
     }
 
-    fn close(&mut self, scope: &Label, misfits: &mut Vec<Misfit>) {
+    fn close(&mut self, scope: &Label, found: &mut Vec<Inconsistency>) {
         if self.scopes.remove(scope).is_none() {
             let detail = format!("scope {scope} was closed, but was not open");
-            misfits.push(misfit("a_scope_opens_and_closes", detail));
+            found.push(inconsistency("a_scope_opens_and_closes", detail));
         }
-        let left: Vec<_> = self
+        let remaining: Vec<_> = self
             .scope(scope)
             .map(|(key, held)| (key.clone(), held.process))
             .collect();
-        if let Some((key, process)) = left.first() {
+        if let Some((key, process)) = remaining.first() {
             let detail = format!("scope {scope} was closed while {process} held {key}");
-            misfits.push(misfit("a_closed_scope_is_empty", detail));
+            found.push(inconsistency("a_closed_scope_is_empty", detail));
         }
-        for (key, process) in left {
+        for (key, process) in remaining {
             self.names.remove(&key);
-            lower(&mut self.counts, process);
+            decrement(&mut self.counts, process);
         }
     }
 
@@ -284,7 +284,7 @@ impl View {
     }
 }
 
-fn lower(counts: &mut BTreeMap<ProcessId, usize>, process: ProcessId) {
+fn decrement(counts: &mut BTreeMap<ProcessId, usize>, process: ProcessId) {
     if let Some(count) = counts.get_mut(&process) {
         *count -= 1;
         if *count == 0 {

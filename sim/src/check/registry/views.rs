@@ -6,7 +6,7 @@ use steadfast::Label;
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::runtime::NodeId;
 
-use super::view::{Misfit, View};
+use super::view::{Inconsistency, View};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// The views of the current incarnations. Memory is bounded by the number of visible
@@ -20,7 +20,7 @@ impl Views {
     }
 
     /// Applies a record and returns its inconsistencies.
-    pub(super) fn observe(&mut self, record: &Record) -> Vec<Misfit> {
+    pub(super) fn observe(&mut self, record: &Record) -> Vec<Inconsistency> {
         let Some(node) = record.node else {
             return Vec::new();
         };
@@ -30,7 +30,7 @@ impl Views {
                 self.0.entry(view).or_default().apply(event)
             }
             TraceEvent::Node(NodeEvent::Started { .. } | NodeEvent::Crashed { .. }) => {
-                self.forget(node);
+                self.remove_node(node);
                 Vec::new()
             }
             TraceEvent::Core(_)
@@ -61,7 +61,7 @@ impl Views {
         views.map(|((node, registry), view)| (*node, registry, view))
     }
 
-    fn forget(&mut self, node: NodeId) {
+    fn remove_node(&mut self, node: NodeId) {
         self.0.retain(|(other, _), _| *other != node);
     }
 }

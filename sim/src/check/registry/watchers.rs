@@ -11,7 +11,7 @@ use steadfast::runtime::NodeId;
 use super::answers::{list, scan};
 use super::query::Asked;
 use super::reading::{Heard, Reading, Row};
-use super::view::Held;
+use super::view::Registration;
 use super::views::{Views, registry};
 use crate::check::framework::{Checker, Findings, note_text};
 use crate::trace::{NodeEvent, Record, TraceEvent};
@@ -38,7 +38,7 @@ struct Watch {
     scope: Label,
     asked: Asked,
     /// The undelivered changes, oldest first.
-    owed: VecDeque<Heard>,
+    pending: VecDeque<Heard>,
 }
 
 impl Watchers {
@@ -53,32 +53,32 @@ impl Watchers {
 
     /// Queues an event for matching subscriptions. Must be called before the views apply
     /// it.
-    fn fact(&mut self, node: NodeId, event: &RegistryEvent) {
-        let Some(Fact {
+    fn enqueue(&mut self, node: NodeId, event: &RegistryEvent) {
+        let Some(Update {
             key,
             process,
             revision,
             now,
             change,
-        }) = fact(event)
+        }) = update(event)
         else {
             return;
         };
         let name = registry(event);
         let view = self.views.view(node, name);
         let held = view.map_or(&[][..], |view| view.held(key));
-        let is_it = |held: &&Held| {
+        let is_same = |held: &&Registration| {
             let same = revision.is_none() || held.revision.is_none() || held.revision == revision;
             held.process == process && same
         };
-        let before = held.iter().find(is_it).map(|held| held.metadata.clone());
+        let before = held.iter().find(is_same).map(|held| held.metadata.clone());
         let watches = self.watches.range_mut((node, 0)..=(node, u64::MAX));
         for (_, watch) in watches {
             let means = |metadata: &Metadata| watch.asked.means(key, process, metadata);
-            let concerned = now.is_some_and(means)
+            let is_relevant = now.is_some_and(means)
                 || (!matches!(change, Heard::Registered(_)) && before.as_ref().is_some_and(means));
-            if concerned && watch.registry == *name && watch.scope == key.scope {
-                watch.owed.push_back(change.clone());
+            if is_relevant && watch.registry == *name && watch.scope == key.scope {
+                watch.pending.push_back(change.clone());
             }
         }
     }
@@ -99,28 +99,32 @@ impl Watchers {
                     let detail = format!("watch {watch} begins with {rows}, not {expected}");
                     findings.violated("a_snapshot_is_what_a_scan_finds", detail);
                 }
-                let begun = Watch {
+                let started = Watch {
                     registry,
                     scope,
                     asked,
-                    owed: VecDeque::new(),
+                    pending: VecDeque::new(),
                 };
-                self.watches.insert((node, watch), begun);
+                self.watches.insert((node, watch), started);
             }
             Reading::Heard { watch, change } => {
                 let known = self.watches.get_mut(&(node, watch));
-                let owed = known.and_then(|watch| watch.owed.pop_front());
-                if owed.as_ref() != Some(&change) {
-                    let owed = owed.as_ref().map_or_else(|| "nothing".to_owned(), describe);
-                    let detail =
-                        format!("watch {watch} reported {}, not {owed}", describe(&change));
+                let pending = known.and_then(|watch| watch.pending.pop_front());
+                if pending.as_ref() != Some(&change) {
+                    let pending = pending
+                        .as_ref()
+                        .map_or_else(|| "nothing".to_owned(), describe);
+                    let detail = format!(
+                        "watch {watch} reported {}, not {pending}",
+                        describe(&change)
+                    );
                     findings.violated("a_watcher_sees_every_change_once", detail);
                 }
             }
             Reading::Quiet { watch } => {
                 let known = self.watches.get(&(node, watch));
-                if let Some(owed) = known.and_then(|watch| watch.owed.front()) {
-                    let detail = format!("watch {watch} did not report {}", describe(owed));
+                if let Some(pending) = known.and_then(|watch| watch.pending.front()) {
+                    let detail = format!("watch {watch} did not report {}", describe(pending));
                     findings.violated("a_watcher_misses_nothing", detail);
                 }
             }
@@ -148,7 +152,7 @@ impl Checker for Watchers {
     fn observe(&mut self, record: &Record, findings: &mut Findings) {
         if let (Some(node), TraceEvent::Core(Event::Registry(event))) = (record.node, &record.event)
         {
-            self.fact(node, event);
+            self.enqueue(node, event);
         }
         self.views.observe(record);
         match (record.node, &record.event) {
@@ -176,7 +180,7 @@ impl Checker for Watchers {
 }
 
 /// A change to a registration, taken from an event.
-struct Fact<'a> {
+struct Update<'a> {
     key: &'a RegistryKey,
     process: ProcessId,
     /// The revision of a removed registration; `None` if it remains.
@@ -186,7 +190,7 @@ struct Fact<'a> {
     change: Heard,
 }
 
-fn fact(event: &RegistryEvent) -> Option<Fact<'_>> {
+fn update(event: &RegistryEvent) -> Option<Update<'_>> {
     use RegistryEvent as E;
     match event {
         E::NameRegistered {
@@ -194,20 +198,20 @@ fn fact(event: &RegistryEvent) -> Option<Fact<'_>> {
             process,
             metadata,
             ..
-        } => Some(Fact::stays(key, *process, metadata, Heard::Registered)),
+        } => Some(Update::present(key, *process, metadata, Heard::Registered)),
         E::NameUpdated {
             key,
             process,
             metadata,
             ..
-        } => Some(Fact::stays(key, *process, metadata, Heard::Updated)),
+        } => Some(Update::present(key, *process, metadata, Heard::Updated)),
         E::NameUnregistered {
             key,
             process,
             revision,
             cause,
             ..
-        } => Some(Fact {
+        } => Some(Update {
             key,
             process: *process,
             revision: Some(*revision),
@@ -233,8 +237,8 @@ fn fact(event: &RegistryEvent) -> Option<Fact<'_>> {
     }
 }
 
-impl<'a> Fact<'a> {
-    fn stays(
+impl<'a> Update<'a> {
+    fn present(
         key: &'a RegistryKey,
         process: ProcessId,
         metadata: &'a Metadata,

@@ -169,7 +169,7 @@ struct Boot {
     phases_begun: usize,
     services: BTreeMap<Label, Service>,
     /// The boot event that must be emitted next.
-    due: Option<BootEvent>,
+    expected_event: Option<BootEvent>,
     /// The service reported as restarted, and the dependency that caused it.
     dependent: Option<(Label, Label)>,
 }
@@ -183,7 +183,7 @@ struct Service {
     started: u64,
     stopped: u64,
     /// The reported health and the expected health.
-    told: Option<HealthStatus>,
+    reported: Option<HealthStatus>,
     health: Option<HealthStatus>,
     failures: u32,
     successes: u32,
@@ -247,7 +247,7 @@ impl Boot {
         use SupervisionEvent as E;
         match event {
             E::ChildStarted { child, process, .. } => {
-                self.due = Some(BootEvent::ServiceStarted {
+                self.expected_event = Some(BootEvent::ServiceStarted {
                     service: child.clone(),
                     process: *process,
                 });
@@ -270,7 +270,7 @@ impl Boot {
                     } else {
                         ServiceStateNote::Down
                     });
-                    self.due = Some(BootEvent::ServiceStopped {
+                    self.expected_event = Some(BootEvent::ServiceStopped {
                         service: child.clone(),
                     });
                 }
@@ -280,7 +280,7 @@ impl Boot {
                     service.state = Some(ServiceStateNote::Down);
                     service.health = Some(HealthStatus::Unhealthy);
                 }
-                self.due =
+                self.expected_event =
                     (self.state == Some(BootStateNote::Starting)).then(|| BootEvent::Failed {
                         service: child.clone(),
                         reason: reason.clone(),
@@ -291,7 +291,7 @@ impl Boot {
                 service.state = Some(ServiceStateNote::Ignored);
                 service.health = Some(HealthStatus::Healthy);
                 // No health change is reported before the first start.
-                service.told = service.told.or(service.health);
+                service.reported = service.reported.or(service.health);
                 self.begin(child);
             }
             E::SupervisorStopping { .. } => self.state = Some(BootStateNote::Stopping),
@@ -320,12 +320,12 @@ impl Boot {
         match event {
             BootEvent::Planned { order } => self.planned(order, findings),
             BootEvent::PhaseStarted { phase } => {
-                let place = self.phases.iter().position(|known| known == phase);
+                let position = self.phases.iter().position(|known| known == phase);
                 let late = self.rules.iter().find(|rule| {
                     let of = self.phases.iter().position(|known| *known == rule.phase);
-                    of < place && !self.begun.contains(&rule.service)
+                    of < position && !self.begun.contains(&rule.service)
                 });
-                if place != Some(self.phases_begun) || late.is_some() {
+                if position != Some(self.phases_begun) || late.is_some() {
                     let detail = format!("{phase} begins before {late:?}");
                     findings.violated("services_start_after_what_they_need", detail);
                 }
@@ -361,12 +361,13 @@ impl Boot {
             } => {
                 let service = self.services.entry(name.clone()).or_default();
                 let is_wrong = service.health != Some(*to);
-                if service.told != Some(*from) || is_wrong || from == to {
-                    let (told, health) = (service.told, service.health);
-                    let detail = format!("{name}: {from:?} to {to:?}, not {told:?} to {health:?}");
+                if service.reported != Some(*from) || is_wrong || from == to {
+                    let (reported, health) = (service.reported, service.health);
+                    let detail =
+                        format!("{name}: {from:?} to {to:?}, not {reported:?} to {health:?}");
                     findings.violated("health_is_what_checks_say", detail);
                 }
-                service.told = Some(*to);
+                service.reported = Some(*to);
             }
             BootEvent::Completed => {
                 let left = self
@@ -388,15 +389,15 @@ impl Boot {
         self.begun.clear();
         self.phases_begun = 0;
         self.services.clear();
-        let place = |service: &Label| order.iter().position(|known| known == service);
+        let position = |service: &Label| order.iter().position(|known| known == service);
         let phase = |service: &Label| {
             let phase = self.rule(service).map(|rule| &rule.phase);
             self.phases.iter().position(|known| Some(known) == phase)
         };
         let complete = self.rules.len() == order.len();
         let early = self.rules.iter().find(|rule| {
-            let own = place(&rule.service);
-            own.is_none() || rule.depends_on.iter().any(|needed| place(needed) > own)
+            let own = position(&rule.service);
+            own.is_none() || rule.depends_on.iter().any(|needed| position(needed) > own)
         });
         if !complete || early.is_some() || !order.is_sorted_by_key(phase) {
             let detail = format!("the order is {order:?}: {early:?}");
@@ -442,7 +443,7 @@ impl Boot {
         service.started = record;
         service.health = Some(HealthStatus::Healthy);
         // The first start is not a health change.
-        service.told = service.told.or(service.health);
+        service.reported = service.reported.or(service.health);
         (service.failures, service.successes) = (0, 0);
     }
 
@@ -467,9 +468,9 @@ impl Boot {
         if service.process != Some(process) {
             return;
         }
-        if running && service.told != service.health {
-            let (told, health) = (service.told, service.health);
-            let detail = format!("{name} is reported as {told:?}, expected {health:?}");
+        if running && service.reported != service.health {
+            let (reported, health) = (service.reported, service.health);
+            let detail = format!("{name} is reported as {reported:?}, expected {health:?}");
             findings.violated("health_is_what_checks_say", detail);
         }
         if result == HealthStatus::Unhealthy {
@@ -499,16 +500,16 @@ impl Boot {
                 let service = self.services.get(&found.name).unwrap_or(&none);
                 let state = service.state.unwrap_or(ServiceStateNote::Waiting);
                 let expected = (state, service.process, service.starts);
-                let said = (found.state, found.process, found.starts);
+                let actual = (found.state, found.process, found.starts);
                 let phase = self.rule(&found.name).map(|rule| &rule.phase);
                 // The last check may not have completed yet.
-                let healths = [service.health, service.told];
+                let healths = [service.health, service.reported];
                 let healths = healths.map(|health| health.unwrap_or(HealthStatus::Unhealthy));
-                if said != expected
+                if actual != expected
                     || phase != Some(&found.phase)
                     || !healths.contains(&found.health)
                 {
-                    wrong = Some(format!("{} is {expected:?}, not {said:?}", found.name));
+                    wrong = Some(format!("{} is {expected:?}, not {actual:?}", found.name));
                 }
             }
         }
@@ -540,21 +541,23 @@ impl Checker for Boots {
         {
             boot.state = None;
             boot.supervisor = None;
-            boot.due = None;
+            boot.expected_event = None;
             return;
         }
         let TraceEvent::Core(event) = &record.event else {
             return;
         };
         let named = matches!(event, Event::Boot(BootEvent::DependentRestarted { .. }));
-        let due = boot.due.take_if(|_| !named);
-        let said = if let Event::Boot(event) = event {
+        let expected_event = boot.expected_event.take_if(|_| !named);
+        let actual = if let Event::Boot(event) = event {
             Some(event)
         } else {
             None
         };
-        if let Some(due) = due.filter(|due| Some(due) != said) {
-            let detail = format!("{due:?} must follow, not {event:?}");
+        if let Some(expected_event) =
+            expected_event.filter(|expected_event| Some(expected_event) != actual)
+        {
+            let detail = format!("{expected_event:?} must follow, not {event:?}");
             findings.violated("a_boot_tells_what_happens", detail);
         }
         match event {

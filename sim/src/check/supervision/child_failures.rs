@@ -8,7 +8,7 @@ use steadfast::failure::{FailureId, Severity};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::ShutdownPolicy;
 
-use crate::check::framework::{Checker, Findings, remove_ended};
+use crate::check::framework::{Checker, Findings, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -35,8 +35,8 @@ struct Supervisor {
     started: BTreeSet<ProcessId>,
     stops: BTreeMap<ProcessId, Stop>,
     /// Numbers of child failures observed and of failures delivered.
-    seen: u64,
-    given: u64,
+    observed: u64,
+    delivered: u64,
     /// The severity with which the last failure was reported.
     severity: Option<Severity>,
     /// The last child that failed, cleared by the supervisor's next action.
@@ -66,7 +66,7 @@ impl ChildFailures {
                 ..
             } => {
                 if let Some(supervisor) = self.supervisors.get_mut(process) {
-                    supervisor.given += 1;
+                    supervisor.delivered += 1;
                     supervisor.severity = None;
                     self.open.insert(*failure, *process);
                 }
@@ -91,7 +91,7 @@ impl ChildFailures {
 }
 
 impl Supervisor {
-    fn take(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
+    fn apply(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
         match event {
             E::ChildStarted { process, .. } => {
@@ -118,13 +118,13 @@ impl Supervisor {
                 let stop = self.stops.remove(process);
                 // Failed starts are counted separately.
                 if self.started.remove(process) && self.is_failure(reason, stop.as_ref()) {
-                    self.seen += 1;
+                    self.observed += 1;
                     self.failed = stop.is_none().then(|| child.clone());
                     return;
                 }
             }
             E::ChildStartFailed { child, .. } => {
-                self.seen += 1;
+                self.observed += 1;
                 self.failed = Some(child.clone());
                 return;
             }
@@ -141,10 +141,10 @@ impl Supervisor {
                 }
             }
             E::SupervisorStopped { .. } => {
-                if self.given < self.seen {
-                    let (seen, given) = (self.seen, self.given);
+                if self.delivered < self.observed {
+                    let (observed, delivered) = (self.observed, self.delivered);
                     let detail =
-                        format!("{id} observed {seen} child failures but received {given}");
+                        format!("{id} observed {observed} child failures but received {delivered}");
                     findings.violated("a_failed_child_is_a_failure", detail);
                 }
             }
@@ -200,7 +200,7 @@ impl Checker for ChildFailures {
                     self.supervisors.insert(id, supervisor);
                 }
                 if let Some(supervisor) = self.supervisors.get_mut(&id) {
-                    supervisor.take(id, event, findings);
+                    supervisor.apply(id, event, findings);
                 }
             }
             TraceEvent::Core(_)
@@ -210,7 +210,7 @@ impl Checker for ChildFailures {
             | TraceEvent::Net(_)
             | TraceEvent::Disk(_)
             | TraceEvent::Fault(_) => {
-                remove_ended(&mut self.supervisors, record);
+                remove_terminated(&mut self.supervisors, record);
                 let supervisors = &self.supervisors;
                 self.open
                     .retain(|_, holder| supervisors.contains_key(holder));

@@ -12,32 +12,32 @@ pub(super) struct ChildList {
     /// In start order.
     children: Vec<Child>,
     /// Whether only initial children have been added so far.
-    beginning: bool,
+    is_initial: bool,
     stopping: bool,
-    restart: Option<Group>,
+    restart: Option<GroupRestart>,
 }
 
 struct Child {
     id: Label,
     temporary: bool,
     /// Whether this is one of the initial children.
-    first: bool,
+    is_initial: bool,
     /// Record index of the last completed start attempt, or 0 if there is none.
-    tried: u64,
+    attempted_at: u64,
     process: Option<ProcessId>,
     /// Record index of the latest start.
     started: u64,
     /// Record index of the stop request since that start, if any.
-    asked: Option<u64>,
+    stop_requested_at: Option<u64>,
     /// Whether the child exited on its own and the exit is not yet handled.
     failed: bool,
 }
 
 /// A scheduled restart.
-struct Group {
+struct GroupRestart {
     failed: Label,
     /// Record index of the decision.
-    decided: u64,
+    scheduled_at: u64,
     /// Whether the stops must follow the decision with nothing in between.
     stops_follow: bool,
     /// Whether the failed child's start must follow the decision with nothing in between.
@@ -54,7 +54,7 @@ impl ChildList {
         Self {
             strategy,
             children: Vec::new(),
-            beginning: true,
+            is_initial: true,
             stopping: false,
             restart: None,
         }
@@ -71,7 +71,7 @@ impl ChildList {
     }
 
     /// Forgets the scheduled restart, which is cancelled or may be interrupted.
-    pub(super) fn no_restart(&mut self) {
+    pub(super) fn clear_restart(&mut self) {
         self.restart = None;
     }
 
@@ -93,11 +93,11 @@ impl ChildList {
         let child = Child {
             id: id.clone(),
             temporary,
-            first: self.beginning,
-            tried: 0,
+            is_initial: self.is_initial,
+            attempted_at: 0,
             process: None,
             started: 0,
-            asked: None,
+            stop_requested_at: None,
             failed: false,
         };
         self.children.insert(index.min(self.children.len()), child);
@@ -105,30 +105,30 @@ impl ChildList {
 
     pub(super) fn remove(&mut self, id: &Label) {
         self.children.retain(|child| child.id != *id);
-        self.not_expected(id);
+        self.unexpect_start(id);
     }
 
     /// Handles a completed start attempt, successful or not.
-    pub(super) fn tried(
+    pub(super) fn start_attempted(
         &mut self,
         index: u64,
         id: &Label,
         report: &mut impl FnMut(&'static str, String),
     ) {
-        self.beginning = false;
+        self.is_initial = false;
         let Some(position) = self.position(id) else {
             return;
         };
         let child = &mut self.children[position];
-        let (first, again) = (child.first, child.tried > 0);
-        child.tried = index;
+        let (is_initial, is_retry) = (child.is_initial, child.attempted_at > 0);
+        child.attempted_at = index;
         let mut earlier = self.children[..position].iter();
-        if let (true, false, Some(left_out)) = (
-            first,
-            again,
-            earlier.find(|earlier| earlier.first && earlier.tried == 0),
+        if let (true, false, Some(skipped)) = (
+            is_initial,
+            is_retry,
+            earlier.find(|earlier| earlier.is_initial && earlier.attempted_at == 0),
         ) {
-            let detail = format!("{id} was started before {}", left_out.id);
+            let detail = format!("{id} was started before {}", skipped.id);
             report("children_start_in_order", detail);
         }
     }
@@ -147,7 +147,7 @@ impl ChildList {
         let child = &mut self.children[position];
         child.process = Some(process);
         child.started = index;
-        child.asked = None;
+        child.stop_requested_at = None;
         child.failed = false;
     }
 
@@ -155,7 +155,7 @@ impl ChildList {
     pub(super) fn ignored(&mut self, id: &Label, report: &mut impl FnMut(&'static str, String)) {
         if let Some(position) = self.position(id) {
             self.start_in_group(position, report);
-            self.children[position].asked = None;
+            self.children[position].stop_requested_at = None;
         }
     }
 
@@ -181,7 +181,7 @@ impl ChildList {
         self.restart = Some(group);
     }
 
-    fn not_expected(&mut self, id: &Label) {
+    fn unexpect_start(&mut self, id: &Label) {
         let starting = self
             .restart
             .as_mut()
@@ -196,31 +196,31 @@ impl ChildList {
             && child.process == Some(process)
         {
             child.process = None;
-            child.failed = child.asked.is_none();
+            child.failed = child.stop_requested_at.is_none();
         }
     }
 
-    pub(super) fn decided(&mut self, index: u64, id: &Label, at_once: bool) {
-        let own_end = self
+    pub(super) fn restart_scheduled(&mut self, index: u64, id: &Label, is_immediate: bool) {
+        let exited_itself = self
             .child(id)
             .is_some_and(|child| std::mem::take(&mut child.failed));
-        self.restart = Some(Group {
+        self.restart = Some(GroupRestart {
             failed: id.clone(),
-            decided: index,
+            scheduled_at: index,
             // After a failed start without a delay, pending calls are handled first. While
             // a restart is delayed, callers may stop children that do not depend on the
             // failed one.
             stops_follow: match self.strategy {
-                Strategy::OneForOne | Strategy::DependentsForOne => own_end && at_once,
-                Strategy::OneForAll | Strategy::RestForOne => own_end || !at_once,
+                Strategy::OneForOne | Strategy::DependentsForOne => exited_itself && is_immediate,
+                Strategy::OneForAll | Strategy::RestForOne => exited_itself || !is_immediate,
             },
-            start_follows: own_end && at_once,
+            start_follows: exited_itself && is_immediate,
             stopped: None,
             starting: None,
         });
     }
 
-    pub(super) fn asked(
+    pub(super) fn stop_requested(
         &mut self,
         index: u64,
         id: &Label,
@@ -230,9 +230,9 @@ impl ChildList {
             return;
         };
         // A start that is cancelled or times out is exempt from ordering.
-        self.not_expected(id);
+        self.unexpect_start(id);
         if self.children[position].process.is_none() {
-            self.children[position].tried = index;
+            self.children[position].attempted_at = index;
             return;
         }
         if self.stopping {
@@ -242,8 +242,8 @@ impl ChildList {
                 report("children_stop_in_reverse_order", detail);
             }
         }
-        self.asked_for_group(position, report);
-        self.children[position].asked = Some(index);
+        self.stop_in_group(position, report);
+        self.children[position].stop_requested_at = Some(index);
     }
 
     fn position(&self, id: &Label) -> Option<usize> {
@@ -259,7 +259,7 @@ impl ChildList {
     fn check_group(
         &self,
         position: usize,
-        group: &Group,
+        group: &GroupRestart,
         report: &mut impl FnMut(&'static str, String),
     ) {
         let whole = match self.strategy {
@@ -269,12 +269,12 @@ impl ChildList {
         let failed = &group.failed;
         let (earlier, later) = self.children.split_at(position);
         let mut later = later.iter().skip(1);
-        if let Some(left) = later.find(|child| whole && child.process.is_some()) {
-            let (invariant, detail) = if left.started > group.decided {
-                let detail = format!("{} was started again before {failed}", left.id);
+        if let Some(running) = later.find(|child| whole && child.process.is_some()) {
+            let (invariant, detail) = if running.started > group.scheduled_at {
+                let detail = format!("{} was started again before {failed}", running.id);
                 ("children_start_in_order", detail)
             } else {
-                let detail = format!("{failed} was restarted while {} kept running", left.id);
+                let detail = format!("{failed} was restarted while {} kept running", running.id);
                 ("a_group_restarts_as_a_whole", detail)
             };
             report(invariant, detail);
@@ -285,10 +285,10 @@ impl ChildList {
         let mut latest: Option<&Child> = None;
         for child in earlier {
             let runs = child.process.is_some();
-            if runs && child.started < group.decided {
+            if runs && child.started < group.scheduled_at {
                 let detail = format!("{failed} was restarted while {} kept running", child.id);
                 report("a_group_restarts_as_a_whole", detail);
-            } else if !child.temporary && child.tried < group.decided {
+            } else if !child.temporary && child.attempted_at < group.scheduled_at {
                 let detail = format!("{failed} was started again before {}", child.id);
                 report("children_start_in_order", detail);
             } else if let Some(before) =
@@ -302,7 +302,7 @@ impl ChildList {
     }
 
     /// Returns the children that start after the failed child in the same restart.
-    fn followers(&self, position: usize, group: &Group) -> BTreeSet<Label> {
+    fn followers(&self, position: usize, group: &GroupRestart) -> BTreeSet<Label> {
         let later = self.children[position..].iter().skip(1);
         let follows = |child: &&Child| match self.strategy {
             Strategy::OneForOne => false,
@@ -313,8 +313,8 @@ impl ChildList {
             Strategy::DependentsForOne => {
                 !child.temporary
                     && child.process.is_none()
-                    && child.asked > Some(group.decided)
-                    && child.started < group.decided
+                    && child.stop_requested_at > Some(group.scheduled_at)
+                    && child.started < group.scheduled_at
             }
         };
         later
@@ -323,7 +323,7 @@ impl ChildList {
             .collect()
     }
 
-    fn asked_for_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
+    fn stop_in_group(&mut self, position: usize, report: &mut impl FnMut(&'static str, String)) {
         let child = &self.children[position];
         let (id, started) = (child.id.clone(), child.started);
         let Some(group) = &self.restart else { return };
@@ -332,18 +332,18 @@ impl ChildList {
             self.restart = None;
             return;
         }
-        if started > group.decided {
+        if started > group.scheduled_at {
             return;
         }
         let failed = self.position(&group.failed);
-        let bystander = match self.strategy {
+        let is_unaffected = match self.strategy {
             Strategy::OneForOne => true,
             Strategy::OneForAll => false,
             Strategy::RestForOne | Strategy::DependentsForOne => {
                 failed.is_some_and(|failed| position < failed)
             }
         };
-        if bystander {
+        if is_unaffected {
             if group.start_follows {
                 let detail = format!("{id} was stopped for the restart of {}", group.failed);
                 report("bystanders_are_left_alone", detail);

@@ -7,7 +7,7 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 
 use super::child_list::ChildList;
-use crate::check::framework::{Checker, Findings, remove_ended};
+use crate::check::framework::{Checker, Findings, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -65,28 +65,28 @@ impl ChildOrder {
             } => supervisor.add(child, *index, *restart),
             E::ChildRemoved { child, .. } => supervisor.remove(child),
             E::ChildStarted { child, process, .. } => {
-                supervisor.tried(index, child, &mut report);
+                supervisor.start_attempted(index, child, &mut report);
                 supervisor.started(index, child, *process, &mut report);
             }
             E::ChildStartFailed { child, .. } => {
-                supervisor.tried(index, child, &mut report);
+                supervisor.start_attempted(index, child, &mut report);
                 supervisor.start_failed(child);
             }
             E::ChildIgnored { child, .. } => {
-                supervisor.tried(index, child, &mut report);
+                supervisor.start_attempted(index, child, &mut report);
                 supervisor.ignored(child, &mut report);
             }
             E::ChildExited { child, process, .. } => supervisor.exited(child, *process),
             E::RestartScheduled { child, delay, .. } => {
-                supervisor.decided(index, child, delay.is_zero());
+                supervisor.restart_scheduled(index, child, delay.is_zero());
             }
-            E::ChildStopping { child, .. } => supervisor.asked(index, child, &mut report),
+            E::ChildStopping { child, .. } => supervisor.stop_requested(index, child, &mut report),
             E::SupervisorReconfigured { strategy, .. } => supervisor.reconfigured(*strategy),
             E::SupervisorStopping { .. } => supervisor.stopping(),
             E::ChildLimitExceeded { .. }
             | E::RestartCancelled { .. }
             | E::IntensityExceeded { .. }
-            | E::AutoShutdown { .. } => supervisor.no_restart(),
+            | E::AutoShutdown { .. } => supervisor.clear_restart(),
             E::SupervisorStarted { .. } | E::ChildKilled { .. } | E::SupervisorStopped { .. } => {}
         }
     }
@@ -105,7 +105,7 @@ impl Checker for ChildOrder {
         if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
             self.supervision(record.index, event, findings);
         } else {
-            remove_ended(&mut self.supervisors, record);
+            remove_terminated(&mut self.supervisors, record);
         }
     }
 }

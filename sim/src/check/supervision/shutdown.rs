@@ -29,7 +29,7 @@ use crate::trace::{NodeEvent, Phase, Record, RunEvent, TraceEvent};
 /// request that emits no event, so its kills never count as early. Memory is bounded by the
 /// number of live processes.
 pub struct Shutdown {
-    alive: BTreeMap<ProcessId, Living>,
+    alive: BTreeMap<ProcessId, LiveProcess>,
     stops: BTreeMap<ProcessId, Stop>,
     due: Deadlines<ProcessId>,
     nodes: BTreeMap<NodeId, (Incarnation, u64)>,
@@ -37,7 +37,7 @@ pub struct Shutdown {
     stopping: bool,
 }
 
-struct Living {
+struct LiveProcess {
     parent: Option<ProcessId>,
     path: Label,
     children: u64,
@@ -46,7 +46,7 @@ struct Living {
 }
 
 struct Stop {
-    asked: u64,
+    requested_at: u64,
     shutdown: ShutdownPolicy,
     killed: Option<u64>,
 }
@@ -72,23 +72,23 @@ impl Shutdown {
                 parent,
                 path,
             } => {
-                if let Some(above) = parent.and_then(|parent| self.alive.get_mut(&parent)) {
-                    above.children += 1;
+                if let Some(parent) = parent.and_then(|parent| self.alive.get_mut(&parent)) {
+                    parent.children += 1;
                 }
-                let living = Living {
+                let live = LiveProcess {
                     parent: *parent,
                     path: path.clone(),
                     children: 0,
                     tasks: false,
                 };
-                self.alive.insert(*process, living);
+                self.alive.insert(*process, live);
             }
             ProcessEvent::Exited { process, .. } => {
                 self.stops.remove(process);
-                let gone = self.alive.remove(process);
-                let parent = gone.and_then(|gone| gone.parent);
-                if let Some(above) = parent.and_then(|parent| self.alive.get_mut(&parent)) {
-                    above.children = above.children.saturating_sub(1);
+                let exited = self.alive.remove(process);
+                let parent = exited.and_then(|exited| exited.parent);
+                if let Some(parent) = parent.and_then(|parent| self.alive.get_mut(&parent)) {
+                    parent.children = parent.children.saturating_sub(1);
                 }
             }
             ProcessEvent::MessageDiscarded { .. } => {}
@@ -101,13 +101,13 @@ impl Shutdown {
             E::SupervisorStarted {
                 supervisor, period, ..
             } => {
-                if let Some(living) = self.alive.get_mut(supervisor) {
-                    living.tasks = period.is_zero();
+                if let Some(live) = self.alive.get_mut(supervisor) {
+                    live.tasks = period.is_zero();
                 }
             }
             E::ChildStopping {
                 process, shutdown, ..
-            } => self.asked(time, *process, *shutdown),
+            } => self.stop_requested(time, *process, *shutdown),
             E::ChildKilled {
                 supervisor,
                 process,
@@ -130,13 +130,13 @@ impl Shutdown {
         }
     }
 
-    fn asked(&mut self, time: u64, process: ProcessId, shutdown: ShutdownPolicy) {
+    fn stop_requested(&mut self, time: u64, process: ProcessId, shutdown: ShutdownPolicy) {
         if !self.alive.contains_key(&process) {
             // The process already exited, and its supervisor has not observed that yet.
             return;
         }
         let stop = Stop {
-            asked: time,
+            requested_at: time,
             shutdown,
             killed: (shutdown == ShutdownPolicy::Brutal).then_some(time),
         };
@@ -153,18 +153,20 @@ impl Shutdown {
         process: ProcessId,
         findings: &mut Findings,
     ) {
-        let Some(living) = self.alive.get(&process) else {
+        let Some(live) = self.alive.get(&process) else {
             return;
         };
-        let above = self.alive.get(&supervisor);
-        let strict = !above.is_some_and(|above| above.tasks);
-        let path = &living.path;
-        let fault = match self.stops.get(&process) {
+        let parent = self.alive.get(&supervisor);
+        let strict = !parent.is_some_and(|parent| parent.tasks);
+        let path = &live.path;
+        let cause = match self.stops.get(&process) {
             None => Some("without a stop request".to_owned()),
             Some(stop) => match stop.shutdown {
                 ShutdownPolicy::Timeout(limit) => {
-                    let earliest = self.clocks.earliest(process.node, stop.asked, time, limit);
-                    let after = Duration::from_nanos(time.saturating_sub(stop.asked));
+                    let earliest =
+                        self.clocks
+                            .earliest(process.node, stop.requested_at, time, limit);
+                    let after = Duration::from_nanos(time.saturating_sub(stop.requested_at));
                     (strict && time < earliest)
                         .then(|| format!("{after:?} after being asked to stop within {limit:?}"))
                 }
@@ -172,12 +174,12 @@ impl Shutdown {
                 ShutdownPolicy::Brutal => None,
             },
         };
-        if let Some(fault) = fault {
-            let detail = format!("{process} {path} was killed {fault}");
+        if let Some(cause) = cause {
+            let detail = format!("{process} {path} was killed {cause}");
             findings.violated("only_a_late_child_is_killed", detail);
         }
         let stop = Stop {
-            asked: time,
+            requested_at: time,
             shutdown: ShutdownPolicy::Brutal,
             killed: Some(time),
         };
@@ -188,18 +190,14 @@ impl Shutdown {
     }
 
     fn supervisor_stopped(&self, supervisor: ProcessId, findings: &mut Findings) {
-        let Some(living) = self
-            .alive
-            .get(&supervisor)
-            .filter(|living| living.children > 0)
-        else {
+        let Some(live) = self.alive.get(&supervisor).filter(|live| live.children > 0) else {
             return;
         };
-        let (path, count) = (&living.path, living.children);
+        let (path, count) = (&live.path, live.children);
         let mut alive = self.alive.iter();
-        let child = alive.find(|(_, living)| living.parent == Some(supervisor));
-        let child = child.map_or_else(String::new, |(child, living)| {
-            format!(", such as {child} {}", living.path)
+        let child = alive.find(|(_, live)| live.parent == Some(supervisor));
+        let child = child.map_or_else(String::new, |(child, live)| {
+            format!(", such as {child} {}", live.path)
         });
         let detail = format!("{supervisor} {path} stopped with {count} children alive{child}");
         findings.violated("a_stopped_supervisor_has_no_children", detail);
@@ -209,16 +207,16 @@ impl Shutdown {
     fn latest(&self, process: ProcessId, stop: &Stop, now: u64) -> Option<u64> {
         let (from, local) = match (stop.killed, stop.shutdown) {
             (Some(killed), _) => (killed, Duration::ZERO),
-            (None, ShutdownPolicy::Timeout(limit)) => (stop.asked, limit),
+            (None, ShutdownPolicy::Timeout(limit)) => (stop.requested_at, limit),
             (None, ShutdownPolicy::Brutal | ShutdownPolicy::Infinite) => return None,
         };
         Some(self.clocks.latest(process.node, from, now, local))
     }
 
     fn expire(&mut self, now: u64, findings: &mut Findings) {
-        while let Some(process) = self.due.overdue(now) {
+        while let Some(process) = self.due.pop_overdue(now) {
             let found = self.alive.get(&process).zip(self.stops.get(&process));
-            let Some((living, stop)) = found else {
+            let Some((live, stop)) = found else {
                 continue;
             };
             let Some(until) = self.latest(process, stop, now) else {
@@ -228,7 +226,7 @@ impl Shutdown {
                 self.due.set(until, process);
                 continue;
             }
-            let path = &living.path;
+            let path = &live.path;
             if stop.killed.is_some() {
                 let detail = format!("{process} {path} is alive after it was killed");
                 findings.violated("a_killed_child_ends", detail);
@@ -258,20 +256,21 @@ impl Shutdown {
                     let detail = format!("{node} stopped after {after:?}, but not gracefully");
                     findings.violated("a_node_stops_in_time", detail);
                 }
-                self.forget(node, *incarnation);
+                self.remove_incarnation(node, *incarnation);
             }
             NodeEvent::Crashed { incarnation, .. } => {
                 self.nodes.remove(&node);
-                self.forget(node, *incarnation);
+                self.remove_incarnation(node, *incarnation);
             }
             NodeEvent::Started { .. } | NodeEvent::Paused | NodeEvent::Resumed => {}
         }
     }
 
-    fn forget(&mut self, node: NodeId, incarnation: Incarnation) {
-        let gone = |process: &ProcessId| process.node == node && process.incarnation <= incarnation;
-        self.alive.retain(|process, _| !gone(process));
-        self.stops.retain(|process, _| !gone(process));
+    fn remove_incarnation(&mut self, node: NodeId, incarnation: Incarnation) {
+        let exited =
+            |process: &ProcessId| process.node == node && process.incarnation <= incarnation;
+        self.alive.retain(|process, _| !exited(process));
+        self.stops.retain(|process, _| !exited(process));
     }
 }
 

@@ -92,18 +92,18 @@ impl Vocabulary for Counter {
         }
     }
 
-    fn call(&self, said: Invocation<'_>) -> Result<CounterCall, String> {
-        match said.op {
-            "read" if said.value.is_null() => Ok(CounterCall::Read),
-            "read" => Err(format!("a read takes no value, not {}", said.value)),
-            "add" => number(said.value).map(CounterCall::Add),
-            "write" => number(said.value).map(CounterCall::Write),
-            "cas" => match said.value.pair() {
+    fn call(&self, invocation: Invocation<'_>) -> Result<CounterCall, String> {
+        match invocation.op {
+            "read" if invocation.value.is_null() => Ok(CounterCall::Read),
+            "read" => Err(format!("a read takes no value, not {}", invocation.value)),
+            "add" => number(invocation.value).map(CounterCall::Add),
+            "write" => number(invocation.value).map(CounterCall::Write),
+            "cas" => match invocation.value.pair() {
                 Some((old, new)) => Ok(CounterCall::Cas {
                     old: number(old)?,
                     new: number(new)?,
                 }),
-                None => Err(format!("a cas takes [old new], not {}", said.value)),
+                None => Err(format!("a cas takes [old new], not {}", invocation.value)),
             },
             op => Err(format!(
                 "unknown counter operation {op:?}: expected read, add, write or cas"

@@ -65,9 +65,9 @@ pub enum KvAnswer {
 pub struct KvState(pub Option<Label>);
 
 /// Displays a value that may be missing.
-struct Shown<'a>(&'a Option<Label>);
+struct DisplayValue<'a>(&'a Option<Label>);
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayValue<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self.0 {
             Some(text) => write!(f, "{:?}", text.as_str()),
@@ -78,7 +78,7 @@ impl fmt::Display for Shown<'_> {
 
 impl fmt::Display for KvState {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        Shown(&self.0).fmt(f)
+        DisplayValue(&self.0).fmt(f)
     }
 }
 
@@ -89,7 +89,9 @@ impl fmt::Display for KvCall {
             Self::Put(text) => write!(f, "put {:?}", text.as_str()),
             Self::Append(text) => write!(f, "append {:?}", text.as_str()),
             Self::Delete => f.write_str("delete"),
-            Self::Cas { old, new } => write!(f, "cas {} to {}", Shown(old), Shown(new)),
+            Self::Cas { old, new } => {
+                write!(f, "cas {} to {}", DisplayValue(old), DisplayValue(new))
+            }
         }
     }
 }
@@ -97,7 +99,7 @@ impl fmt::Display for KvCall {
 impl fmt::Display for KvAnswer {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::Text(text) => Shown(text).fmt(f),
+            Self::Text(text) => DisplayValue(text).fmt(f),
             Self::Done => f.write_str("done"),
             Self::Differed => f.write_str("differed"),
         }
@@ -148,8 +150,8 @@ impl Vocabulary for Kv {
         }
     }
 
-    fn call(&self, said: Invocation<'_>) -> Result<KvCall, String> {
-        let Invocation { op, value, .. } = said;
+    fn call(&self, invocation: Invocation<'_>) -> Result<KvCall, String> {
+        let Invocation { op, value, .. } = invocation;
         let call = match op {
             "get" | "delete" if !value.is_null() => {
                 return Err(format!("{op} takes no value, not {value}"));
@@ -171,7 +173,7 @@ impl Vocabulary for Kv {
                 ));
             }
         };
-        match said.key {
+        match invocation.key {
             Some(_) => Ok(call),
             None => Err(format!("{op} requires a key")),
         }
@@ -180,8 +182,8 @@ impl Vocabulary for Kv {
     fn answer(&self, call: &KvCall, value: &Value) -> Result<KvAnswer, String> {
         let confirmed = match call {
             KvCall::Get => return Ok(KvAnswer::Text(text(value)?)),
-            KvCall::Put(said) | KvCall::Append(said) => {
-                value.is_null() || value.name().as_ref() == Some(said)
+            KvCall::Put(written) | KvCall::Append(written) => {
+                value.is_null() || value.name().as_ref() == Some(written)
             }
             KvCall::Delete => value.is_null(),
             KvCall::Cas { .. } if *value == Value::Bool(false) => return Ok(KvAnswer::Differed),
@@ -210,25 +212,25 @@ impl Model for Kv {
     }
 
     fn step(&self, state: &KvState, call: &KvCall, answer: Option<&KvAnswer>) -> Option<KvState> {
-        let KvState(there) = state;
+        let KvState(current) = state;
         let next = match (call, answer) {
-            (KvCall::Get, None) => there.clone(),
+            (KvCall::Get, None) => current.clone(),
             (KvCall::Get, Some(KvAnswer::Text(seen))) => {
                 let empty = |text: &Option<Label>| text.as_ref().is_none_or(|text| text.is_empty());
-                let fits = seen == there || (seen.is_some() && empty(seen) && empty(there));
+                let fits = seen == current || (seen.is_some() && empty(seen) && empty(current));
                 return fits.then(|| state.clone());
             }
             (KvCall::Put(text), None | Some(KvAnswer::Done)) => Some(text.clone()),
             (KvCall::Append(text), None | Some(KvAnswer::Done)) => {
-                let before = there.as_deref().unwrap_or_default();
+                let before = current.as_deref().unwrap_or_default();
                 Some(Label::from(format!("{before}{text}")))
             }
             (KvCall::Delete, None | Some(KvAnswer::Done)) => None,
             (KvCall::Cas { old, .. }, Some(KvAnswer::Differed)) => {
-                return (old != there).then(|| state.clone());
+                return (old != current).then(|| state.clone());
             }
             (KvCall::Cas { old, new }, None | Some(KvAnswer::Done)) => {
-                return (old == there).then(|| KvState(new.clone()));
+                return (old == current).then(|| KvState(new.clone()));
             }
             (KvCall::Get, Some(KvAnswer::Done | KvAnswer::Differed))
             | (
@@ -282,8 +284,8 @@ impl Vocabulary for ExactKv {
         Kv.op(call)
     }
 
-    fn call(&self, said: Invocation<'_>) -> Result<KvCall, String> {
-        Kv.call(said)
+    fn call(&self, invocation: Invocation<'_>) -> Result<KvCall, String> {
+        Kv.call(invocation)
     }
 
     fn answer(&self, call: &KvCall, value: &Value) -> Result<KvAnswer, String> {

@@ -93,12 +93,13 @@ impl Vocabulary for Lock {
         }
     }
 
-    fn call(&self, said: Invocation<'_>) -> Result<LockCall, String> {
-        let process = said.process.clone();
-        match said.op {
-            "acquire" | "release" if !said.value.is_null() => {
-                Err(format!("{} takes no value, not {}", said.op, said.value))
-            }
+    fn call(&self, invocation: Invocation<'_>) -> Result<LockCall, String> {
+        let process = invocation.process.clone();
+        match invocation.op {
+            "acquire" | "release" if !invocation.value.is_null() => Err(format!(
+                "{} takes no value, not {}",
+                invocation.op, invocation.value
+            )),
             "acquire" => Ok(LockCall::Acquire(process)),
             "release" => Ok(LockCall::Release(process)),
             op => Err(format!(

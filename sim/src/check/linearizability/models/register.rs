@@ -75,17 +75,17 @@ impl Vocabulary for Register {
         }
     }
 
-    fn call(&self, said: Invocation<'_>) -> Result<RegisterCall, String> {
-        match said.op {
-            "read" if said.value.is_null() => Ok(RegisterCall::Read),
-            "read" => Err(format!("a read takes no value, not {}", said.value)),
-            "write" => Ok(RegisterCall::Write(said.value.clone())),
-            "cas" => match said.value.pair() {
+    fn call(&self, invocation: Invocation<'_>) -> Result<RegisterCall, String> {
+        match invocation.op {
+            "read" if invocation.value.is_null() => Ok(RegisterCall::Read),
+            "read" => Err(format!("a read takes no value, not {}", invocation.value)),
+            "write" => Ok(RegisterCall::Write(invocation.value.clone())),
+            "cas" => match invocation.value.pair() {
                 Some((old, new)) => Ok(RegisterCall::Cas {
                     old: old.clone(),
                     new: new.clone(),
                 }),
-                None => Err(format!("a cas takes [old new], not {}", said.value)),
+                None => Err(format!("a cas takes [old new], not {}", invocation.value)),
             },
             op => Err(format!(
                 "unknown register operation {op:?}: expected read, write or cas"

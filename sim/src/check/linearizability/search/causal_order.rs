@@ -40,7 +40,7 @@ struct Causes<'a, 'b, M: Model> {
 
 /// Operations that observed a state, keyed by the operation that caused it. `None` is the
 /// initial state.
-type Found = BTreeMap<Option<usize>, Vec<usize>>;
+type Observers = BTreeMap<Option<usize>, Vec<usize>>;
 
 /// Returns `true` if a linearization was found from the causes of the results. `false` is
 /// inconclusive.
@@ -52,7 +52,7 @@ pub(crate) fn has_caused_order<'a, M: Model>(model: &'a M, operations: &Operatio
         placed: vec![false; operations.len()],
         compared: Cell::new(0),
     };
-    causes.order().is_some_and(|order| causes.is_right(&order))
+    causes.order().is_some_and(|order| causes.is_valid(&order))
 }
 
 impl<M: Model> Causes<'_, '_, M> {
@@ -122,7 +122,7 @@ impl<M: Model> Causes<'_, '_, M> {
 
     /// Returns a candidate order of all operations that must take effect.
     fn order(&mut self) -> Option<Vec<usize>> {
-        let mut found = Found::new();
+        let mut observers = Observers::new();
         let mut roots = Vec::new();
         let mut known: Vec<usize> = (0..self.operations.len())
             .filter(|index| self.answer(*index).is_some())
@@ -132,16 +132,16 @@ impl<M: Model> Causes<'_, '_, M> {
                 let cause = self.cause(index, &wanted)?;
                 // An indeterminate operation took effect if its effect was observed.
                 let seen = cause.filter(|cause| self.answer(*cause).is_none());
-                known.extend(seen.filter(|_| !found.contains_key(&cause)));
-                found.entry(cause).or_default().push(index);
+                known.extend(seen.filter(|_| !observers.contains_key(&cause)));
+                observers.entry(cause).or_default().push(index);
             } else if self.overwrites(index) {
                 roots.push(index);
             }
         }
-        let mut epochs = vec![self.epoch(None, &found)?];
+        let mut epochs = vec![self.epoch(None, &observers)?];
         epochs[0].ended = 0;
         for root in roots {
-            epochs.push(self.epoch(Some(root), &found)?);
+            epochs.push(self.epoch(Some(root), &observers)?);
         }
         // The remaining operations were never observed; each directly precedes an
         // overwrite.
@@ -155,11 +155,11 @@ impl<M: Model> Causes<'_, '_, M> {
                 });
             }
         }
-        in_time(epochs)
+        merge_epochs(epochs)
     }
 
     /// Builds the epoch that starts with `root`, or with the initial state.
-    fn epoch(&mut self, root: Option<usize>, found: &Found) -> Option<Epoch> {
+    fn epoch(&mut self, root: Option<usize>, observers: &Observers) -> Option<Epoch> {
         let mut epoch = Epoch {
             ended: NEVER,
             ..Epoch::default()
@@ -171,7 +171,7 @@ impl<M: Model> Causes<'_, '_, M> {
         let mut cause = root;
         loop {
             // Nearest states first, and reads of a state before its updates.
-            let mut waiting = found.get(&cause).cloned().unwrap_or_default();
+            let mut waiting = observers.get(&cause).cloned().unwrap_or_default();
             waiting.sort_by_cached_key(|index| {
                 let call = &self.operations[*index].call;
                 let changes = !self.model.observes_only(call, self.answer(*index));
@@ -181,11 +181,11 @@ impl<M: Model> Causes<'_, '_, M> {
             for index in waiting {
                 let wanted = self.wanted(index)?;
                 while state != wanted {
-                    let step = self.toward(&epoch, &state, &wanted, index)?;
+                    let step = self.step_towards(&epoch, &state, &wanted, index)?;
                     state = self.add(&mut epoch, &state, step)?;
                 }
                 state = self.add(&mut epoch, &state, index)?;
-                if found.contains_key(&Some(index)) {
+                if observers.contains_key(&Some(index)) {
                     cause = Some(index);
                 }
             }
@@ -196,7 +196,7 @@ impl<M: Model> Causes<'_, '_, M> {
     }
 
     /// Returns an operation that moves `state` towards `wanted`, which `reader` observed.
-    fn toward(
+    fn step_towards(
         &self,
         epoch: &Epoch,
         state: &M::State,
@@ -241,29 +241,29 @@ impl<M: Model> Causes<'_, '_, M> {
 
     /// Returns whether a candidate is a linearization: every required operation takes
     /// effect once, within its interval, with its recorded result.
-    fn is_right(&self, order: &[usize]) -> bool {
+    fn is_valid(&self, order: &[usize]) -> bool {
         let required = (0..self.operations.len()).filter(|index| self.answer(*index).is_some());
         let placed = order.iter().filter(|index| self.answer(**index).is_some());
         let mut once = vec![false; self.operations.len()];
         let mut state = self.model.initial();
         let mut latest = 0;
-        let mut right = required.count() == placed.count();
+        let mut is_valid = required.count() == placed.count();
         for &index in order {
             let (invoked, ended) = self.time(index);
             latest = latest.max(invoked);
-            right &= !std::mem::replace(&mut once[index], true) && ended > latest;
+            is_valid &= !std::mem::replace(&mut once[index], true) && ended > latest;
             match self.step(&state, index) {
-                Some(next) if right => state = next,
+                Some(next) if is_valid => state = next,
                 Some(_) | None => return false,
             }
         }
-        right
+        is_valid
     }
 }
 
 /// Orders the epochs and concatenates their operations. Returns `None` if two epochs would
 /// have to overlap.
-fn in_time(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
+fn merge_epochs(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
     let (mut lasting, short): (Vec<Epoch>, Vec<Epoch>) = epochs
         .into_iter()
         .filter(|epoch| !epoch.order.is_empty())
@@ -274,17 +274,17 @@ fn in_time(epochs: Vec<Epoch>) -> Option<Vec<usize>> {
         for epoch in short {
             // Place it after its last invocation, or after the epoch that spans that time.
             let before = lasting.partition_point(|other| other.ended < epoch.invoked);
-            let over = before
+            let spanning_end = before
                 .checked_sub(1)
                 .map_or(0, |last| lasting[last].invoked);
-            let place = epoch.invoked.max(over);
-            if place > epoch.ended {
+            let position = epoch.invoked.max(spanning_end);
+            if position > epoch.ended {
                 return None;
             }
-            timed.push((place, epoch.order));
+            timed.push((position, epoch.order));
         }
         timed.extend(lasting.into_iter().map(|epoch| (epoch.ended, epoch.order)));
-        timed.sort_by_key(|(place, _)| *place);
+        timed.sort_by_key(|(position, _)| *position);
         return Some(timed.into_iter().flat_map(|(_, order)| order).collect());
     }
     None

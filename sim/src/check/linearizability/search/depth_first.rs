@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::Found;
+use super::SearchResult;
 use super::memo::{Full, Memo};
 use super::optional::Optional;
 use super::pending::{Event, Pending};
@@ -26,8 +26,8 @@ enum Placed {
 #[derive(Debug, Clone, Copy)]
 enum Cursor {
     Required(Option<Event>),
-    Lasting { class: usize, of_use: bool },
-    Expiring { index: usize, of_use: bool },
+    Lasting { class: usize, enables: bool },
+    Expiring { index: usize, enables: bool },
     Done,
 }
 
@@ -61,7 +61,7 @@ pub(crate) struct Search<'a, M: Model> {
     low: usize,
     /// The last word of `bits` that has a one, plus one.
     high: usize,
-    left: usize,
+    remaining: usize,
     /// The latest invocation among the placed operations.
     latest: u64,
     steps: u64,
@@ -71,7 +71,7 @@ pub(crate) struct Search<'a, M: Model> {
     watch: Option<Watch>,
     /// Whether optional operations are placed only if they immediately enable a required
     /// one.
-    hasty: bool,
+    is_greedy: bool,
 }
 
 /// Data collected during the search for a witness.
@@ -116,7 +116,7 @@ impl<'a, M: Model> Search<'a, M> {
             bits: vec![0; required.len().div_ceil(32)],
             low: 0,
             high: 0,
-            left: required.len(),
+            remaining: required.len(),
             required,
             latest: 0,
             steps: 0,
@@ -124,7 +124,7 @@ impl<'a, M: Model> Search<'a, M> {
             words: Vec::new(),
             spent: Vec::new(),
             watch: None,
-            hasty: false,
+            is_greedy: false,
         }
     }
 
@@ -132,13 +132,13 @@ impl<'a, M: Model> Search<'a, M> {
     /// enable a required one. This is much faster. An order found this way is valid, and so
     /// is the farthest completion reached, but finding none is inconclusive if there are
     /// optional operations.
-    pub(crate) const fn hasten(&mut self) {
-        self.hasty = true;
+    pub(crate) const fn set_greedy(&mut self) {
+        self.is_greedy = true;
     }
 
     /// Returns whether the search is exhaustive.
-    pub(crate) fn is_thorough(&self) -> bool {
-        !self.hasty || self.optional.is_empty()
+    pub(crate) fn is_exhaustive(&self) -> bool {
+        !self.is_greedy || self.optional.is_empty()
     }
 
     /// Makes the search collect the states that are possible while `item` is pending.
@@ -195,31 +195,31 @@ impl<'a, M: Model> Search<'a, M> {
         }
     }
 
-    pub(crate) fn run(&mut self) -> Found {
+    pub(crate) fn run(&mut self) -> SearchResult {
         let outcome = self
             .push(Placed::Nothing, self.state)
             .and_then(|()| self.descend());
         match outcome {
             Ok(found) => found,
-            Err(bound) => Found::Nothing(bound),
+            Err(bound) => SearchResult::Unknown(bound),
         }
     }
 
-    fn descend(&mut self) -> Result<Found, Bound> {
-        while self.left > 0 {
-            let Some((placed, of_use)) = self.candidate() else {
+    fn descend(&mut self) -> Result<SearchResult, Bound> {
+        while self.remaining > 0 {
+            let Some((placed, enables)) = self.candidate() else {
                 if !self.pop() {
-                    return Ok(Found::NoOrder);
+                    return Ok(SearchResult::Illegal);
                 }
                 continue;
             };
-            if let Some(next) = self.fits(placed)?
-                && (of_use.is_none() || of_use == Some(self.is_of_use(next)?))
+            if let Some(next) = self.try_step(placed)?
+                && (enables.is_none() || enables == Some(self.enables_required(next)?))
             {
                 self.push(placed, next)?;
             }
         }
-        Ok(Found::Order)
+        Ok(SearchResult::Linearizable)
     }
 
     /// Returns the next candidate in the current configuration, and whether it must or must
@@ -236,27 +236,27 @@ impl<'a, M: Model> Search<'a, M> {
                     }
                     frame.cursor = Cursor::Lasting {
                         class: 0,
-                        of_use: true,
+                        enables: true,
                     };
                 }
-                Cursor::Lasting { class, of_use } => {
+                Cursor::Lasting { class, enables } => {
                     let Some((found, class)) = self.optional.lasting(class, frame.frontier) else {
                         let index = self.optional.begin(self.latest);
-                        frame.cursor = Cursor::Expiring { index, of_use };
+                        frame.cursor = Cursor::Expiring { index, enables };
                         continue;
                     };
-                    frame.cursor = Cursor::Lasting { class, of_use };
-                    return Some((Placed::Optional(found), Some(of_use)));
+                    frame.cursor = Cursor::Lasting { class, enables };
+                    return Some((Placed::Optional(found), Some(enables)));
                 }
-                Cursor::Expiring { index, of_use } => {
+                Cursor::Expiring { index, enables } => {
                     let found = self.optional.expiring(index, frame.frontier, self.latest);
                     if let Some((found, index)) = found {
-                        frame.cursor = Cursor::Expiring { index, of_use };
-                        return Some((Placed::Optional(found), Some(of_use)));
+                        frame.cursor = Cursor::Expiring { index, enables };
+                        return Some((Placed::Optional(found), Some(enables)));
                     }
-                    frame.cursor = if of_use && !self.hasty {
-                        let of_use = false;
-                        Cursor::Lasting { class: 0, of_use }
+                    frame.cursor = if enables && !self.is_greedy {
+                        let enables = false;
+                        Cursor::Lasting { class: 0, enables }
                     } else {
                         Cursor::Done
                     };
@@ -276,7 +276,7 @@ impl<'a, M: Model> Search<'a, M> {
     }
 
     /// Returns the state after the candidate, if it can be placed here.
-    fn fits(&mut self, candidate: Placed) -> Result<Option<u32>, Bound> {
+    fn try_step(&mut self, candidate: Placed) -> Result<Option<u32>, Bound> {
         let Some(item) = self.item(candidate) else {
             return Ok(None);
         };
@@ -311,7 +311,7 @@ impl<'a, M: Model> Search<'a, M> {
 
     /// Returns whether a required operation is valid in the state that an optional one
     /// produces, and so may depend on it.
-    fn is_of_use(&mut self, state: u32) -> Result<bool, Bound> {
+    fn enables_required(&mut self, state: u32) -> Result<bool, Bound> {
         let mut event = self.pending.first();
         while let Some(operation) = event.and_then(Pending::invocation) {
             self.step()?;
@@ -332,11 +332,11 @@ impl<'a, M: Model> Search<'a, M> {
     fn push(&mut self, placed: Placed, state: u32) -> Result<(), Bound> {
         self.place(placed, state);
         while let Some(frontier) = self.pending.frontier() {
-            self.look(frontier);
+            self.visit(frontier);
             match self.observation()? {
                 Some(operation) => self.place(Placed::Required(operation), self.state),
                 None => {
-                    if self.enter()?
+                    if self.insert()?
                         && let Some(frame) = self.stack.last_mut()
                     {
                         frame.frontier = frontier;
@@ -357,7 +357,7 @@ impl<'a, M: Model> Search<'a, M> {
             let item = &self.items[self.required[operation as usize]];
             if self.model.observes_only(item.call, item.answer)
                 && !self.optional.expires(self.latest, item.invoked)
-                && self.fits(Placed::Required(operation))?.is_some()
+                && self.try_step(Placed::Required(operation))?.is_some()
             {
                 return Ok(Some(operation));
             }
@@ -366,7 +366,7 @@ impl<'a, M: Model> Search<'a, M> {
         Ok(None)
     }
 
-    fn look(&mut self, frontier: u64) {
+    fn visit(&mut self, frontier: u64) {
         self.farthest = self.farthest.max(frontier);
         let Some(watch) = &mut self.watch else {
             return;
@@ -402,8 +402,8 @@ impl<'a, M: Model> Search<'a, M> {
         match placed {
             Placed::Nothing => {}
             Placed::Required(operation) => {
-                self.pending.lift(operation);
-                self.left -= 1;
+                self.pending.unlink(operation);
+                self.remaining -= 1;
                 let word = operation as usize / 32;
                 self.bits[word] |= 1 << (operation % 32);
                 self.high = self.high.max(word + 1);
@@ -426,19 +426,19 @@ impl<'a, M: Model> Search<'a, M> {
         match frame.placed {
             Placed::Nothing => {}
             Placed::Required(operation) => {
-                self.pending.put_back(operation);
-                self.left += 1;
+                self.pending.relink(operation);
+                self.remaining += 1;
                 let word = operation as usize / 32;
                 self.bits[word] &= !(1 << (operation % 32));
                 self.low = self.low.min(word);
             }
-            Placed::Optional(operation) => self.optional.take_back(operation),
+            Placed::Optional(operation) => self.optional.unplace(operation),
         }
         !self.stack.is_empty()
     }
 
     /// Records the current configuration and returns whether it needs to be explored.
-    fn enter(&mut self) -> Result<bool, Bound> {
+    fn insert(&mut self) -> Result<bool, Bound> {
         self.words.clear();
         self.words.extend([self.state, self.low as u32]);
         if self.low < self.high {
@@ -448,9 +448,12 @@ impl<'a, M: Model> Search<'a, M> {
         self.optional.spent(self.latest, &mut self.spent);
         let entered = self
             .memo
-            .enter(&self.words, &self.spent, self.states.bytes());
-        let beneath = self.memo.take_steps() + self.states.take_steps();
-        self.steps = self.steps.saturating_add(beneath).min(self.bounds.steps);
+            .insert(&self.words, &self.spent, self.states.bytes());
+        let cache_steps = self.memo.take_steps() + self.states.take_steps();
+        self.steps = self
+            .steps
+            .saturating_add(cache_steps)
+            .min(self.bounds.steps);
         let bytes = self.bounds.memory_bytes;
         match entered {
             Ok(_) if self.bytes() > bytes => Err(Bound::Memory { bytes }),

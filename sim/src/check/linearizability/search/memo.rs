@@ -7,7 +7,7 @@ const CHUNK_WORDS: usize = 1 << 16;
 const FIRST_WORDS: usize = 1 << 10;
 
 /// Number of configuration comparisons that count as one search step.
-const COMPARED_A_STEP: u64 = 4;
+const COMPARISONS_PER_STEP: u64 = 4;
 
 /// The end of a chain.
 const NONE: u32 = u32::MAX;
@@ -56,22 +56,27 @@ impl Memo {
     /// Returns the cost in search steps of the comparisons since the last call. They
     /// dominate the run time when many configurations share a key.
     pub(crate) const fn take_steps(&mut self) -> u64 {
-        let steps = self.compared / COMPARED_A_STEP;
-        self.compared %= COMPARED_A_STEP;
+        let steps = self.compared / COMPARISONS_PER_STEP;
+        self.compared %= COMPARISONS_PER_STEP;
         steps
     }
 
-    /// Inserts a configuration and returns whether it is new. `taken` is memory used
+    /// Inserts a configuration and returns whether it is new. `external_bytes` is memory used
     /// elsewhere that counts towards the limit. `spent` is a count followed by an ascending
     /// list of operations; operations below the count are spent even if not listed.
-    pub(crate) fn enter(&mut self, key: &[u32], spent: &[u32], taken: usize) -> Result<bool, Full> {
+    pub(crate) fn insert(
+        &mut self,
+        key: &[u32],
+        spent: &[u32],
+        external_bytes: usize,
+    ) -> Result<bool, Full> {
         let slot = self.slot(key);
         if self.table[slot] == NONE {
-            let entry = self.allocate(&[NONE, spent.len() as u32], spent, taken)?;
-            let address = self.allocate(&[entry, key.len() as u32], key, taken)?;
+            let entry = self.allocate(&[NONE, spent.len() as u32], spent, external_bytes)?;
+            let address = self.allocate(&[entry, key.len() as u32], key, external_bytes)?;
             self.table[slot] = address;
             self.keys += 1;
-            self.grow(taken)?;
+            self.grow(external_bytes)?;
             return Ok(true);
         }
         let key = self.table[slot];
@@ -79,13 +84,13 @@ impl Memo {
         let mut entry = first;
         while entry != NONE {
             self.compared += 1;
-            if within(self.words(entry), spent) {
+            if is_subset(self.words(entry), spent) {
                 return Ok(false);
             }
             entry = self.word(entry, 0);
         }
-        let entry = self.allocate(&[first, spent.len() as u32], spent, taken)?;
-        let (chunk, offset) = place(key);
+        let entry = self.allocate(&[first, spent.len() as u32], spent, external_bytes)?;
+        let (chunk, offset) = split_address(key);
         self.chunks[chunk][offset] = entry;
         Ok(true)
     }
@@ -101,29 +106,34 @@ impl Memo {
     }
 
     fn word(&self, address: u32, index: usize) -> u32 {
-        let (chunk, offset) = place(address);
+        let (chunk, offset) = split_address(address);
         self.chunks[chunk][offset + index]
     }
 
     fn words(&self, address: u32) -> &[u32] {
-        let (chunk, offset) = place(address);
+        let (chunk, offset) = split_address(address);
         let length = self.chunks[chunk][offset + 1] as usize;
         &self.chunks[chunk][offset + 2..offset + 2 + length]
     }
 
-    fn allocate(&mut self, head: &[u32; 2], words: &[u32], taken: usize) -> Result<u32, Full> {
+    fn allocate(
+        &mut self,
+        head: &[u32; 2],
+        words: &[u32],
+        external_bytes: usize,
+    ) -> Result<u32, Full> {
         let length = head.len() + words.len();
         let fits = |chunk: &Vec<u32>| {
             chunk.len() < CHUNK_WORDS && chunk.capacity() - chunk.len() >= length
         };
         if !self.chunks.last().is_some_and(fits) {
-            let usual = if self.chunks.is_empty() {
+            let default_size = if self.chunks.is_empty() {
                 FIRST_WORDS
             } else {
                 CHUNK_WORDS
             };
-            let size = usual.max(length);
-            self.reserve(size * size_of::<u32>(), taken)?;
+            let size = default_size.max(length);
+            self.reserve(size * size_of::<u32>(), external_bytes)?;
             if self.chunks.len() >= CHUNK_WORDS - 1 {
                 return Err(Full);
             }
@@ -137,9 +147,9 @@ impl Memo {
         Ok(address)
     }
 
-    fn reserve(&mut self, bytes: usize, taken: usize) -> Result<(), Full> {
+    fn reserve(&mut self, bytes: usize, external_bytes: usize) -> Result<(), Full> {
         let all = self.bytes.saturating_add(bytes);
-        if all.saturating_add(taken) > self.bytes_max {
+        if all.saturating_add(external_bytes) > self.bytes_max {
             return Err(Full);
         }
         self.bytes = all;
@@ -147,13 +157,13 @@ impl Memo {
     }
 
     /// Doubles the table once it is half full.
-    fn grow(&mut self, taken: usize) -> Result<(), Full> {
+    fn grow(&mut self, external_bytes: usize) -> Result<(), Full> {
         if self.keys * 2 <= self.table.len() {
             return Ok(());
         }
         let old = size_of_val(self.table.as_slice());
         // Both tables exist during the rehash.
-        self.reserve(2 * old, taken)?;
+        self.reserve(2 * old, external_bytes)?;
         let doubled = vec![NONE; self.table.len() * 2];
         let keys = std::mem::replace(&mut self.table, doubled);
         for address in keys.into_iter().filter(|address| *address != NONE) {
@@ -166,7 +176,7 @@ impl Memo {
 }
 
 /// Splits an address into a chunk index and an offset.
-const fn place(address: u32) -> (usize, usize) {
+const fn split_address(address: u32) -> (usize, usize) {
     let address = address as usize;
     (address / CHUNK_WORDS, address % CHUNK_WORDS)
 }
@@ -183,7 +193,7 @@ fn hash(words: &[u32]) -> u64 {
 }
 
 /// Returns whether the operations spent by `less` are a subset of those spent by `more`.
-fn within(less: &[u32], more: &[u32]) -> bool {
+fn is_subset(less: &[u32], more: &[u32]) -> bool {
     let ([less_count, less @ ..], [more_count, more @ ..]) = (less, more) else {
         return false;
     };
@@ -203,41 +213,41 @@ mod tests {
     #[test]
     fn a_configuration_that_has_spent_more_is_not_new() {
         let mut memo = Memo::new(1 << 20);
-        let mut enter = |key: &[u32], spent: &[u32]| memo.enter(key, spent, 0).unwrap();
-        assert!(enter(&[1, 2], &[0, 5, 9]));
-        assert!(!enter(&[1, 2], &[0, 5, 9]));
-        assert!(!enter(&[1, 2], &[0, 5, 7, 9]));
-        assert!(!enter(&[1, 2], &[6, 9]), "5 is spent by the count");
-        assert!(enter(&[1, 2], &[0, 5]), "9 is not spent");
-        assert!(enter(&[1, 3], &[0, 5]), "another key");
-        assert!(enter(&[1], &[0, 5]), "another key");
-        assert!(!enter(&[1, 2], &[0, 5, 9, 11]));
+        let mut insert = |key: &[u32], spent: &[u32]| memo.insert(key, spent, 0).unwrap();
+        assert!(insert(&[1, 2], &[0, 5, 9]));
+        assert!(!insert(&[1, 2], &[0, 5, 9]));
+        assert!(!insert(&[1, 2], &[0, 5, 7, 9]));
+        assert!(!insert(&[1, 2], &[6, 9]), "5 is spent by the count");
+        assert!(insert(&[1, 2], &[0, 5]), "9 is not spent");
+        assert!(insert(&[1, 3], &[0, 5]), "another key");
+        assert!(insert(&[1], &[0, 5]), "another key");
+        assert!(!insert(&[1, 2], &[0, 5, 9, 11]));
     }
 
     #[test]
     fn a_lower_count_has_spent_less() {
-        assert!(within(&[1, 4], &[2, 4]));
-        assert!(!within(&[2, 4], &[1, 4]));
-        assert!(within(&[1], &[1, 4]));
-        assert!(!within(&[0, 3, 4], &[0, 4]));
+        assert!(is_subset(&[1, 4], &[2, 4]));
+        assert!(!is_subset(&[2, 4], &[1, 4]));
+        assert!(is_subset(&[1], &[1, 4]));
+        assert!(!is_subset(&[0, 3, 4], &[0, 4]));
     }
 
     #[test]
     fn many_keys_are_found_again_and_the_bound_holds() {
         let mut memo = Memo::new(4 << 20);
-        let mut entered = 0_u32;
+        let mut inserted = 0_u32;
         let full = loop {
-            match memo.enter(&[entered, entered / 3], &[0], 1_000) {
+            match memo.insert(&[inserted, inserted / 3], &[0], 1_000) {
                 Ok(new) => assert!(new),
                 Err(full) => break full,
             }
-            entered += 1;
+            inserted += 1;
         };
         assert_eq!(full, Full);
         assert!(memo.bytes() + 1_000 <= 4 << 20);
-        assert!(entered > 50_000, "{entered}");
-        for key in 0..entered {
-            assert_eq!(memo.enter(&[key, key / 3], &[0], 0), Ok(false), "{key}");
+        assert!(inserted > 50_000, "{inserted}");
+        for key in 0..inserted {
+            assert_eq!(memo.insert(&[key, key / 3], &[0], 0), Ok(false), "{key}");
         }
     }
 
@@ -245,9 +255,9 @@ mod tests {
     fn a_key_longer_than_a_chunk_is_taken() {
         let mut memo = Memo::new(4 << 20);
         let long = vec![7; CHUNK_WORDS + 5];
-        assert_eq!(memo.enter(&long, &[0], 0), Ok(true));
-        assert_eq!(memo.enter(&[7], &[0], 0), Ok(true));
-        assert_eq!(memo.enter(&long, &[0], 0), Ok(false));
-        assert_eq!(memo.enter(&[7], &[0], 0), Ok(false));
+        assert_eq!(memo.insert(&long, &[0], 0), Ok(true));
+        assert_eq!(memo.insert(&[7], &[0], 0), Ok(true));
+        assert_eq!(memo.insert(&long, &[0], 0), Ok(false));
+        assert_eq!(memo.insert(&[7], &[0], 0), Ok(false));
     }
 }

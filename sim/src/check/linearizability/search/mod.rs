@@ -22,7 +22,7 @@ mod sweep;
 pub(super) use causal_order::has_caused_order;
 pub(super) use contradiction::{REFUTE_STEPS_MAX, answered, refute};
 pub(super) use depth_first::Search;
-pub(super) use problem::{Item, NEVER, Operations, of_use, until, whole};
+pub(super) use problem::{Item, NEVER, Operations, all_items, items_until, of_use};
 pub(super) use stale_reads::first_stale;
 pub(super) use sweep::Sweep;
 
@@ -30,13 +30,13 @@ use super::{Bound, Bounds, Model};
 
 /// The result of a search.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) enum Found {
+pub(crate) enum SearchResult {
     /// A linearization exists.
-    Order,
+    Linearizable,
     /// No linearization exists.
-    NoOrder,
+    Illegal,
     /// The search hit a bound and is inconclusive.
-    Nothing(Bound),
+    Unknown(Bound),
 }
 
 /// Cost of a search step in sweep steps, when many operations are optional.
@@ -44,19 +44,23 @@ pub(crate) const SEARCH_COST: u64 = 16;
 
 /// Runs a sweep and, if it hits a bound, a depth-first search, which may still find an
 /// order. Returns the result and the number of steps used.
-pub(crate) fn decide<M: Model>(model: &M, items: &[Item<'_, M>], bounds: Bounds) -> (Found, u64) {
+pub(crate) fn decide<M: Model>(
+    model: &M,
+    items: &[Item<'_, M>],
+    bounds: Bounds,
+) -> (SearchResult, u64) {
     let mut sweep = Sweep::new(model, items, bounds);
     let found = sweep.run();
     let steps = sweep.steps();
     drop(sweep);
-    if !matches!(found, Found::Nothing(_)) {
+    if !matches!(found, SearchResult::Unknown(_)) {
         return (found, steps);
     }
-    let little = Bounds {
+    let search_bounds = Bounds {
         steps: bounds.steps / SEARCH_COST,
         ..bounds
     };
-    let mut search = Search::new(model, items, little);
+    let mut search = Search::new(model, items, search_bounds);
     let found = search.run();
     (found, steps + search.steps() * SEARCH_COST)
 }

@@ -128,7 +128,7 @@ impl Optional {
         }
     }
 
-    pub(crate) fn take_back(&mut self, operation: u32) {
+    pub(crate) fn unplace(&mut self, operation: u32) {
         let index = self.placed.partition_point(|placed| *placed < operation);
         self.placed.remove(index);
         self.is_placed[operation as usize] = false;

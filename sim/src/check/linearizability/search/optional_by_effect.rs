@@ -26,7 +26,7 @@ pub(crate) struct OptionalByEffect {
     invoked: Vec<u64>,
     ends: Vec<u64>,
     /// Whether each operation has taken effect in every remaining configuration.
-    gone: Vec<bool>,
+    is_removed: Vec<bool>,
 }
 
 impl OptionalByEffect {
@@ -72,7 +72,7 @@ impl OptionalByEffect {
         Self {
             moving: moving.map(|(number, _)| number).collect(),
             kinds,
-            gone: vec![false; ends.len()],
+            is_removed: vec![false; ends.len()],
             invoked,
             ends,
         }
@@ -85,13 +85,13 @@ impl OptionalByEffect {
 
     /// Returns whether placing an operation invoked at `invoked` expires no optional
     /// operation.
-    pub(crate) fn stay(&self, latest: u64, invoked: u64) -> bool {
+    pub(crate) fn expires_none(&self, latest: u64, invoked: u64) -> bool {
         invoked <= latest || self.expired(invoked) == self.expired(latest)
     }
 
     /// Makes an operation unavailable in all configurations.
     pub(crate) fn remove(&mut self, number: u32) {
-        self.gone[number as usize] = true;
+        self.is_removed[number as usize] = true;
     }
 
     pub(crate) fn invoked(&self, number: u32) -> u64 {
@@ -118,7 +118,7 @@ impl OptionalByEffect {
                 break;
             }
             let better = first_end.is_none_or(|first| end < first);
-            let free = !self.gone[*number as usize] && used.binary_search(number).is_err();
+            let free = !self.is_removed[*number as usize] && used.binary_search(number).is_err();
             if end >= latest && better && free {
                 first_end = Some(end);
                 open.push(*number);

@@ -76,7 +76,7 @@ impl Pending {
         Some(self.position(event))
     }
 
-    pub(crate) fn lift(&mut self, operation: u32) {
+    pub(crate) fn unlink(&mut self, operation: u32) {
         for event in [operation * 2 + 1, operation * 2 + 2] {
             let (before, next) = (self.before[event as usize], self.next[event as usize]);
             self.next[before as usize] = next;
@@ -86,7 +86,7 @@ impl Pending {
         }
     }
 
-    pub(crate) fn put_back(&mut self, operation: u32) {
+    pub(crate) fn relink(&mut self, operation: u32) {
         for event in [operation * 2 + 2, operation * 2 + 1] {
             let (before, next) = (self.before[event as usize], self.next[event as usize]);
             self.next[before as usize] = event;
@@ -116,16 +116,16 @@ mod tests {
         let mut pending = Pending::new(&[(1, 4), (2, 3), (5, 9)]);
         assert_eq!(events(&pending), [1, 2, 3, 4, 5, 9]);
         assert_eq!(pending.frontier(), Some(3));
-        pending.lift(1);
+        pending.unlink(1);
         assert_eq!(
             (events(&pending), pending.frontier()),
             (vec![1, 4, 5, 9], Some(4))
         );
-        pending.lift(2);
-        pending.lift(0);
+        pending.unlink(2);
+        pending.unlink(0);
         assert_eq!((events(&pending), pending.frontier()), (vec![], None));
         for operation in [0, 2, 1] {
-            pending.put_back(operation);
+            pending.relink(operation);
         }
         assert_eq!(events(&pending), [1, 2, 3, 4, 5, 9]);
     }

@@ -32,8 +32,11 @@ pub(crate) type Operations<'a, M> = [&'a Operation<
 >];
 
 /// Returns the items for an object's whole history.
-pub(crate) fn whole<'a, M: Model>(model: &M, operations: &Operations<'a, M>) -> Vec<Item<'a, M>> {
-    until(model, operations, NEVER, |_| true)
+pub(crate) fn all_items<'a, M: Model>(
+    model: &M,
+    operations: &Operations<'a, M>,
+) -> Vec<Item<'a, M>> {
+    items_until(model, operations, NEVER, |_| true)
 }
 
 /// Returns the items for the prefix of the history up to and including `end`. Pending
@@ -43,7 +46,7 @@ pub(crate) fn whole<'a, M: Model>(model: &M, operations: &Operations<'a, M>) -> 
 ///
 /// A linearization of the whole history also linearizes these items, so a contradiction
 /// among them is a contradiction in the whole history.
-pub(crate) fn until<'a, M: Model>(
+pub(crate) fn items_until<'a, M: Model>(
     model: &M,
     operations: &Operations<'a, M>,
     end: u64,
@@ -88,8 +91,8 @@ pub(crate) fn until<'a, M: Model>(
 
 /// Removes optional operations that cannot help any required one. This does not affect
 /// linearizability.
-pub(crate) fn of_use<'a, M: Model>(model: &M, items: Vec<Item<'a, M>>) -> Vec<Item<'a, M>> {
-    let mut of_use: Vec<bool> = items.iter().map(|item| item.required).collect();
+pub(crate) fn prune_optional<'a, M: Model>(model: &M, items: Vec<Item<'a, M>>) -> Vec<Item<'a, M>> {
+    let mut is_useful: Vec<bool> = items.iter().map(|item| item.required).collect();
     let mut wanted: BTreeSet<M::State> = BTreeSet::new();
     for item in items.iter().filter(|item| item.required) {
         match model.fits(item.call, item.answer) {
@@ -106,11 +109,11 @@ pub(crate) fn of_use<'a, M: Model>(model: &M, items: Vec<Item<'a, M>>) -> Vec<It
     let mut fresh: Vec<M::State> = wanted.iter().cloned().collect();
     while !fresh.is_empty() {
         let mut next = Vec::new();
-        for (item, of_use) in items.iter().zip(&mut of_use) {
-            if *of_use || !fresh.iter().any(|state| model.serves(item.call, state)) {
+        for (item, is_useful) in items.iter().zip(&mut is_useful) {
+            if *is_useful || !fresh.iter().any(|state| model.serves(item.call, state)) {
                 continue;
             }
-            *of_use = true;
+            *is_useful = true;
             match model.fits(item.call, None) {
                 Fits::Everywhere => {}
                 Fits::Only(state) if wanted.contains(&state) => {}
@@ -126,7 +129,7 @@ pub(crate) fn of_use<'a, M: Model>(model: &M, items: Vec<Item<'a, M>>) -> Vec<It
         }
         fresh = next;
     }
-    let kept = items.into_iter().zip(of_use);
-    kept.filter_map(|(item, of_use)| of_use.then_some(item))
+    let kept = items.into_iter().zip(is_useful);
+    kept.filter_map(|(item, is_useful)| is_useful.then_some(item))
         .collect()
 }

@@ -9,11 +9,11 @@ use crate::history::Outcome;
 pub(crate) const COMPARED_MAX: u64 = 30_000_000;
 
 /// Number of state bytes that count as one comparison.
-const BYTES_A_COMPARISON: usize = 64;
+const BYTES_PER_COMPARISON: usize = 64;
 
 /// Returns the cost of comparing a call with a state.
 pub(crate) fn comparison<M: Model>(model: &M, state: &M::State) -> u64 {
-    1 + (model.heap_bytes(state) / BYTES_A_COMPARISON) as u64
+    1 + (model.heap_bytes(state) / BYTES_PER_COMPARISON) as u64
 }
 
 /// An operation that may have changed the object.
@@ -100,9 +100,11 @@ impl Changes {
     }
 
     /// Returns the invocation position and index of the latest-invoked overwrite that
-    /// completed before `place`.
-    pub(crate) fn overwritten(&self, place: u64) -> Option<(u64, usize)> {
-        let before = self.overwriting.partition_point(|(end, ..)| *end < place);
+    /// completed before `position`.
+    pub(crate) fn overwritten(&self, position: u64) -> Option<(u64, usize)> {
+        let before = self
+            .overwriting
+            .partition_point(|(end, ..)| *end < position);
         let (_, invoked, operation) = self.overwriting[before.checked_sub(1)?];
         Some((invoked, operation))
     }

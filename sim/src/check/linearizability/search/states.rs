@@ -8,7 +8,7 @@ use crate::check::linearizability::Model;
 const OVERHEAD_BYTES: usize = 32;
 
 /// Number of bytes of new states that count as one search step.
-const BYTES_A_STEP: usize = 64;
+const BYTES_PER_STEP: usize = 64;
 
 /// Assigns a unique number to each distinct state.
 pub(crate) struct States<'a, M: Model> {
@@ -17,7 +17,7 @@ pub(crate) struct States<'a, M: Model> {
     states: Vec<M::State>,
     bytes: usize,
     /// Number of bytes already counted as steps.
-    told: usize,
+    charged: usize,
 }
 
 impl<'a, M: Model> States<'a, M> {
@@ -27,7 +27,7 @@ impl<'a, M: Model> States<'a, M> {
             numbers: BTreeMap::new(),
             states: Vec::new(),
             bytes: 0,
-            told: 0,
+            charged: 0,
         }
     }
 
@@ -51,8 +51,8 @@ impl<'a, M: Model> States<'a, M> {
     /// Returns the cost in search steps of the states created since the last call. Large
     /// states are expensive to create and compare.
     pub(crate) const fn take_steps(&mut self) -> u64 {
-        let steps = (self.bytes - self.told) / BYTES_A_STEP;
-        self.told += steps * BYTES_A_STEP;
+        let steps = (self.bytes - self.charged) / BYTES_PER_STEP;
+        self.charged += steps * BYTES_PER_STEP;
         steps as u64
     }
 

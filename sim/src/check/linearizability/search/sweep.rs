@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use super::Found;
+use super::SearchResult;
 use super::memo::{Full, Memo};
 use super::optional_by_effect::OptionalByEffect;
 use super::problem::Item;
@@ -10,10 +10,10 @@ use super::states::States;
 use crate::check::linearizability::{Bound, Bounds, Model};
 
 /// Number of configuration words that count as one step.
-const WORDS_A_STEP: usize = 8;
+const WORDS_PER_STEP: usize = 8;
 
 /// Number of operation kinds tried in one state that count as one step.
-const KINDS_A_STEP: usize = 32;
+const KINDS_PER_STEP: usize = 32;
 
 /// A possible linearization of the history up to some instant.
 #[derive(Clone)]
@@ -47,7 +47,7 @@ pub(crate) struct Sweep<'a, M: Model> {
     items: &'a [Item<'a, M>],
     bounds: Bounds,
     states: States<'a, M>,
-    chances: OptionalByEffect,
+    optional: OptionalByEffect,
     /// The pending required items.
     open: Vec<u32>,
     /// For each item, the overwriting kinds of optional operations that enable it.
@@ -60,7 +60,7 @@ pub(crate) struct Sweep<'a, M: Model> {
     queue: VecDeque<Configuration>,
     reached: Vec<Configuration>,
     /// Total size of the queued and reached configurations, in bytes.
-    held: usize,
+    held_bytes: usize,
     words: Vec<u32>,
     spent: Vec<u32>,
     steps: u64,
@@ -71,13 +71,13 @@ pub(crate) struct Sweep<'a, M: Model> {
 impl<'a, M: Model> Sweep<'a, M> {
     pub(crate) fn new(model: &'a M, items: &'a [Item<'a, M>], bounds: Bounds) -> Self {
         let mut states = States::new(model);
-        let chances = OptionalByEffect::new(model, items, &mut states);
+        let optional = OptionalByEffect::new(model, items, &mut states);
         Self {
             model,
             items,
             bounds,
             states,
-            chances,
+            optional,
             open: Vec::new(),
             enablers: vec![None; items.len()],
             moves: Vec::new(),
@@ -85,7 +85,7 @@ impl<'a, M: Model> Sweep<'a, M> {
             memo: Memo::new(bounds.memory_bytes),
             queue: VecDeque::new(),
             reached: Vec::new(),
-            held: 0,
+            held_bytes: 0,
             words: Vec::new(),
             spent: Vec::new(),
             steps: 0,
@@ -110,11 +110,11 @@ impl<'a, M: Model> Sweep<'a, M> {
         self.farthest
     }
 
-    pub(crate) fn run(&mut self) -> Found {
+    pub(crate) fn run(&mut self) -> SearchResult {
         match self.pass() {
-            Ok(true) => Found::Order,
-            Ok(false) => Found::NoOrder,
-            Err(bound) => Found::Nothing(bound),
+            Ok(true) => SearchResult::Linearizable,
+            Ok(false) => SearchResult::Illegal,
+            Err(bound) => SearchResult::Unknown(bound),
         }
     }
 
@@ -151,28 +151,28 @@ impl<'a, M: Model> Sweep<'a, M> {
     /// Advances to the configurations in which `item` has taken effect by `now`.
     fn complete(&mut self, item: u32, now: u64) -> Result<(), Bound> {
         let before = std::mem::take(&mut self.reached);
-        self.held = 0;
+        self.held_bytes = 0;
         self.memo = Memo::new(self.bounds.memory_bytes);
         for mut configuration in before {
             configuration.after_optional = false;
             self.add(configuration, item)?;
         }
         while let Some(configuration) = self.queue.pop_front() {
-            self.held -= configuration.bytes();
+            self.held_bytes -= configuration.bytes();
             self.place_required(&configuration, item)?;
             self.place_optional(&configuration, item, now)?;
         }
         for configuration in &mut self.reached {
             configuration.placed.retain(|placed| *placed != item);
         }
-        self.tidy()
+        self.prune()
     }
 
     /// Extends a configuration by each pending required operation.
     fn place_required(&mut self, from: &Configuration, item: u32) -> Result<(), Bound> {
         for index in 0..self.open.len() {
             let operation = self.open[index];
-            let Err(place) = from.placed.binary_search(&operation) else {
+            let Err(position) = from.placed.binary_search(&operation) else {
                 continue;
             };
             let required = &self.items[operation as usize];
@@ -184,7 +184,7 @@ impl<'a, M: Model> Sweep<'a, M> {
                 let mut next = from.clone();
                 next.state = state;
                 next.latest = next.latest.max(required.invoked);
-                next.placed.insert(place, operation);
+                next.placed.insert(position, operation);
                 next.after_optional = false;
                 self.add(next, item)?;
             }
@@ -206,7 +206,7 @@ impl<'a, M: Model> Sweep<'a, M> {
             overwriting.sort_unstable();
             overwriting.dedup();
             let results = overwriting.into_iter().filter_map(|kind| {
-                let result = self.chances.kinds[kind as usize].result?;
+                let result = self.optional.kinds[kind as usize].result?;
                 (result != from.state).then_some((kind, result))
             });
             kinds.extend(results);
@@ -214,14 +214,14 @@ impl<'a, M: Model> Sweep<'a, M> {
         let mut open = Vec::new();
         for (kind, state) in kinds {
             self.count(1)?;
-            let chances = &self.chances;
-            chances.open(kind as usize, now, from.latest, &from.used, &mut open);
+            let optional = &self.optional;
+            optional.open(kind as usize, now, from.latest, &from.used, &mut open);
             for number in &open {
                 let mut next = from.clone();
                 next.state = state;
-                next.latest = next.latest.max(self.chances.invoked(*number));
-                let place = next.used.partition_point(|used| used < number);
-                next.used.insert(place, *number);
+                next.latest = next.latest.max(self.optional.invoked(*number));
+                let position = next.used.partition_point(|used| used < number);
+                next.used.insert(position, *number);
                 next.after_optional = true;
                 self.add(next, item)?;
             }
@@ -232,10 +232,10 @@ impl<'a, M: Model> Sweep<'a, M> {
     /// Adds a configuration unless a known one subsumes it.
     fn add(&mut self, mut configuration: Configuration, item: u32) -> Result<(), Bound> {
         self.observe(&mut configuration)?;
-        if !self.enter(&configuration)? {
+        if !self.insert(&configuration)? {
             return Ok(());
         }
-        self.held += configuration.bytes();
+        self.held_bytes += configuration.bytes();
         if configuration.placed.binary_search(&item).is_ok() {
             self.reached.push(configuration);
         } else if configuration.after_optional {
@@ -254,11 +254,13 @@ impl<'a, M: Model> Sweep<'a, M> {
             let operation = self.open[index];
             let item = &self.items[operation as usize];
             if self.model.observes_only(item.call, item.answer)
-                && self.chances.stay(configuration.latest, item.invoked)
-                && let Err(place) = configuration.placed.binary_search(&operation)
+                && self
+                    .optional
+                    .expires_none(configuration.latest, item.invoked)
+                && let Err(position) = configuration.placed.binary_search(&operation)
                 && self.after(configuration.state, operation)?.is_some()
             {
-                configuration.placed.insert(place, operation);
+                configuration.placed.insert(position, operation);
                 configuration.latest = configuration.latest.max(item.invoked);
                 configuration.after_optional = false;
             }
@@ -268,13 +270,13 @@ impl<'a, M: Model> Sweep<'a, M> {
 
     /// Prunes subsumed configurations, and optional operations that have expired or that
     /// all configurations have used.
-    fn tidy(&mut self) -> Result<(), Bound> {
+    fn prune(&mut self) -> Result<(), Bound> {
         let mut reached = std::mem::take(&mut self.reached);
         if reached.len() > 1 {
             reached.sort_by_key(|configuration| (configuration.latest, configuration.used.len()));
             self.memo = Memo::new(self.bounds.memory_bytes);
             for configuration in reached {
-                if self.enter(&configuration)? {
+                if self.insert(&configuration)? {
                     self.reached.push(configuration);
                 }
             }
@@ -290,31 +292,31 @@ impl<'a, M: Model> Sweep<'a, M> {
         };
         let common: Vec<u32> = first.used.iter().copied().filter(all).collect();
         for number in &common {
-            self.chances.remove(*number);
+            self.optional.remove(*number);
         }
         for configuration in &mut self.reached {
-            let expired = self.chances.expired(configuration.latest);
+            let expired = self.optional.expired(configuration.latest);
             let keep = |used: &u32| *used >= expired && common.binary_search(used).is_err();
             configuration.used.retain(keep);
         }
         Ok(())
     }
 
-    fn enter(&mut self, configuration: &Configuration) -> Result<bool, Bound> {
+    fn insert(&mut self, configuration: &Configuration) -> Result<bool, Bound> {
         self.words.clear();
         self.words.push(configuration.state);
         self.words.extend_from_slice(&configuration.placed);
-        let expired = self.chances.expired(configuration.latest);
+        let expired = self.optional.expired(configuration.latest);
         let first = configuration.used.partition_point(|used| *used < expired);
         self.spent.clear();
         self.spent.push(expired);
         self.spent.extend_from_slice(&configuration.used[first..]);
-        self.count(1 + (self.words.len() + self.spent.len()) / WORDS_A_STEP)?;
-        let beside = self.held + self.states.bytes();
-        let entered = self.memo.enter(&self.words, &self.spent, beside);
-        let beneath = self.memo.take_steps() + self.states.take_steps();
-        self.count(usize::try_from(beneath).unwrap_or(usize::MAX))?;
-        let all = self.memo.bytes() + beside;
+        self.count(1 + (self.words.len() + self.spent.len()) / WORDS_PER_STEP)?;
+        let external_bytes = self.held_bytes + self.states.bytes();
+        let entered = self.memo.insert(&self.words, &self.spent, external_bytes);
+        let cache_steps = self.memo.take_steps() + self.states.take_steps();
+        self.count(usize::try_from(cache_steps).unwrap_or(usize::MAX))?;
+        let all = self.memo.bytes() + external_bytes;
         self.bytes = self.bytes.max(all);
         match entered {
             Ok(new) if all <= self.bounds.memory_bytes => Ok(new),
@@ -344,8 +346,8 @@ impl<'a, M: Model> Sweep<'a, M> {
         let item = &self.items[operation as usize];
         let mut found = Vec::new();
         if !self.model.overwrites(item.call, item.answer) {
-            self.count(self.chances.kinds.len() / KINDS_A_STEP)?;
-            for (number, kind) in (0..).zip(&self.chances.kinds) {
+            self.count(self.optional.kinds.len() / KINDS_PER_STEP)?;
+            for (number, kind) in (0..).zip(&self.optional.kinds) {
                 let fits = |result| {
                     let state = self.states.get(result);
                     self.model.step(state, item.call, item.answer).is_some()
@@ -368,10 +370,10 @@ impl<'a, M: Model> Sweep<'a, M> {
         if let Some(known) = &self.moves[state] {
             return Ok(known.clone());
         }
-        self.count(self.chances.moving.len() / KINDS_A_STEP)?;
+        self.count(self.optional.moving.len() / KINDS_PER_STEP)?;
         let mut found = Vec::new();
-        for &number in &self.chances.moving {
-            let kind = &self.chances.kinds[number as usize];
+        for &number in &self.optional.moving {
+            let kind = &self.optional.kinds[number as usize];
             let before = self.states.get(state as u32);
             let next = self.model.step(before, self.items[kind.item].call, None);
             if let Some(next) = next.filter(|next| next != before) {
@@ -389,8 +391,8 @@ impl<'a, M: Model> Sweep<'a, M> {
             return Ok(known.clone());
         }
         let mut found = Vec::new();
-        for number in 0..self.chances.kinds.len() {
-            if let Some(result) = self.chances.kinds[number].result
+        for number in 0..self.optional.kinds.len() {
+            if let Some(result) = self.optional.kinds[number].result
                 && !self.moves(result)?.is_empty()
             {
                 found.push(number as u32);

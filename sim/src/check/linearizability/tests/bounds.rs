@@ -1,7 +1,7 @@
 //! Tests of the bounds on checks that would otherwise not finish.
 
 use super::fixture::history;
-use crate::check::linearizability::search::{Found, Search, whole};
+use crate::check::linearizability::search::{Search, SearchResult, all_items};
 use crate::check::linearizability::{
     Bound, Bounds, CheckResult, Kv, KvState, Model, Register, UnknownReason, Verdict, check,
 };
@@ -31,7 +31,7 @@ fn within(bounds: Bounds) -> CheckResult {
 #[test]
 fn a_pathological_history_ends_as_unknown_within_its_memory() {
     let memory_bytes = 1 << 20;
-    let judgement = within(Bounds {
+    let result = within(Bounds {
         memory_bytes,
         ..Bounds::default()
     });
@@ -42,23 +42,20 @@ fn a_pathological_history_ends_as_unknown_within_its_memory() {
             bytes: memory_bytes,
         },
     };
-    assert_eq!(judgement.verdict, Verdict::Unknown(reason));
-    assert!(judgement.memory_bytes >= memory_bytes / 2, "{judgement:?}");
+    assert_eq!(result.verdict, Verdict::Unknown(reason));
+    assert!(result.memory_bytes >= memory_bytes / 2, "{result:?}");
     // The bound is checked after allocation, so one state may exceed it.
-    assert!(
-        judgement.memory_bytes <= memory_bytes + 1_000,
-        "{judgement:?}"
-    );
+    assert!(result.memory_bytes <= memory_bytes + 1_000, "{result:?}");
 }
 
 #[test]
 fn a_pathological_history_ends_as_unknown_within_its_steps() {
-    let judgement = within(Bounds {
+    let result = within(Bounds {
         steps: 5_000,
         ..Bounds::default()
     });
-    let Verdict::Unknown(reason) = judgement.verdict else {
-        panic!("{judgement:?}");
+    let Verdict::Unknown(reason) = result.verdict else {
+        panic!("{result:?}");
     };
     assert_eq!(reason.bound, Bound::Steps { steps: 5_000 });
     assert_eq!(
@@ -66,7 +63,7 @@ fn a_pathological_history_ends_as_unknown_within_its_steps() {
         "the bound of 5000 steps was hit with key \"a\""
     );
     // The fast search and the chronological pass also respect the bound.
-    assert_eq!(judgement.steps, 15_000);
+    assert_eq!(result.steps, 15_000);
 }
 
 #[test]
@@ -78,9 +75,9 @@ fn no_order_of_one_key_outweighs_that_another_is_not_known() {
         steps: 5_000,
         ..Bounds::default()
     };
-    let judgement = check(&Kv, &history(&Kv, &text), bounds);
-    let Verdict::Illegal(witness) = &judgement.verdict else {
-        panic!("{judgement:?}");
+    let result = check(&Kv, &history(&Kv, &text), bounds);
+    let Verdict::Illegal(witness) = &result.verdict else {
+        panic!("{result:?}");
     };
     assert_eq!(witness.key, "z");
 }
@@ -100,21 +97,18 @@ fn many_operations_of_unknown_outcome_are_no_trouble() {
         }
     }
     let text = lines.join("|");
-    let judgement = check(&Register, &history(&Register, &text), Bounds::default());
-    assert_eq!(judgement.verdict, Verdict::Linearizable);
-    assert!(judgement.steps < 20_000, "{judgement:?}");
+    let result = check(&Register, &history(&Register, &text), Bounds::default());
+    assert_eq!(result.verdict, Verdict::Linearizable);
+    assert!(result.steps < 20_000, "{result:?}");
     // One read too many of a value whose writes are all used up.
     let unused = "|2 :invoke :read nil|2 :ok :read 7";
-    let judgement = check(
+    let result = check(
         &Register,
         &history(&Register, &(text + unused)),
         Bounds::default(),
     );
-    assert!(
-        matches!(judgement.verdict, Verdict::Illegal(_)),
-        "{judgement:?}"
-    );
-    assert!(judgement.steps < 200_000, "{judgement:?}");
+    assert!(matches!(result.verdict, Verdict::Illegal(_)), "{result:?}");
+    assert!(result.steps < 200_000, "{result:?}");
 }
 
 #[test]
@@ -130,9 +124,9 @@ fn the_memory_of_states_counts() {
     };
     let history = history(&Kv, &lines.join("|"));
     let operations: Vec<_> = history.operations().iter().collect();
-    let items = whole(&Kv, &operations);
+    let items = all_items(&Kv, &operations);
     let mut search = Search::new(&Kv, &items, bounds);
-    assert_eq!(search.run(), Found::Nothing(Bound::Memory { bytes }));
+    assert_eq!(search.run(), SearchResult::Unknown(Bound::Memory { bytes }));
     // The bound is checked after allocation, so one state may exceed it.
     assert!(search.bytes() <= 17 << 20, "{}", search.bytes());
     assert_eq!(Kv.heap_bytes(&KvState(Some(long.as_str().into()))), 1_000);

@@ -16,11 +16,11 @@ pub(super) fn history<M: Model>(model: &M, text: &str) -> History<M::Call, M::An
     .0
 }
 
-pub(super) fn judged<M: Model>(model: &M, text: &str) -> CheckResult {
+pub(super) fn checked<M: Model>(model: &M, text: &str) -> CheckResult {
     check(model, &history(model, text), Bounds::default())
 }
 
 /// Returns the verdict as a short string.
-pub(super) fn word<M: Model>(model: &M, text: &str) -> &'static str {
-    judged(model, text).verdict.word()
+pub(super) fn verdict<M: Model>(model: &M, text: &str) -> &'static str {
+    checked(model, text).verdict.word()
 }

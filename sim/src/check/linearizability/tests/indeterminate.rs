@@ -10,9 +10,9 @@ use crate::history::{Outcome, Value};
 fn many_unknown_outcomes_among_many_values_are_decided_in_few_steps() {
     for unknown in [50, 300] {
         let history = registers(10_000, 10, 1_000_000, unknown);
-        let judgement = check(&Register, &history, Bounds::default());
-        assert_eq!(judgement.verdict, Verdict::Linearizable, "{unknown}");
-        assert!(judgement.steps < 4_000_000, "{unknown}: {judgement:?}");
+        let result = check(&Register, &history, Bounds::default());
+        assert_eq!(result.verdict, Verdict::Linearizable, "{unknown}");
+        assert!(result.steps < 4_000_000, "{unknown}: {result:?}");
     }
 }
 
@@ -29,9 +29,9 @@ fn a_stale_read_among_many_unknown_outcomes_is_found_with_the_fewest_facts() {
         })
         .collect();
     history = with_a_wrong_read(history, 1_000_000, reads[reads.len() - 60].clone());
-    let judgement = check(&Register, &history, Bounds::default());
-    let Verdict::Illegal(witness) = judgement.verdict else {
-        panic!("{judgement:?}");
+    let result = check(&Register, &history, Bounds::default());
+    let Verdict::Illegal(witness) = result.verdict else {
+        panic!("{result:?}");
     };
     assert_eq!(witness.culprit.process, "reader");
     assert!(witness.earliest && witness.minimal, "{witness}");

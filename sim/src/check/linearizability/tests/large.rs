@@ -104,16 +104,9 @@ pub(super) fn with_a_wrong_read(mut history: Registers, position: u64, value: Va
 fn ten_thousand_operations_of_ten_clients_take_few_steps() {
     for (values, unknown) in [(5, 0), (5, 5), (1_000_000, 2)] {
         let history = registers(10_000, 10, values, unknown);
-        let judgement = check(&Register, &history, Bounds::default());
-        assert_eq!(
-            judgement.verdict,
-            Verdict::Linearizable,
-            "{values} {unknown}"
-        );
-        assert!(
-            judgement.steps < 250_000,
-            "{values} {unknown}: {judgement:?}"
-        );
+        let result = check(&Register, &history, Bounds::default());
+        assert_eq!(result.verdict, Verdict::Linearizable, "{values} {unknown}");
+        assert!(result.steps < 250_000, "{values} {unknown}: {result:?}");
     }
 }
 
@@ -121,9 +114,9 @@ fn ten_thousand_operations_of_ten_clients_take_few_steps() {
 fn the_last_of_many_operations_is_found_wrong() {
     // This value was never written.
     let history = with_a_wrong_read(registers(2_000, 10, 5, 5), 1_000_000, Value::Int(-1));
-    let judgement = check(&Register, &history, Bounds::default());
-    let Verdict::Illegal(witness) = judgement.verdict else {
-        panic!("{judgement:?}");
+    let result = check(&Register, &history, Bounds::default());
+    let Verdict::Illegal(witness) = result.verdict else {
+        panic!("{result:?}");
     };
     assert_eq!(witness.culprit.process, "reader");
     assert!(witness.earliest && witness.minimal, "{witness}");

@@ -64,8 +64,8 @@ fn texts(operations: usize, clients: u64) -> Texts {
     history
 }
 
-fn witness(judgement: CheckResult) -> Witness {
-    match judgement.verdict {
+fn witness(result: CheckResult) -> Witness {
+    match result.verdict {
         Verdict::Illegal(witness) => *witness,
         verdict @ (Verdict::Linearizable | Verdict::Unknown(_)) => panic!("{verdict:?}"),
     }
@@ -75,13 +75,13 @@ fn witness(judgement: CheckResult) -> Witness {
 fn answers_with_one_cause_each_tell_the_order_for_any_number_of_clients() {
     for unknown in [0, 20] {
         let history = registers(5_000, 50, 1_000_000, unknown);
-        let judgement = check(&Register, &history, Bounds::default());
-        assert_eq!(judgement.verdict, Verdict::Linearizable, "{unknown}");
-        assert!(judgement.steps < 500_000, "{judgement:?}");
+        let result = check(&Register, &history, Bounds::default());
+        assert_eq!(result.verdict, Verdict::Linearizable, "{unknown}");
+        assert!(result.steps < 500_000, "{result:?}");
     }
-    let judgement = check(&Kv, &texts(5_000, 50), Bounds::default());
-    assert_eq!(judgement.verdict, Verdict::Linearizable);
-    assert!(judgement.steps < 500_000, "{judgement:?}");
+    let result = check(&Kv, &texts(5_000, 50), Bounds::default());
+    assert_eq!(result.verdict, Verdict::Linearizable);
+    assert!(result.steps < 500_000, "{result:?}");
 }
 
 /// The last of thousands of responses reports no value, which any earlier put contradicts.
@@ -115,11 +115,8 @@ fn what_cannot_be_decided_ends_as_unknown_within_its_steps() {
         steps,
         ..Bounds::default()
     };
-    let judgement = check(&Register, &history, bounds);
+    let result = check(&Register, &history, bounds);
     // Each of the four searches respects the bound separately.
-    assert!(judgement.steps <= 4 * steps, "{judgement:?}");
-    assert!(
-        !matches!(judgement.verdict, Verdict::Illegal(_)),
-        "{judgement:?}"
-    );
+    assert!(result.steps <= 4 * steps, "{result:?}");
+    assert!(!matches!(result.verdict, Verdict::Illegal(_)), "{result:?}");
 }

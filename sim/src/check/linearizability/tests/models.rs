@@ -1,6 +1,6 @@
 //! Tests of each model's semantics.
 
-use super::fixture::{judged, word};
+use super::fixture::{checked, word};
 use crate::check::linearizability::{Counter, Kv, Lock, Register};
 
 const YES: &str = "linearizable";
@@ -9,7 +9,7 @@ const NO: &str = "not linearizable";
 #[test]
 fn a_read_sees_the_last_write() {
     let read = |value: &str| {
-        word(
+        verdict(
             &Register,
             &format!("1 :invoke :write 3|1 :ok :write 3|2 :invoke :read nil|2 :ok :read {value}"),
         )
@@ -22,7 +22,7 @@ fn a_read_sees_the_last_write() {
 #[test]
 fn a_read_beside_a_write_sees_either() {
     let read = |value: &str| {
-        word(
+        verdict(
             &Register,
             &format!("1 :invoke :write 3|2 :invoke :read nil|2 :ok :read {value}|1 :ok :write 3"),
         )
@@ -38,7 +38,7 @@ fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
         for value in values {
             text += &format!("|2 :invoke :read nil|2 :ok :read {value}");
         }
-        word(&Register, &text)
+        verdict(&Register, &text)
     };
     assert_eq!(reads(&[2, 2]), YES);
     assert_eq!(reads(&[2, 1, 1]), YES);
@@ -46,20 +46,20 @@ fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
     assert_eq!(reads(&[2, 1, 2]), NO);
     // An operation still pending at the end of the history is indeterminate.
     let open = "1 :invoke :write 1|2 :invoke :read nil|2 :ok :read 1";
-    assert_eq!(word(&Register, open), YES);
+    assert_eq!(verdict(&Register, open), YES);
 }
 
 #[test]
 fn what_failed_did_not_happen() {
     let text = "1 :invoke :write 1|1 :fail :write 1|2 :invoke :read nil|2 :ok :read";
-    assert_eq!(word(&Register, &format!("{text} 1")), NO);
-    assert_eq!(word(&Register, &format!("{text} nil")), YES);
+    assert_eq!(verdict(&Register, &format!("{text} 1")), NO);
+    assert_eq!(verdict(&Register, &format!("{text} nil")), YES);
 }
 
 #[test]
 fn a_cas_swaps_what_it_names_or_has_seen_another() {
     let cas = |old: u8, answer: &str| {
-        word(
+        verdict(
             &Register,
             &format!(
                 "1 :invoke :write 1|1 :ok :write 1|2 :invoke :cas [{old} 5]|2 :ok :cas {answer}"
@@ -74,19 +74,19 @@ fn a_cas_swaps_what_it_names_or_has_seen_another() {
 #[test]
 fn keys_are_objects_of_their_own() {
     let text = "1 :invoke :write [x 1]|1 :ok :write [x 1]|1 :invoke :read [y nil]|1 :ok :read";
-    let judgement = judged(&Register, &format!("{text} [y nil]"));
-    assert_eq!((judgement.verdict.word(), judgement.keys), (YES, 2));
-    assert_eq!(word(&Register, &format!("{text} [y 1]")), NO);
+    let result = checked(&Register, &format!("{text} [y nil]"));
+    assert_eq!((result.verdict.word(), result.keys), (YES, 2));
+    assert_eq!(verdict(&Register, &format!("{text} [y 1]")), NO);
 }
 
 #[test]
 fn appends_add_up_and_missing_is_not_empty() {
     let text = "1 :invoke :append [k a]|1 :ok :append [k a]|1 :invoke :append [k b]|1 :ok :append [k b]|1 :invoke :get [k nil]|1 :ok :get";
     // The response has the same key as the call.
-    assert_eq!(word(&Kv, &format!("{text} [k ab]")), YES);
-    assert_eq!(word(&Kv, &format!("{text} [k ba]")), NO);
+    assert_eq!(verdict(&Kv, &format!("{text} [k ab]")), YES);
+    assert_eq!(verdict(&Kv, &format!("{text} [k ba]")), NO);
     let put = |text: &str, seen: &str| {
-        word(
+        verdict(
             &Kv,
             &format!(
                 "1 :invoke :{text}|1 :ok :{text}|2 :invoke :get [k nil]|2 :ok :get [k {seen}]"
@@ -105,7 +105,7 @@ fn a_lock_has_one_holder() {
         |process: u8| format!("{process} :invoke :acquire nil|{process} :ok :acquire nil");
     let release =
         |process: u8| format!("{process} :invoke :release nil|{process} :ok :release nil");
-    let history = |parts: &[String]| word(&Lock, &parts.join("|"));
+    let history = |parts: &[String]| verdict(&Lock, &parts.join("|"));
     assert_eq!(history(&[acquire(1), release(1), acquire(2)]), YES);
     assert_eq!(history(&[acquire(1), acquire(2)]), NO);
     assert_eq!(history(&[acquire(1), release(2)]), NO);
@@ -118,9 +118,13 @@ fn a_lock_has_one_holder() {
 #[test]
 fn a_lease_that_may_have_ended_lets_another_in_and_its_holder_not_back() {
     let text = "1 :invoke :acquire nil|1 :ok :acquire 7|1 :invoke :release nil|1 :info :release nil|2 :invoke :acquire nil|2 :ok :acquire";
-    assert_eq!(word(&Lock, &format!("{text} 8")), YES);
-    assert_eq!(word(&Lock, &format!("{text} 7")), NO, "the token must rise");
-    assert_eq!(word(&Lock, &format!("{text} nil")), YES);
+    assert_eq!(verdict(&Lock, &format!("{text} 8")), YES);
+    assert_eq!(
+        verdict(&Lock, &format!("{text} 7")),
+        NO,
+        "the token must rise"
+    );
+    assert_eq!(verdict(&Lock, &format!("{text} nil")), YES);
 }
 
 #[test]
@@ -128,7 +132,7 @@ fn a_counter_counts_each_addition_once() {
     let read = |value: &str| {
         let text = "1 :invoke :add 2|1 :ok :add 2|2 :invoke :add 3|2 :info :add :timed-out";
         let read = "3 :invoke :read nil|3 :ok :read";
-        word(&Counter, &format!("{text}|{read} {value}"))
+        verdict(&Counter, &format!("{text}|{read} {value}"))
     };
     assert_eq!(
         [read("2"), read("5"), read("3"), read("8")],
@@ -140,15 +144,15 @@ fn a_counter_counts_each_addition_once() {
 fn a_counter_begins_at_zero_and_answers_the_sum() {
     let add = |answer: &str| {
         let text = "1 :invoke :cas [0 4]|1 :ok :cas [0 4]|1 :invoke :add -1|1 :ok :add";
-        word(&Counter, &format!("{text} {answer}"))
+        verdict(&Counter, &format!("{text} {answer}"))
     };
     assert_eq!([add("nil"), add("3"), add("2")], [YES, YES, NO]);
     // Jepsen repeats what was added.
     assert_eq!(add("-1"), YES);
     let full = "1 :invoke :write 9223372036854775807|1 :ok :write nil|1 :invoke :add 1|1";
-    assert_eq!(word(&Counter, &format!("{full} :ok :add nil")), NO);
+    assert_eq!(verdict(&Counter, &format!("{full} :ok :add nil")), NO);
     assert_eq!(
-        word(&Counter, &format!("{full} :info :add :timed-out")),
+        verdict(&Counter, &format!("{full} :info :add :timed-out")),
         YES
     );
 }

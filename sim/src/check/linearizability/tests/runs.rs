@@ -9,7 +9,7 @@ use crate::isolation::Ending;
 use crate::outcome::Violation;
 use crate::world::World;
 
-fn said(lines: &[&str]) -> History {
+fn noted(lines: &[&str]) -> History {
     lines
         .iter()
         .fold(History::new().started(), |history, line| {
@@ -34,7 +34,7 @@ fn a_history_with_an_order_passes() {
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":1}"#,
     ];
-    assert!(broken(said(&lines)).is_empty());
+    assert!(broken(noted(&lines)).is_empty());
 }
 
 #[test]
@@ -45,7 +45,7 @@ fn a_history_without_one_is_violated_with_its_witness() {
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":2}"#,
     ];
-    let violations = broken(said(&lines).note("another").note("history other {}"));
+    let violations = broken(noted(&lines).note("another").note("history other {}"));
     let [violation] = violations.as_slice() else {
         panic!("{violations:?}");
     };
@@ -74,7 +74,7 @@ fn a_client_that_asks_again_has_given_up() {
         r#"{"process":"a","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"a","type":"ok","value":1}"#,
     ];
-    assert!(broken(said(&lines)).is_empty());
+    assert!(broken(noted(&lines)).is_empty());
 }
 
 #[test]
@@ -92,7 +92,7 @@ fn what_is_not_known_never_passes() {
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":1}"#,
     ];
-    let violations = said(&lines).violations(&mut checker);
+    let violations = noted(&lines).violations(&mut checker);
     let [violation] = violations.as_slice() else {
         panic!("{violations:?}");
     };
@@ -106,7 +106,7 @@ fn what_is_not_known_never_passes() {
 #[test]
 fn what_cannot_be_read_or_is_not_there_never_passes() {
     let invariants = |lines: &[&str]| -> Vec<String> {
-        let violations = broken(said(lines));
+        let violations = broken(noted(lines));
         violations
             .into_iter()
             .map(|violation| violation.invariant)
@@ -119,15 +119,15 @@ fn what_cannot_be_read_or_is_not_there_never_passes() {
     assert_eq!(invariants(&[foreign]), ["readable"]);
 }
 
-/// Returns a run in which clients record acquiring the lock in turn. If `hasty`, the second
+/// Returns a run in which clients record acquiring the lock in turn. If `overlap`, the second
 /// does not wait for the release.
-fn locks(hasty: bool) -> crate::Run {
+fn locks(overlap: bool) -> crate::Run {
     let drive = move |world: World| async move {
         let recorder = HistoryRecorder::of_world(&world, "locks");
         let first = recorder.invoke("first", "acquire", Some("l"), ());
         world.sleep(std::time::Duration::from_millis(1)).await;
         first.ok(1_i64);
-        if !hasty {
+        if !overlap {
             recorder.invoke("first", "release", Some("l"), ()).ok(true);
         }
         recorder

@@ -7,12 +7,12 @@ use steadfast::Label;
 
 use super::reference::has_order;
 use crate::check::linearizability::search::{
-    Found, Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, Sweep, first_stale, of_use, refute,
-    until, whole,
+    Item, NEVER, Operations, REFUTE_STEPS_MAX, Search, SearchResult, Sweep, all_items, first_stale,
+    items_until, of_use, refute,
 };
 use crate::check::linearizability::witness::SHOWN_MAX;
-use crate::check::linearizability::witness::core;
 use crate::check::linearizability::witness::explain;
+use crate::check::linearizability::witness::minimal_conflict;
 use crate::check::linearizability::{
     Bounds, Counter, CounterAnswer, CounterCall, Kv, KvAnswer, KvCall, Lock, LockAnswer, LockCall,
     Model, Register, RegisterAnswer, RegisterCall,
@@ -35,7 +35,7 @@ type Small<M> = Vec<(
 )>;
 
 /// Up to eight operations that overlap a little, most of them ok.
-fn small<M>(said: impl Strategy<Value = (M::Call, M::Answer)>) -> impl Strategy<Value = Small<M>>
+fn small<M>(calls: impl Strategy<Value = (M::Call, M::Answer)>) -> impl Strategy<Value = Small<M>>
 where
     M: Model,
     M::Call: std::fmt::Debug,
@@ -47,7 +47,7 @@ where
         2 => Just(End::Unknown),
         2 => Just(End::Weakened),
     ];
-    let operation = (said, 0_u64..6, 1_u64..7, end);
+    let operation = (calls, 0_u64..6, 1_u64..7, end);
     prop::collection::vec(operation, 1..8).prop_map(|drawn| {
         let numbered = (0_u64..).zip(drawn);
         let operations = numbered.map(|(number, ((call, answer), late, long, end))| {
@@ -139,29 +139,31 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
     let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
     let weakened = |index: usize| small[index].1 != End::Weakened;
     for items in [
-        whole(model, &operations),
-        until(model, &operations, NEVER, weakened),
+        all_items(model, &operations),
+        items_until(model, &operations, NEVER, weakened),
     ] {
         let expected = if has_order(model, &items) {
-            Found::Order
+            SearchResult::Linearizable
         } else {
-            Found::NoOrder
+            SearchResult::Illegal
         };
         let mut search = Search::new(model, &items, Bounds::default());
         assert_eq!(search.run(), expected);
-        let mut hasty = Search::new(model, &items, Bounds::default());
-        hasty.hasten();
-        assert!(hasty.run() != Found::Order || expected == Found::Order);
+        let mut greedy = Search::new(model, &items, Bounds::default());
+        greedy.set_greedy();
+        assert!(
+            greedy.run() != SearchResult::Linearizable || expected == SearchResult::Linearizable
+        );
         let mut sweep = Sweep::new(model, &items, Bounds::default());
         assert_eq!(sweep.run(), expected);
-        let found = if has_order(model, &of_use(model, items)) {
-            Found::Order
+        let found = if has_order(model, &prune_optional(model, items)) {
+            SearchResult::Linearizable
         } else {
-            Found::NoOrder
+            SearchResult::Illegal
         };
         assert_eq!(found, expected, "what is of no use makes no difference");
     }
-    let order = has_order(model, &whole(model, &operations));
+    let order = has_order(model, &all_items(model, &operations));
     let last = operations
         .iter()
         .filter_map(|operation| operation.completed);
@@ -177,9 +179,9 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
 
 /// Asserts that the witness of a non-linearizable history is accurate.
 fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
-    let items = whole(model, operations);
+    let items = all_items(model, operations);
     let mut search = Search::new(model, &items, Bounds::default());
-    if search.run() == Found::Order {
+    if search.run() == SearchResult::Linearizable {
         return;
     }
     let farthest = search.farthest();
@@ -189,21 +191,26 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
     let history = |end, keep: &[usize]| -> bool {
         has_order(
             model,
-            &until(model, operations, end, |index| keep.contains(&index)),
+            &items_until(model, operations, end, |index| keep.contains(&index)),
         )
     };
     let all: Vec<usize> = (0..operations.len()).collect();
     assert!(witness.earliest);
     assert!(!history(end, &all), "there is no order up to the culprit");
     assert!(history(end - 1, &all), "there is one up to just before");
-    let core = core(model, operations, end, Bounds::default());
-    assert!(core.minimal);
+    let conflict = minimal_conflict(model, operations, end, Bounds::default());
+    assert!(conflict.minimal);
     assert!(
-        !history(end, &core.facts),
+        !history(end, &conflict.facts),
         "the facts contradict each other"
     );
-    for fact in &core.facts {
-        let others: Vec<usize> = core.facts.iter().copied().filter(|f| f != fact).collect();
+    for fact in &conflict.facts {
+        let others: Vec<usize> = conflict
+            .facts
+            .iter()
+            .copied()
+            .filter(|f| f != fact)
+            .collect();
         assert!(history(end, &others), "without {fact} they do not");
     }
     let shown = witness.possible_count.map(|count| count.min(SHOWN_MAX));
@@ -215,8 +222,8 @@ fn explains<M: Model>(model: &M, operations: &Operations<'_, M>) {
 /// of the search.
 fn weakening_is_sound<M: Model>(model: &M, small: &Small<M>, end: u64, kept: usize) {
     let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
-    let weaker = until(model, &operations, end, |index| kept >> index & 1 == 1);
-    let strong = whole(model, &operations);
+    let weaker = items_until(model, &operations, end, |index| kept >> index & 1 == 1);
+    let strong = all_items(model, &operations);
     assert!(has_order(model, &weaker) || !has_order(model, &strong));
 }
 
@@ -300,7 +307,7 @@ fn small_histories_are_of_both_kinds() {
     for _ in 0..400 {
         let small = strategy.new_tree(&mut runner).unwrap().current();
         let operations: Vec<_> = small.iter().map(|(operation, _)| operation).collect();
-        let items: Vec<Item<'_, Register>> = whole(&Register, &operations);
+        let items: Vec<Item<'_, Register>> = all_items(&Register, &operations);
         if has_order(&Register, &items) {
             with += 1;
         } else {

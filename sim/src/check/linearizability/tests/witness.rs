@@ -1,10 +1,10 @@
 //! Tests of witnesses for non-linearizable histories.
 
-use super::fixture::judged;
+use super::fixture::checked;
 use crate::check::linearizability::{Kv, Register, Verdict, Witness};
 
 fn witness(text: &str) -> Witness {
-    match judged(&Register, text).verdict {
+    match checked(&Register, text).verdict {
         Verdict::Illegal(witness) => *witness,
         verdict @ (Verdict::Linearizable | Verdict::Unknown(_)) => panic!("{verdict:?}"),
     }
@@ -82,7 +82,7 @@ fn long_texts_are_shown_by_their_ends() {
     let text = format!(
         "1 :invoke :put [k {long}]|1 :ok :put [k {long}]|1 :invoke :get [k nil]|1 :ok :get [k no]"
     );
-    let Verdict::Illegal(witness) = judged(&Kv, &text).verdict else {
+    let Verdict::Illegal(witness) = checked(&Kv, &text).verdict else {
         panic!("a wrong read");
     };
     let text = witness.to_string();

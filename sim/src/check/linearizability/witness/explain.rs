@@ -2,10 +2,10 @@
 
 use steadfast::Label;
 
-use super::minimal_conflict::core;
-use super::{Fact, Placement, SHOWN_MAX, Witness, clipped, clipped_at};
+use super::minimal_conflict::minimal_conflict;
+use super::{Fact, Placement, SHOWN_MAX, Witness, truncate, truncate_at};
 use crate::check::linearizability::search::{
-    Found, NEVER, Operations, SEARCH_COST, Search, decide, refute, until,
+    NEVER, Operations, SEARCH_COST, Search, SearchResult, decide, items_until, refute,
 };
 use crate::check::linearizability::{Bounds, Model};
 use crate::history::Outcome;
@@ -40,10 +40,10 @@ pub(crate) fn explain<'a, M: Model>(
     let end = operations[culprit]
         .completed
         .map_or(NEVER, |moment| moment.position);
-    let core = core(model, operations, end, bounds);
-    let facts = core.facts.iter().map(|index| operations[*index]);
+    let conflict = minimal_conflict(model, operations, end, bounds);
+    let facts = conflict.facts.iter().map(|index| operations[*index]);
     let start = facts.map(|fact| fact.invoked.position).min().unwrap_or(end);
-    let others = others(model, operations, &core.facts, (start, end));
+    let others = others(model, operations, &conflict.facts, (start, end));
     let shown = |indices: &[usize]| -> Vec<Fact> {
         let last = &indices[indices.len().saturating_sub(SHOWN_MAX)..];
         last.iter()
@@ -56,9 +56,9 @@ pub(crate) fn explain<'a, M: Model>(
         earliest,
         possible: Vec::new(),
         possible_count: None,
-        facts: shown(&core.facts),
-        facts_count: core.facts.len(),
-        minimal: core.minimal,
+        facts: shown(&conflict.facts),
+        facts_count: conflict.facts.len(),
+        minimal: conflict.minimal,
         window: (start, end),
         others: shown(&others),
         others_count: others.len(),
@@ -75,7 +75,7 @@ pub(crate) fn explain<'a, M: Model>(
 fn culprit<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
-    (farthest, wrong): (u64, u64),
+    (farthest, illegal_at): (u64, u64),
     bounds: Bounds,
 ) -> (usize, bool) {
     let mut ends: Vec<(u64, usize)> = operations
@@ -83,29 +83,29 @@ fn culprit<'a, M: Model>(
         .enumerate()
         .filter(|(_, operation)| matches!(operation.outcome, Outcome::Ok(_)))
         .filter_map(|(index, operation)| Some((operation.completed?.position, index)))
-        .filter(|(end, _)| (farthest..=wrong).contains(end))
+        .filter(|(end, _)| (farthest..=illegal_at).contains(end))
         .collect();
     ends.sort_unstable();
-    let mut left = CULPRIT_STEPS_MAX.min(bounds.steps);
+    let mut steps_left = CULPRIT_STEPS_MAX.min(bounds.steps);
     let mut has_order = |index: usize| {
         let end = ends[index].0;
-        let share = left / SHARE;
+        let share = steps_left / SHARE;
         let mut rest = share;
         let refuted = refute(model, operations, end, bounds, &mut rest);
-        left -= share - rest;
+        steps_left -= share - rest;
         if refuted.is_some() {
-            return Found::NoOrder;
+            return SearchResult::Illegal;
         }
-        let items = until(model, operations, end, |_| true);
+        let items = items_until(model, operations, end, |_| true);
         let mut search = Search::new(model, &items, limited(bounds));
         let found = search.run();
-        if !matches!(found, Found::Nothing(_)) {
+        if !matches!(found, SearchResult::Unknown(_)) {
             return found;
         }
-        left -= (search.steps() * SEARCH_COST).min(left);
-        let steps = left / 2;
+        steps_left -= (search.steps() * SEARCH_COST).min(steps_left);
+        let steps = steps_left / 2;
         let (found, steps) = decide(model, &items, Bounds { steps, ..bounds });
-        left -= steps.min(left);
+        steps_left -= steps.min(steps_left);
         found
     };
     // The prefix before the first candidate is linearizable, because the search reached it.
@@ -113,9 +113,9 @@ fn culprit<'a, M: Model>(
     let (mut middle, mut stride) = (first, 1);
     while first < last {
         match has_order(middle) {
-            Found::NoOrder => last = middle,
-            Found::Order => first = middle + 1,
-            Found::Nothing(_) => {
+            SearchResult::Illegal => last = middle,
+            SearchResult::Linearizable => first = middle + 1,
+            SearchResult::Unknown(_) => {
                 first = middle + 1;
                 certain = false;
             }
@@ -160,41 +160,41 @@ fn observe<'a, M: Model>(
     bounds: Bounds,
     witness: &mut Witness,
 ) {
-    let items = until(model, operations, witness.window.1, |_| true);
+    let items = items_until(model, operations, witness.window.1, |_| true);
     let Some(watched) = items.iter().position(|item| item.source == culprit) else {
         return;
     };
     let mut search = Search::new(model, &items, limited(bounds));
     search.watch(watched);
-    let all = search.run() == Found::NoOrder;
+    let all = search.run() == SearchResult::Illegal;
     let observed = search.observed();
     let shown = observed.states.iter().take(SHOWN_MAX);
     let shown: Vec<String> = shown.map(ToString::to_string).collect();
     if let Outcome::Ok(answer) = &operations[culprit].outcome {
         // If two long strings differ in the middle, show that part.
         let answer = answer.to_string();
-        let alike = |state: &String| {
+        let common_prefix = |state: &String| {
             answer
                 .chars()
                 .zip(state.chars())
                 .take_while(|(l, r)| l == r)
                 .count()
         };
-        let apart = shown.iter().map(alike).max().unwrap_or(0);
-        witness.culprit.answer = Some(clipped_at(&answer, apart));
+        let first_difference = shown.iter().map(common_prefix).max().unwrap_or(0);
+        witness.culprit.answer = Some(truncate_at(&answer, first_difference));
         witness.possible = shown
             .iter()
-            .map(|state| clipped_at(state, alike(state)))
+            .map(|state| truncate_at(state, common_prefix(state)))
             .collect();
     } else {
-        witness.possible = shown.iter().map(clipped).collect();
+        witness.possible = shown.iter().map(truncate).collect();
     }
     witness.possible_count = all.then_some(observed.states.len());
     witness.order_count = observed.path.len();
     let last = &observed.path[observed.path.len().saturating_sub(SHOWN_MAX)..];
     let placement = |(item, state): &(usize, M::State)| Placement {
         operation: Fact::new(operations[items[*item].source]),
-        state: clipped(state),
+        state: truncate(state),
     };
     witness.order = last.iter().map(placement).collect();
 }

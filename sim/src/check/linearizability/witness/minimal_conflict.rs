@@ -1,7 +1,7 @@
 //! Shrinks a contradiction to a minimal set of results.
 
 use crate::check::linearizability::search::{
-    Found, Operations, answered, decide, of_use, refute, until,
+    Operations, SearchResult, answered, decide, items_until, of_use, refute,
 };
 use crate::check::linearizability::{Bounds, Model};
 
@@ -12,13 +12,13 @@ const STEPS_MAX: u64 = 2_000_000;
 const SHARE: u64 = 8;
 
 /// Setup cost of an attempt, in steps per operation.
-const STEPS_AN_ITEM: u64 = 2;
+const STEPS_PER_ITEM: u64 = 2;
 
 /// Memory limit of an attempt, in bytes.
 const MEMORY_BYTES_MAX: usize = 32 << 20;
 
 /// Results in a history that contradict each other.
-pub(crate) struct Core {
+pub(crate) struct Conflict {
     /// The operations, in completion order.
     pub(crate) facts: Vec<usize>,
     /// Whether removing any one result resolves the contradiction. `false` if a bound was
@@ -41,31 +41,35 @@ struct Shrinking<'a, 'b, M: Model> {
 /// contradiction. Instead it is *weakened*: it may have taken effect within its interval,
 /// with any result, or not at all. Weakening only adds linearizations, so a contradiction
 /// that remains also exists in the original history.
-pub(crate) fn core<'a, M: Model>(
+pub(crate) fn minimal_conflict<'a, M: Model>(
     model: &'a M,
     operations: &Operations<'a, M>,
     end: u64,
     bounds: Bounds,
-) -> Core {
+) -> Conflict {
     let mut steps_left = STEPS_MAX.min(bounds.steps);
     let Some(facts) = refute(model, operations, end, bounds, &mut steps_left) else {
-        let facts = answered::<M>(operations, end);
+        let facts = succeeded::<M>(operations, end);
         return shrink(model, operations, end, &facts, bounds, steps_left);
     };
     // An operation that is irrelevant to all these results is irrelevant to any subset.
-    let items = until(model, operations, end, |index| facts.contains(&index));
-    let items = of_use(model, items);
-    let mut near: Vec<usize> = items.iter().map(|item| item.source).collect();
-    near.extend(&facts);
-    near.sort_unstable();
-    near.dedup();
-    let place = |fact: &usize| near.binary_search(fact).ok();
-    let places: Vec<usize> = facts.iter().filter_map(place).collect();
-    let among: Vec<_> = near.iter().map(|index| operations[*index]).collect();
-    let core = shrink(model, &among, end, &places, bounds, steps_left);
-    Core {
-        facts: core.facts.iter().map(|place| near[*place]).collect(),
-        minimal: core.minimal,
+    let items = items_until(model, operations, end, |index| facts.contains(&index));
+    let items = prune_optional(model, items);
+    let mut relevant: Vec<usize> = items.iter().map(|item| item.source).collect();
+    relevant.extend(&facts);
+    relevant.sort_unstable();
+    relevant.dedup();
+    let index = |fact: &usize| relevant.binary_search(fact).ok();
+    let indices: Vec<usize> = facts.iter().filter_map(index).collect();
+    let subset: Vec<_> = relevant.iter().map(|index| operations[*index]).collect();
+    let conflict = shrink(model, &subset, end, &indices, bounds, steps_left);
+    Conflict {
+        facts: conflict
+            .facts
+            .iter()
+            .map(|index| relevant[*index])
+            .collect(),
+        minimal: conflict.minimal,
     }
 }
 
@@ -76,7 +80,7 @@ fn shrink<'a, M: Model>(
     facts: &[usize],
     bounds: Bounds,
     steps_left: u64,
-) -> Core {
+) -> Conflict {
     let mut kept = vec![false; operations.len()];
     facts.iter().for_each(|fact| kept[*fact] = true);
     let mut shrinking = Shrinking {
@@ -92,7 +96,7 @@ fn shrink<'a, M: Model>(
     };
     let minimal = shrinking.weaken(facts);
     let facts = facts.iter().copied().filter(|fact| shrinking.kept[*fact]);
-    Core {
+    Conflict {
         facts: facts.collect(),
         minimal,
     }
@@ -102,22 +106,22 @@ impl<M: Model> Shrinking<'_, '_, M> {
     /// Returns whether the kept results contradict each other, or `None` if a bound was
     /// hit.
     fn contradicts(&mut self) -> Option<bool> {
-        let items = until(self.model, self.operations, self.end, |index| {
+        let items = items_until(self.model, self.operations, self.end, |index| {
             self.kept[index]
         });
-        let items = of_use(self.model, items);
+        let items = prune_optional(self.model, items);
         let bounds = Bounds {
             steps: self.steps_left / SHARE,
             ..self.bounds
         };
         let (found, steps) = decide(self.model, &items, bounds);
         // Include the setup cost.
-        let all = steps + items.len() as u64 * STEPS_AN_ITEM;
+        let all = steps + items.len() as u64 * STEPS_PER_ITEM;
         self.steps_left -= all.min(self.steps_left);
         match found {
-            Found::Order => Some(false),
-            Found::NoOrder => Some(true),
-            Found::Nothing(_) => None,
+            SearchResult::Linearizable => Some(false),
+            SearchResult::Illegal => Some(true),
+            SearchResult::Unknown(_) => None,
         }
     }
 
@@ -126,11 +130,11 @@ impl<M: Model> Shrinking<'_, '_, M> {
     /// necessary. A necessary result stays necessary when others are weakened, so testing
     /// each once is enough.
     fn weaken(&mut self, facts: &[usize]) -> bool {
-        let mut portion = facts.len() / 2;
+        let mut chunk_size = facts.len() / 2;
         let mut minimal = facts.len() <= 1;
-        while portion > 0 {
+        while chunk_size > 0 {
             minimal = true;
-            for part in facts.chunks(portion) {
+            for part in facts.chunks(chunk_size) {
                 let part: Vec<usize> = part
                     .iter()
                     .copied()
@@ -143,13 +147,13 @@ impl<M: Model> Shrinking<'_, '_, M> {
                     return false;
                 }
                 part.iter().for_each(|fact| self.kept[*fact] = false);
-                let still = self.contradicts();
-                if still != Some(true) {
+                let remains = self.contradicts();
+                if remains != Some(true) {
                     part.iter().for_each(|fact| self.kept[*fact] = true);
                 }
-                minimal &= still.is_some();
+                minimal &= remains.is_some();
             }
-            portion /= 2;
+            chunk_size /= 2;
         }
         minimal
     }

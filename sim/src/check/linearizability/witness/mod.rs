@@ -10,7 +10,7 @@ use steadfast::Label;
 
 pub(super) use self::explain::explain;
 #[cfg(test)]
-pub(super) use self::minimal_conflict::core;
+pub(super) use self::minimal_conflict::minimal_conflict;
 use crate::history::{Moment, Operation, Outcome};
 
 /// Maximum number of entries shown per list.
@@ -44,9 +44,9 @@ impl Fact {
     pub(crate) fn new<C: fmt::Display, A: fmt::Display>(operation: &Operation<C, A>) -> Self {
         Self {
             process: operation.process.clone(),
-            call: clipped(&operation.call),
+            call: truncate(&operation.call),
             answer: match &operation.outcome {
-                Outcome::Ok(answer) => Some(clipped(answer)),
+                Outcome::Ok(answer) => Some(truncate(answer)),
                 Outcome::Failed | Outcome::Unknown => None,
             },
             invoked: operation.invoked.position,
@@ -63,7 +63,7 @@ impl fmt::Display for Fact {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         let end = self.completed.map(|end| end.to_string());
         let end = end.unwrap_or_else(|| "?".to_owned());
-        let process = clipped(&self.process);
+        let process = truncate(&self.process);
         write!(
             f,
             "{:>6} to {end:<6}  process {process}: {}",
@@ -132,7 +132,7 @@ impl Witness {
     /// as "line".
     #[must_use]
     pub fn text(&self, place: &str) -> String {
-        let shown = Shown {
+        let shown = DisplayWitness {
             witness: self,
             place,
         };
@@ -143,7 +143,7 @@ impl Witness {
     fn write(&self, text: &mut fmt::Formatter<'_>, place: &str) -> fmt::Result {
         let (start, end) = self.window;
         if !self.key.is_empty() {
-            write!(text, "key {:?}: ", clipped(&self.key))?;
+            write!(text, "key {:?}: ", truncate(&self.key))?;
         }
         let folded = self.facts_count - self.facts.len();
         let facts = self
@@ -208,12 +208,12 @@ impl Witness {
 }
 
 /// A witness with the unit of its positions.
-struct Shown<'a> {
+struct DisplayWitness<'a> {
     witness: &'a Witness,
     place: &'a str,
 }
 
-impl fmt::Display for Shown<'_> {
+impl fmt::Display for DisplayWitness<'_> {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         self.witness.write(f, self.place)
     }
@@ -233,7 +233,7 @@ fn more(text: &mut fmt::Formatter<'_>, count: usize, which: &str) -> fmt::Result
 }
 
 /// Truncates a long string to a window around the character index `place`.
-pub(crate) fn clipped_at(shown: &str, place: usize) -> String {
+pub(crate) fn truncate_at(shown: &str, place: usize) -> String {
     let count = shown.chars().count();
     if count <= CHARS_MAX {
         return shown.to_owned();
@@ -246,7 +246,7 @@ pub(crate) fn clipped_at(shown: &str, place: usize) -> String {
 }
 
 /// Truncates a long value to its start and end.
-pub(crate) fn clipped(shown: &impl fmt::Display) -> String {
+pub(crate) fn truncate(shown: &impl fmt::Display) -> String {
     let text = shown.to_string();
     let count = text.chars().count();
     if count <= CHARS_MAX {

@@ -18,25 +18,25 @@ fn reason() -> ExitReason {
 }
 
 /// Process 1 and its children 2 and 3.
-fn family() -> History {
+fn parent_and_children() -> History {
     let top = History::new().started().spawned(1, 0, "top");
     top.spawned(2, 1, "top/a").spawned(3, 1, "top/b")
 }
 
 impl History {
-    fn shown(self, evidence: impl FnOnce(&Self) -> FailureEvidence) -> Self {
+    fn evidence(self, evidence: impl FnOnce(&Self) -> FailureEvidence) -> Self {
         let evidence = evidence(&self);
         self.attested(Evidence::Failure(evidence))
     }
 
     fn settled_by(self, process: u64, how: Settlement) -> Self {
         let (by, panicking) = (Some(self.process(process)), false);
-        self.shown(|_| FailureEvidence::Settling { by, panicking })
+        self.evidence(|_| FailureEvidence::Settling { by, panicking })
             .settled_as(1, how)
     }
 
     fn signalled(self, from: u64, to: u64) -> Self {
-        self.shown(|it| FailureEvidence::Signalled {
+        self.evidence(|it| FailureEvidence::Signalled {
             to: it.process(to),
             from: Some(it.process(from)),
             is_child_exit: to == 1,
@@ -45,22 +45,22 @@ impl History {
     }
 
     fn body_ended(self, process: u64) -> Self {
-        self.shown(|it| FailureEvidence::BodyEnded(it.process(process)))
+        self.evidence(|it| FailureEvidence::BodyEnded(it.process(process)))
     }
 
     fn interrupted(self, process: u64) -> Self {
-        self.shown(|it| FailureEvidence::Interrupted(it.process(process)))
+        self.evidence(|it| FailureEvidence::Interrupted(it.process(process)))
     }
 
     fn supervises(self) -> Self {
-        self.shown(|it| FailureEvidence::Supervises(it.process(1)))
+        self.evidence(|it| FailureEvidence::Supervises(it.process(1)))
     }
 }
 
 #[test]
 fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
     let escalated = || {
-        family()
+        parent_and_children()
             .delivered(1, 2)
             .settled_by(2, Settlement::Escalated)
     };
@@ -70,7 +70,7 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
     assert!(exits(escalated().signalled(2, 3)).is_empty());
     assert!(exits(escalated().interrupted(2)).is_empty());
     let value = |it: &History| FailureEvidence::ValueReturned(it.process(2));
-    assert!(exits(escalated().shown(value)).is_empty());
+    assert!(exits(escalated().evidence(value)).is_empty());
 }
 
 #[test]
@@ -79,26 +79,29 @@ fn escalation_through_a_link_needs_a_live_receiver() {
         let (failure, from) = (history.failure(1), history.process(2));
         let linked = history
             .delivered(1, 1)
-            .shown(|_| FailureEvidence::Linked { failure, from });
+            .evidence(|_| FailureEvidence::Linked { failure, from });
         broken(linked.settled_by(1, Settlement::Escalated))
     };
-    assert!(escalates(family().signalled(2, 3)).is_empty());
-    for unheard in [family(), family().body_ended(3).signalled(2, 3)] {
-        assert_eq!(escalates(unheard), ["an_escalated_failure_is_received"]);
+    assert!(escalates(parent_and_children().signalled(2, 3)).is_empty());
+    for unreceived in [
+        parent_and_children(),
+        parent_and_children().body_ended(3).signalled(2, 3),
+    ] {
+        assert_eq!(escalates(unreceived), ["an_escalated_failure_is_received"]);
     }
 }
 
 #[test]
 fn error_in_a_reply_must_be_read_or_reported() {
     let sent = || {
-        family()
+        parent_and_children()
             .supervises()
             .delivered(1, 1)
             .settled_by(1, Settlement::Returned)
     };
     let stops = |history: History| broken(history.stopped(true));
     assert_eq!(stops(sent()), ["a_returned_failure_is_received"]);
-    assert!(stops(sent().shown(|it| FailureEvidence::Received(it.failure(1)))).is_empty());
+    assert!(stops(sent().evidence(|it| FailureEvidence::Received(it.failure(1)))).is_empty());
     assert!(stops(sent().incident(1, Severity::Error)).is_empty());
     assert!(stops(sent().crashed()).is_empty());
 }
@@ -112,18 +115,21 @@ fn failure_ends_with_its_holder_only_if_that_is_terminated() {
                 .settled_by(2, Settlement::EndedWithHolder),
         )
     };
-    assert_eq!(ends(family()), ["a_failure_ends_only_with_its_holder"]);
-    assert!(ends(family().interrupted(2)).is_empty());
+    assert_eq!(
+        ends(parent_and_children()),
+        ["a_failure_ends_only_with_its_holder"]
+    );
+    assert!(ends(parent_and_children().interrupted(2)).is_empty());
 }
 
 #[test]
 fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
     let fails = |history: History| history.body_ended(2).exited(2, reason()).signalled(2, 1);
     let exits = |history: History| broken(history.exited(1, ExitReason::SHUTDOWN));
-    assert!(exits(fails(family())).is_empty());
-    let late = fails(family().body_ended(1));
+    assert!(exits(fails(parent_and_children())).is_empty());
+    let late = fails(parent_and_children().body_ended(1));
     assert_eq!(exits(late), ["a_failed_child_reaches_its_parent"]);
-    let supervised = || fails(family().supervises());
+    let supervised = || fails(parent_and_children().supervises());
     assert_eq!(
         exits(supervised()),
         ["a_supervisor_settles_each_failed_child"]
@@ -148,7 +154,10 @@ fn failed_children_are_told_apart_if_one_reason_is_a_prefix_of_the_other() {
             what,
         }))
     };
-    let both = family().supervises().signalled(2, 1).shown(longer);
+    let both = parent_and_children()
+        .supervises()
+        .signalled(2, 1)
+        .evidence(longer);
     let settled = delivered(delivered(both, 12), 1);
     assert!(broken(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
 }

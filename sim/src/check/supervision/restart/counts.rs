@@ -8,7 +8,7 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 
-use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_ended};
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -30,19 +30,19 @@ struct Window {
 struct Restarted {
     time: u64,
     /// Whether the supervisor may already have dropped it from the window.
-    let_go: bool,
+    may_be_expired: bool,
 }
 
 /// Lower and upper bounds on the number of restarts in the window.
 struct Count {
-    least: usize,
-    most: usize,
+    min: usize,
+    max: usize,
 }
 
 impl RestartCounts {
     /// Maximum time for a supervisor to start shutting down after its intensity is
     /// exceeded, on its node's clock.
-    const ENDS_WITHIN: Duration = Duration::from_secs(1);
+    const STOPS_WITHIN: Duration = Duration::from_secs(1);
 
     pub(super) const fn new() -> Self {
         Self {
@@ -61,7 +61,7 @@ impl RestartCounts {
         if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
             self.supervision(record.time, event, clocks, findings);
         } else {
-            remove_ended(&mut self.supervisors, record);
+            remove_terminated(&mut self.supervisors, record);
         }
         self.expire(record.time, clocks, findings);
     }
@@ -98,7 +98,7 @@ impl RestartCounts {
             } => window.restart(clocks, id, time, (child, *in_window), findings),
             E::IntensityExceeded { in_window, .. } => {
                 window.exceed(clocks, id, time, *in_window, findings);
-                let until = clocks.latest(id.node, time, time, Self::ENDS_WITHIN);
+                let until = clocks.latest(id.node, time, time, Self::STOPS_WITHIN);
                 self.due.set(until, id);
             }
             E::SupervisorStopping { .. } => window.stopping = true,
@@ -119,13 +119,13 @@ impl RestartCounts {
     }
 
     fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
-        while let Some(id) = self.due.overdue(now) {
+        while let Some(id) = self.due.pop_overdue(now) {
             let found = self.supervisors.get(&id);
             let Some(exceeded) = found.and_then(|found| found.exceeded.filter(|_| !found.stopping))
             else {
                 continue;
             };
-            let until = clocks.latest(id.node, exceeded, now, Self::ENDS_WITHIN);
+            let until = clocks.latest(id.node, exceeded, now, Self::STOPS_WITHIN);
             if until >= now {
                 self.due.set(until, id);
                 continue;
@@ -153,7 +153,7 @@ impl Window {
         clocks: &ClockTolerance,
         supervisor: ProcessId,
         time: u64,
-        (child, stated): (&Label, u32),
+        (child, reported): (&Label, u32),
         findings: &mut Findings,
     ) {
         if self.exceeded.is_some() {
@@ -161,16 +161,19 @@ impl Window {
             findings.violated("an_exceeded_intensity_ends_the_supervisor", detail);
         }
         let before = self.count(clocks, supervisor.node, time);
-        if before.least >= self.intensity as usize {
+        if before.min >= self.intensity as usize {
             let detail = format!(
                 "{supervisor} restarts {child} after {} restarts in {:?}, of {} allowed",
-                before.least, self.period, self.intensity
+                before.min, self.period, self.intensity
             );
             findings.violated("the_intensity_is_kept", detail);
         }
-        before.check(supervisor, stated, findings);
-        let let_go = false;
-        self.restarts.push_back(Restarted { time, let_go });
+        before.check(supervisor, reported, findings);
+        let may_be_expired = false;
+        self.restarts.push_back(Restarted {
+            time,
+            may_be_expired,
+        });
     }
 
     /// Handles a supervisor's report that its intensity is exceeded.
@@ -179,35 +182,35 @@ impl Window {
         clocks: &ClockTolerance,
         supervisor: ProcessId,
         time: u64,
-        stated: u32,
+        reported: u32,
         findings: &mut Findings,
     ) {
         self.exceeded = Some(time);
         let before = self.count(clocks, supervisor.node, time);
-        if before.most < self.intensity as usize {
+        if before.max < self.intensity as usize {
             let detail = format!(
                 "{supervisor} ends after {} restarts in {:?}, of {} allowed",
-                before.most, self.period, self.intensity
+                before.max, self.period, self.intensity
             );
             findings.violated("the_intensity_is_used_up_first", detail);
         }
-        before.check(supervisor, stated, findings);
+        before.check(supervisor, reported, findings);
     }
 
     /// Counts the restarts in the window at `now`.
     fn count(&mut self, clocks: &ClockTolerance, node: NodeId, now: u64) -> Count {
-        let mut count = Count { least: 0, most: 0 };
+        let mut count = Count { min: 0, max: 0 };
         let period = self.period;
         self.restarts.retain_mut(|restart| {
-            let (youngest, oldest) = clocks.elapsed(node, restart.time, now);
-            if oldest <= period && !restart.let_go {
-                count.least += 1;
+            let (min_age, max_age) = clocks.elapsed(node, restart.time, now);
+            if max_age <= period && !restart.may_be_expired {
+                count.min += 1;
             }
-            if youngest <= period {
-                count.most += 1;
+            if min_age <= period {
+                count.max += 1;
             }
-            restart.let_go |= oldest > period;
-            youngest <= period
+            restart.may_be_expired |= max_age > period;
+            min_age <= period
         });
         count
     }
@@ -216,11 +219,11 @@ impl Window {
 impl Count {
     /// Checks that the supervisor's reported count equals this count plus the current
     /// restart.
-    fn check(&self, supervisor: ProcessId, stated: u32, findings: &mut Findings) {
-        let (least, most) = (self.least + 1, self.most + 1);
-        if !(least..=most).contains(&(stated as usize)) {
+    fn check(&self, supervisor: ProcessId, reported: u32, findings: &mut Findings) {
+        let (min, max) = (self.min + 1, self.max + 1);
+        if !(min..=max).contains(&(reported as usize)) {
             let detail = format!(
-                "{supervisor} counts {stated} restarts in its window, but there are {least}"
+                "{supervisor} counts {reported} restarts in its window, but there are {min}"
             );
             findings.violated("restarts_are_counted", detail);
         }

@@ -6,4 +6,4 @@ mod pending;
 mod rules;
 
 pub use budget::RestartBudget;
-pub(super) use rules::is_needed;
+pub(super) use rules::requires_restart;

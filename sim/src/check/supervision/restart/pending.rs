@@ -8,8 +8,8 @@ use steadfast::event::{Event, ProcessEvent, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::{Restart, Strategy};
 
-use super::rules::is_needed;
-use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_ended};
+use super::rules::requires_restart;
+use crate::check::framework::{ClockTolerance, Deadlines, Findings, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -35,7 +35,7 @@ struct Supervisor {
     busy: BTreeSet<ProcessId>,
     idle_since: u64,
     pending: BTreeMap<Label, PendingRestart>,
-    restart: Option<Decision>,
+    restart: Option<ScheduledRestart>,
     stopping: bool,
 }
 
@@ -46,10 +46,10 @@ struct Child {
     /// Record index of the latest start.
     started: u64,
     /// The process most recently requested to stop.
-    asked: Option<ProcessId>,
+    stop_requested: Option<ProcessId>,
     /// Whether its start was interrupted. Unless that was on request, a failed start
     /// follows.
-    called_off: bool,
+    start_interrupted: bool,
     /// Whether its last start failed and no restart has been scheduled since.
     start_failed: bool,
 }
@@ -62,11 +62,11 @@ struct PendingRestart {
 }
 
 /// The most recently scheduled restart.
-struct Decision {
+struct ScheduledRestart {
     failed: Label,
     record: u64,
     /// Whether the next sibling stops are part of this restart.
-    takes_along: bool,
+    includes_siblings: bool,
 }
 
 impl PendingRestarts {
@@ -104,7 +104,7 @@ impl PendingRestarts {
             | TraceEvent::Task(_)
             | TraceEvent::Net(_)
             | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => remove_ended(&mut self.supervisors, record),
+            | TraceEvent::Fault(_) => remove_terminated(&mut self.supervisors, record),
         }
         self.expire(record.time, clocks, findings);
     }
@@ -122,14 +122,14 @@ impl PendingRestarts {
         let Some(supervisor) = self.supervisors.get_mut(&id) else {
             return;
         };
-        for child in supervisor.take(record, event) {
+        for child in supervisor.apply(record, event) {
             let until = supervisor.latest(id, &child, record.time, clocks);
             self.due.set(until, (id, child));
         }
     }
 
     fn expire(&mut self, now: u64, clocks: &ClockTolerance, findings: &mut Findings) {
-        while let Some((id, child)) = self.due.overdue(now) {
+        while let Some((id, child)) = self.due.pop_overdue(now) {
             let Some(supervisor) = self.supervisors.get_mut(&id) else {
                 continue;
             };
@@ -166,27 +166,27 @@ impl Supervisor {
     }
 
     /// Applies an event and returns the children with a new pending restart.
-    fn take(&mut self, record: &Record, event: &SupervisionEvent) -> Vec<Label> {
+    fn apply(&mut self, record: &Record, event: &SupervisionEvent) -> Vec<Label> {
         use SupervisionEvent as E;
         let time = record.time;
         match event {
             E::ChildAdded { child, restart, .. } => self.add(child, *restart),
             E::ChildRemoved { child, .. } => {
                 self.children.remove(child);
-                return self.settled(child, time);
+                return self.resolve(child, time);
             }
             E::ChildStarted { child, process, .. } => {
-                self.rest(*process, time);
+                self.mark_idle(*process, time);
                 if let Some(known) = self.children.get_mut(child) {
                     known.process = Some(*process);
                     known.started = record.index;
-                    known.called_off = false;
+                    known.start_interrupted = false;
                     known.start_failed = false;
                 }
-                return self.settled(child, time);
+                return self.resolve(child, time);
             }
             E::ChildIgnored { child, .. } | E::ChildLimitExceeded { child, .. } => {
-                return self.settled(child, time);
+                return self.resolve(child, time);
             }
             E::RestartCancelled { child, .. } => {
                 self.pending.remove(child);
@@ -201,15 +201,15 @@ impl Supervisor {
                 reason,
                 ..
             } => {
-                self.rest(*process, time);
+                self.mark_idle(*process, time);
                 return self.exited(child, *process, reason, time);
             }
             E::RestartScheduled { child, delay, .. } => {
-                return self.decided(record, child, *delay);
+                return self.restart_scheduled(record, child, *delay);
             }
             E::ChildStopping { child, process, .. } => {
                 self.busy.insert(*process);
-                return self.asked(child, *process, time);
+                return self.stop_requested(child, *process, time);
             }
             E::SupervisorReconfigured { strategy, .. } => {
                 self.strategy = *strategy;
@@ -255,21 +255,21 @@ impl Supervisor {
             order,
             process: None,
             started: 0,
-            asked: None,
-            called_off: false,
+            stop_requested: None,
+            start_interrupted: false,
             start_failed: false,
         });
         child.restart = restart;
     }
 
     /// Marks a process as neither starting nor stopping.
-    fn rest(&mut self, process: ProcessId, time: u64) {
+    fn mark_idle(&mut self, process: ProcessId, time: u64) {
         if self.busy.remove(&process) && self.busy.is_empty() {
             self.idle_since = time;
         }
     }
 
-    fn expect(&mut self, child: &Label, since: u64, delay: Duration) -> Vec<Label> {
+    fn add_pending(&mut self, child: &Label, since: u64, delay: Duration) -> Vec<Label> {
         if self.stopping {
             return Vec::new();
         }
@@ -284,7 +284,7 @@ impl Supervisor {
     }
 
     /// Resolves a pending restart and returns the restarts that were waiting for it.
-    fn settled(&mut self, child: &Label, time: u64) -> Vec<Label> {
+    fn resolve(&mut self, child: &Label, time: u64) -> Vec<Label> {
         self.pending.remove(child);
         let mut released = Vec::new();
         for (waiting, restart) in &mut self.pending {
@@ -307,22 +307,22 @@ impl Supervisor {
         let Some(child) = self.children.get_mut(id) else {
             return Vec::new();
         };
-        let asked = child.asked == Some(process);
+        let was_requested = child.stop_requested == Some(process);
         if child.process != Some(process) {
             // The process had not started. The next event gives the outcome, unless the
             // start was cancelled.
-            child.called_off = asked && self.pending.contains_key(id);
-            return if child.called_off {
-                self.settled(id, time)
+            child.start_interrupted = was_requested && self.pending.contains_key(id);
+            return if child.start_interrupted {
+                self.resolve(id, time)
             } else {
                 Vec::new()
             };
         }
         child.process = None;
-        if asked || !is_needed(child.restart, reason) {
+        if was_requested || !requires_restart(child.restart, reason) {
             return Vec::new();
         }
-        self.expect(id, time, Duration::ZERO)
+        self.add_pending(id, time, Duration::ZERO)
     }
 
     fn start_failed(&mut self, id: &Label, time: u64) -> Vec<Label> {
@@ -330,30 +330,30 @@ impl Supervisor {
             return Vec::new();
         };
         child.start_failed = true;
-        let pending = std::mem::take(&mut child.called_off) || self.pending.contains_key(id);
+        let pending = std::mem::take(&mut child.start_interrupted) || self.pending.contains_key(id);
         // Otherwise this was a requested start or the initial one.
         if pending {
-            self.expect(id, time, Duration::ZERO)
+            self.add_pending(id, time, Duration::ZERO)
         } else {
             Vec::new()
         }
     }
 
-    fn decided(&mut self, record: &Record, id: &Label, delay: Duration) -> Vec<Label> {
+    fn restart_scheduled(&mut self, record: &Record, id: &Label, delay: Duration) -> Vec<Label> {
         let child = self.children.get_mut(id);
-        let own_end = child.is_some_and(|child| !std::mem::take(&mut child.start_failed));
-        let takes_along = match self.strategy {
+        let exited_itself = child.is_some_and(|child| !std::mem::take(&mut child.start_failed));
+        let includes_siblings = match self.strategy {
             Strategy::OneForOne => false,
             // Pending calls are handled between a failed start and its immediate retry.
-            Strategy::OneForAll | Strategy::RestForOne => own_end || !delay.is_zero(),
+            Strategy::OneForAll | Strategy::RestForOne => exited_itself || !delay.is_zero(),
             // While a restart is delayed, callers may also stop children that do not depend
             // on it.
-            Strategy::DependentsForOne => own_end && delay.is_zero(),
+            Strategy::DependentsForOne => exited_itself && delay.is_zero(),
         };
-        self.restart = Some(Decision {
+        self.restart = Some(ScheduledRestart {
             failed: id.clone(),
             record: record.index,
-            takes_along,
+            includes_siblings,
         });
         // Siblings with a pending restart of their own may be included in this one.
         if self.strategy != Strategy::OneForOne && !self.dynamic {
@@ -363,10 +363,10 @@ impl Supervisor {
                 }
             }
         }
-        self.expect(id, record.time, delay)
+        self.add_pending(id, record.time, delay)
     }
 
-    fn asked(&mut self, id: &Label, process: ProcessId, time: u64) -> Vec<Label> {
+    fn stop_requested(&mut self, id: &Label, process: ProcessId, time: u64) -> Vec<Label> {
         let order = |children: &BTreeMap<Label, Child>, id| {
             children.get(id).map(|child: &Child| child.order)
         };
@@ -374,18 +374,18 @@ impl Supervisor {
         let Some(child) = self.children.get_mut(id) else {
             return Vec::new();
         };
-        child.asked = Some(process);
-        let (Some(decision), false) = (&self.restart, self.dynamic) else {
+        child.stop_requested = Some(process);
+        let (Some(scheduled), false) = (&self.restart, self.dynamic) else {
             return Vec::new();
         };
         let (restart, started) = (child.restart, child.started);
-        let failed = decision.failed.clone();
-        let along = child.process == Some(process)
+        let failed = scheduled.failed.clone();
+        let is_included = child.process == Some(process)
             && restart != Restart::Temporary
-            && decision.takes_along
+            && scheduled.includes_siblings
             && self.pending.contains_key(&failed)
             && failed != *id
-            && started < decision.record
+            && started < scheduled.record
             && match self.strategy {
                 Strategy::OneForOne => false,
                 Strategy::OneForAll => true,
@@ -393,7 +393,7 @@ impl Supervisor {
                     own_order > order(&self.children, &failed)
                 }
             };
-        if !along {
+        if !is_included {
             return Vec::new();
         }
         let restart = PendingRestart {

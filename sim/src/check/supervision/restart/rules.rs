@@ -7,7 +7,7 @@ use steadfast::event::{Event, SupervisionEvent};
 use steadfast::process::{ExitReason, ProcessId};
 use steadfast::supervision::Restart;
 
-use crate::check::framework::{Findings, remove_ended};
+use crate::check::framework::{Findings, remove_terminated};
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -20,8 +20,8 @@ pub(super) struct RestartRules {
 struct Child {
     restart: Restart,
     /// The reason that the child needs no restart; `None` if it needs one.
-    content: Option<&'static str>,
-    asked: Option<ProcessId>,
+    no_restart_reason: Option<&'static str>,
+    stop_requested: Option<ProcessId>,
     given_up: bool,
 }
 
@@ -37,7 +37,7 @@ impl RestartRules {
         if let TraceEvent::Core(Event::Supervision(event)) = &record.event {
             self.supervision(event, findings);
         } else {
-            remove_ended(&mut self.supervisors, record);
+            remove_terminated(&mut self.supervisors, record);
         }
     }
 
@@ -65,7 +65,7 @@ impl RestartRules {
         if let E::RestartScheduled { .. } = event {
             child.check(id, label, findings);
         }
-        child.take(event);
+        child.apply(event);
     }
 }
 
@@ -73,29 +73,30 @@ impl Child {
     const fn new(restart: Restart) -> Self {
         Self {
             restart,
-            content: Some("has not ended"),
-            asked: None,
+            no_restart_reason: Some("has not ended"),
+            stop_requested: None,
             given_up: false,
         }
     }
 
-    fn take(&mut self, event: &SupervisionEvent) {
+    fn apply(&mut self, event: &SupervisionEvent) {
         use SupervisionEvent as E;
         match event {
             E::ChildStarted { .. } => {
-                self.content = Some("runs");
+                self.no_restart_reason = Some("runs");
                 self.given_up = false;
             }
             E::ChildStartFailed { .. } => {
-                self.content = (self.restart == Restart::Temporary).then_some("is temporary");
+                self.no_restart_reason =
+                    (self.restart == Restart::Temporary).then_some("is temporary");
             }
-            E::ChildStopping { process, .. } => self.asked = Some(*process),
+            E::ChildStopping { process, .. } => self.stop_requested = Some(*process),
             E::ChildExited {
                 process, reason, ..
             } => {
-                self.content = if self.asked == Some(*process) {
+                self.no_restart_reason = if self.stop_requested == Some(*process) {
                     Some("was stopped on request")
-                } else if is_needed(self.restart, reason) {
+                } else if requires_restart(self.restart, reason) {
                     None
                 } else {
                     Some("exited in a way that requires no restart")
@@ -121,8 +122,8 @@ impl Child {
         if self.given_up {
             let detail = format!("{supervisor} restarts {id}, which was given up");
             findings.violated("a_child_given_up_stays_down", detail);
-        } else if let Some(why) = self.content {
-            let detail = format!("{supervisor} restarts {id}, which {why}");
+        } else if let Some(reason) = self.no_restart_reason {
+            let detail = format!("{supervisor} restarts {id}, which {reason}");
             findings.violated("only_failures_are_restarted", detail);
         }
     }
@@ -131,7 +132,7 @@ impl Child {
 /// Returns whether an exit requires a restart, by OTP's rule: always for permanent
 /// children, after an abnormal exit for transient ones, and never for temporary ones.
 /// Deliberately reimplemented rather than taken from core.
-pub(crate) const fn is_needed(restart: Restart, reason: &ExitReason) -> bool {
+pub(crate) const fn requires_restart(restart: Restart, reason: &ExitReason) -> bool {
     match (restart, reason) {
         (Restart::Temporary, _)
         | (Restart::Transient, ExitReason::Normal | ExitReason::Shutdown(_)) => false,

@@ -9,14 +9,14 @@ use steadfast::process::{ExitReason, ProcessId};
 use steadfast::runtime::NodeId;
 use steadfast::supervision::ShutdownPolicy;
 
-use super::compliance::{Conduct, Moment};
+use super::compliance::{Compliance, Context};
 use super::note::{
     SupervisorAnswer, SupervisorCall, SupervisorNote, SupervisorRefusal, SupervisorRules,
 };
-use super::responses::{Dialogue, Step};
+use super::responses::{CompletedCall, Step};
 use super::view::View;
 use crate::check::framework::{Checker, ClockTolerance, Findings, note_text};
-use crate::check::supervision::restart::is_needed;
+use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
@@ -65,17 +65,17 @@ struct Supervisor {
     rules: SupervisorRules,
     max_children: Option<usize>,
     view: View,
-    conduct: Conduct,
+    compliance: Compliance,
     /// The steps since the start of the oldest pending call.
     steps: Vec<Step>,
     calls: BTreeMap<u64, Call>,
     /// Whether the supervisor has a reason to stop.
-    has_cause: bool,
+    may_stop: bool,
     killed: bool,
     /// Whether every child has had its initial start attempt.
-    has_begun: bool,
+    has_started: bool,
     /// The child whose exit requires the supervisor to stop next.
-    last_ended: Option<Label>,
+    last_exited: Option<Label>,
     ended: Option<ExitReason>,
     /// Processes whose peer has exited permanently, with the time of that exit.
     without_peer: BTreeMap<ProcessId, u64>,
@@ -104,7 +104,7 @@ impl Supervisors {
             SupervisorNote::Ready(process) => {
                 for supervisor in self.supervisors.values_mut() {
                     if supervisor.view.of_process(process).is_some() {
-                        supervisor.conduct.is_ready(process);
+                        supervisor.compliance.acknowledged(process);
                     }
                 }
             }
@@ -123,7 +123,7 @@ impl Supervisors {
                 let id = self.calls.remove(&call);
                 let Some(id) = id else { return };
                 if let Some(supervisor) = self.supervisors.get_mut(&id) {
-                    supervisor.answered(record, id, call, &answer, &self.clocks, findings);
+                    supervisor.responded(record, id, call, &answer, &self.clocks, findings);
                     if supervisor.ended.is_some() && supervisor.calls.is_empty() {
                         self.supervisors.remove(&id);
                     }
@@ -138,7 +138,7 @@ impl Supervisors {
         | SupervisionEvent::ChildKilled { process, .. } = event
             && let Some(nested) = self.supervisors.get_mut(process)
         {
-            nested.has_cause = true;
+            nested.may_stop = true;
             nested.killed |= matches!(
                 event,
                 SupervisionEvent::ChildKilled { .. }
@@ -154,7 +154,7 @@ impl Supervisors {
         }
         if let Some(supervisor) = self.supervisors.get_mut(&id) {
             let stopping = self.stopping;
-            supervisor.take(record, id, event, (&self.clocks, stopping), findings);
+            supervisor.apply(record, id, event, (&self.clocks, stopping), findings);
         }
     }
 
@@ -189,7 +189,7 @@ impl Supervisors {
     }
 
     /// Removes the supervisors and pending calls of a terminated incarnation.
-    fn forget(&mut self, node: NodeId) {
+    fn remove_node(&mut self, node: NodeId) {
         self.supervisors.retain(|process, _| process.node != node);
         self.calls.retain(|_, process| process.node != node);
     }
@@ -229,7 +229,7 @@ impl Checker for Supervisors {
                 match (event, record.node) {
                     (NodeEvent::Stopping { .. }, _) => self.stopping = true,
                     (NodeEvent::Crashed { .. } | NodeEvent::Stopped { .. }, Some(node)) => {
-                        self.forget(node);
+                        self.remove_node(node);
                     }
                     (
                         NodeEvent::Started { .. }
@@ -257,34 +257,34 @@ impl Supervisor {
             max_children: rules.max_children,
             rules,
             view: View::new(),
-            conduct: Conduct::default(),
+            compliance: Compliance::default(),
             steps: Vec::new(),
             calls: BTreeMap::new(),
-            has_cause: false,
+            may_stop: false,
             killed: false,
-            has_begun: false,
-            last_ended: None,
+            has_started: false,
+            last_exited: None,
             ended: None,
             without_peer: BTreeMap::new(),
         }
     }
 
     fn called(&mut self, record: &Record, call: u64, asked: SupervisorCall, limit: Duration) {
-        self.has_cause |= asked == SupervisorCall::Stop;
+        self.may_stop |= asked == SupervisorCall::Stop;
         if self.steps.is_empty() {
             self.step(None);
         }
-        let call_made = Call {
+        let pending = Call {
             asked,
             limit,
             record: record.index,
             time: record.time,
             from: self.steps.len() - 1,
         };
-        self.calls.insert(call, call_made);
+        self.calls.insert(call, pending);
     }
 
-    fn answered(
+    fn responded(
         &mut self,
         record: &Record,
         id: ProcessId,
@@ -301,17 +301,17 @@ impl Supervisor {
             let earliest = clocks.earliest(id.node, stop.time, record.time, stop.limit);
             stop.asked == SupervisorCall::Stop && record.time >= earliest
         };
-        let dialogue = Dialogue {
-            asked: &call.asked,
+        let completed = CompletedCall {
+            request: &call.asked,
             steps: &self.steps[call.from..],
             rules: &self.rules,
             ended: self.ended.as_ref(),
             killed: self.killed || self.calls.values().any(kills),
             since: call.record,
         };
-        if let Err(why) = dialogue.judge(answer) {
+        if let Err(reason) = completed.check(answer) {
             let (path, asked) = (&self.path, &call.asked);
-            let detail = format!("{path}: {asked:?} returned {answer:?}, but {why}");
+            let detail = format!("{path}: {asked:?} returned {answer:?}, but {reason}");
             findings.violated("an_answer_is_right", detail);
         }
         if let SupervisorAnswer::Refused(
@@ -320,7 +320,7 @@ impl Supervisor {
         {
             if let SupervisorCall::RestartGroup(_) = call.asked {
                 // The restart continues after the caller has timed out.
-                self.conduct.group_restarts();
+                self.compliance.group_restarts();
             }
             let earliest = clocks.earliest(id.node, call.time, record.time, call.limit);
             let reads = matches!(
@@ -350,28 +350,28 @@ impl Supervisor {
         });
     }
 
-    fn moment<'a>(
+    fn context<'a>(
         &'a self,
         record: &Record,
         supervisor: ProcessId,
-        asked_for: &'a BTreeSet<Label>,
+        requested_starts: &'a BTreeSet<Label>,
         clocks: &'a ClockTolerance,
-    ) -> Moment<'a> {
+    ) -> Context<'a> {
         let mut calls = self.calls.values();
-        Moment {
+        Context {
             supervisor,
             record: record.index,
             time: record.time,
             clocks,
             rules: &self.rules,
-            asked_for,
-            group_asked_for: calls
+            requested_starts,
+            group_restart_requested: calls
                 .any(|call| matches!(call.asked, SupervisorCall::RestartGroup(_))),
         }
     }
 
     /// Returns the children that pending calls are starting.
-    fn asked_for(&self) -> BTreeSet<Label> {
+    fn requested_starts(&self) -> BTreeSet<Label> {
         let calls = self.calls.values();
         calls
             .filter_map(|call| match &call.asked {
@@ -401,18 +401,18 @@ impl Supervisor {
         findings: &mut Findings,
     ) {
         let child: Label = path.rsplit('/').next().unwrap_or(path).into();
-        let asked_for = self.asked_for();
-        let mut conduct = std::mem::take(&mut self.conduct);
-        let moment = self.moment(record, id, &asked_for, clocks);
-        conduct.spawned(&moment, &self.view, &child, findings);
-        self.conduct = conduct;
+        let requested_starts = self.requested_starts();
+        let mut compliance = std::mem::take(&mut self.compliance);
+        let context = self.context(record, id, &requested_starts, clocks);
+        compliance.spawned(&context, &self.view, &child, findings);
+        self.compliance = compliance;
         self.view.spawned(&child, process);
         if !self.calls.is_empty() {
             self.step(None);
         }
     }
 
-    fn take(
+    fn apply(
         &mut self,
         record: &Record,
         id: ProcessId,
@@ -420,15 +420,15 @@ impl Supervisor {
         (clocks, node_stops): (&ClockTolerance, bool),
         findings: &mut Findings,
     ) {
-        let asked_for = BTreeSet::new();
-        let mut conduct = std::mem::take(&mut self.conduct);
-        let moment = self.moment(record, id, &asked_for, clocks);
-        conduct.take(&moment, &self.view, event, findings);
-        self.conduct = conduct;
-        self.ending(event, node_stops, findings);
+        let requested_starts = BTreeSet::new();
+        let mut compliance = std::mem::take(&mut self.compliance);
+        let context = self.context(record, id, &requested_starts, clocks);
+        compliance.apply(&context, &self.view, event, findings);
+        self.compliance = compliance;
+        self.check_stop(event, node_stops, findings);
         self.peers(record, id, event, clocks, findings);
-        self.view.take((record.index, record.time), event);
-        self.counts(event, findings);
+        self.view.apply((record.index, record.time), event);
+        self.check_child_count(event, findings);
         if !self.calls.is_empty() {
             self.step(Some(event));
         }
@@ -472,7 +472,7 @@ impl Supervisor {
         let known = self.view.child(ended).filter(|known| known.runs());
         if self.view.stopping
             || self.view.is_busy()
-            || known.is_none_or(|known| is_needed(known.restart, reason))
+            || known.is_none_or(|known| requires_restart(known.restart, reason))
         {
             return;
         }
@@ -491,26 +491,27 @@ impl Supervisor {
     }
 
     /// Checks that the supervisor stops if and only if it must.
-    fn ending(&mut self, event: &SupervisionEvent, node_stops: bool, findings: &mut Findings) {
+    fn check_stop(&mut self, event: &SupervisionEvent, node_stops: bool, findings: &mut Findings) {
         use SupervisionEvent as E;
         let path = &self.path;
-        let own = |child: &Label| self.last_ended.as_ref() == Some(child);
+        let own = |child: &Label| self.last_exited.as_ref() == Some(child);
         match event {
             E::SupervisorStopping { reason, .. } => {
-                let over =
-                    self.rules.stops_when_all_ended && self.has_begun && self.view.has_no_process();
-                if !self.has_cause && !node_stops && !over {
+                let all_exited = self.rules.stops_when_all_ended
+                    && self.has_started
+                    && self.view.has_no_process();
+                if !self.may_stop && !node_stops && !all_exited {
                     let detail = format!("{path} stops by itself: {reason}");
                     findings.violated("a_supervisor_ends_for_a_reason", detail);
                 }
-                self.last_ended = None;
+                self.last_exited = None;
             }
             E::IntensityExceeded { .. } | E::AutoShutdown { .. } => {
-                self.has_cause = true;
-                self.last_ended = None;
+                self.may_stop = true;
+                self.last_exited = None;
             }
             // A failed initial start of a child stops the supervisor.
-            E::ChildStartFailed { .. } => self.has_cause |= !self.has_begun,
+            E::ChildStartFailed { .. } => self.may_stop |= !self.has_started,
             // These events are part of the last child's exit.
             E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. } if own(child) => {}
             E::SupervisorStarted { .. }
@@ -526,7 +527,7 @@ impl Supervisor {
             | E::ChildKilled { .. }
             | E::ChildLimitExceeded { .. }
             | E::SupervisorStopped { .. } => {
-                if let Some(last) = self.last_ended.take() {
+                if let Some(last) = self.last_exited.take() {
                     let detail = format!("{path} keeps running after {last} exited: {event:?}");
                     findings.violated("it_stops_when_all_have_ended", detail);
                 }
@@ -534,7 +535,7 @@ impl Supervisor {
         }
     }
 
-    fn counts(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
+    fn check_child_count(&mut self, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
         if let (E::ChildAdded { child, .. }, Some(max)) = (event, self.max_children)
             && self.view.children.len() > max
@@ -564,7 +565,7 @@ impl Supervisor {
         }
         if let E::ChildStarted { child, .. } | E::ChildIgnored { child, .. } = event {
             let last = self.view.children.last();
-            self.has_begun |= last.is_some_and(|last| last.id == *child);
+            self.has_started |= last.is_some_and(|last| last.id == *child);
         }
         if let E::ChildExited {
             child,
@@ -573,13 +574,13 @@ impl Supervisor {
             ..
         } = event
             && self.rules.stops_when_all_ended
-            && self.has_begun
+            && self.has_started
             && !self.view.stopping
             && self.view.is_over()
             && let Some(known) = self.view.child(child)
-            && !is_needed(known.restart, reason)
+            && !requires_restart(known.restart, reason)
         {
-            self.last_ended = Some(child.clone());
+            self.last_exited = Some(child.clone());
         }
     }
 }

@@ -23,8 +23,8 @@ pub(super) struct Step {
 }
 
 /// A call and all of the supervisor's steps up to its response.
-pub(super) struct Dialogue<'a> {
-    pub(super) asked: &'a Call,
+pub(super) struct CompletedCall<'a> {
+    pub(super) request: &'a Call,
     pub(super) steps: &'a [Step],
     pub(super) rules: &'a SupervisorRules,
     /// The supervisor's exit reason, if it has exited.
@@ -36,48 +36,51 @@ pub(super) struct Dialogue<'a> {
     pub(super) since: u64,
 }
 
-impl Dialogue<'_> {
+impl CompletedCall<'_> {
     /// Checks a response and returns the reason if it is invalid.
-    pub(super) fn judge(&self, answer: &Answer) -> Result<(), String> {
-        let right = match answer {
-            Answer::Refused(refusal) => self.may_refuse(refusal),
+    pub(super) fn check(&self, response: &Answer) -> Result<(), String> {
+        let is_valid = match response {
+            Answer::Refused(error) => self.is_valid_error(error),
             Answer::Done => self.is_done(),
             Answer::Started(process) => self.has_started(*process),
-            Answer::Children(infos) => self.at_some_time(|view| {
+            Answer::Children(infos) => self.at_any_step(|view| {
                 let children = view.children.iter().rev();
                 children.len() == infos.len()
                     && children
                         .zip(infos)
-                        .all(|(child, info)| self.fits(child, info))
+                        .all(|(child, info)| self.matches_info(child, info))
             }),
             Answer::Child(info) => {
-                let Call::WhichChild(id) = self.asked else {
+                let Call::WhichChild(id) = self.request else {
                     return Err("the call did not request a child".to_owned());
                 };
-                self.at_some_time(|view| view.child(id).is_some_and(|child| self.fits(child, info)))
+                self.at_any_step(|view| {
+                    view.child(id)
+                        .is_some_and(|child| self.matches_info(child, info))
+                })
             }
-            Answer::Count(count) => self.at_some_time(|view| self.count(view) == *count),
+            Answer::Count(count) => self.at_any_step(|view| self.count(view) == *count),
             Answer::Found(process) => {
-                self.at_some_time(|view| view.of_process(*process).is_some_and(Child::runs))
+                self.at_any_step(|view| view.of_process(*process).is_some_and(Child::runs))
             }
             Answer::Ended(reason) => self.ended == Some(reason),
         };
         let last = self.steps.last().map(|step| &step.view.children);
-        right
+        is_valid
             .then_some(())
             .ok_or_else(|| format!("the children are {last:?}"))
     }
 
-    fn at_some_time(&self, mut holds: impl FnMut(&View) -> bool) -> bool {
+    fn at_any_step(&self, mut holds: impl FnMut(&View) -> bool) -> bool {
         self.steps.iter().any(|step| holds(&step.view))
     }
 
-    fn happened(&self, mut is_it: impl FnMut(&SupervisionEvent) -> bool) -> bool {
+    fn happened(&self, mut is_match: impl FnMut(&SupervisionEvent) -> bool) -> bool {
         // The first step is the state before the call.
         let events = self.steps.iter().skip(1);
         events
             .filter_map(|step| step.event.as_ref())
-            .any(&mut is_it)
+            .any(&mut is_match)
     }
 
     fn is_supervisor(&self, id: &Label) -> bool {
@@ -85,8 +88,9 @@ impl Dialogue<'_> {
         rules.any(|(known, rule)| known == id && rule.supervisor)
     }
 
-    fn fits(&self, child: &Child, info: &ChildInfo) -> bool {
-        child.fits(info) && self.is_supervisor(&child.id) == (info.kind == ChildKind::Supervisor)
+    fn matches_info(&self, child: &Child, info: &ChildInfo) -> bool {
+        child.matches_info(info)
+            && self.is_supervisor(&child.id) == (info.kind == ChildKind::Supervisor)
     }
 
     fn count(&self, view: &View) -> ChildCount {
@@ -112,39 +116,39 @@ impl Dialogue<'_> {
         let Some((_, rule)) = self.rules.children.iter().find(|(known, _)| known == id) else {
             return true;
         };
-        let place = |id: &Label| view.children.iter().position(|child| child.id == *id);
-        let own = place(id).unwrap_or(view.children.len());
-        let is_earlier = |id: &Label| place(id).is_some_and(|place| place < own);
-        rule.depends_on.iter().all(is_earlier) && rule.peers.iter().all(|id| place(id).is_some())
+        let position = |id: &Label| view.children.iter().position(|child| child.id == *id);
+        let own = position(id).unwrap_or(view.children.len());
+        let is_earlier = |id: &Label| position(id).is_some_and(|position| position < own);
+        rule.depends_on.iter().all(is_earlier) && rule.peers.iter().all(|id| position(id).is_some())
     }
 
     /// Returns whether the requested child started as this process during the call.
-    fn has_started(&self, now: ProcessId) -> bool {
+    fn has_started(&self, actual: ProcessId) -> bool {
         let (Call::StartChild {
             id, wrong: false, ..
         }
-        | Call::RestartChild(id)) = self.asked
+        | Call::RestartChild(id)) = self.request
         else {
             return false;
         };
-        if let Call::StartChild { significant, .. } = self.asked
-            && !self.at_some_time(|view| self.accepts(view, id, *significant))
+        if let Call::StartChild { significant, .. } = self.request
+            && !self.at_any_step(|view| self.accepts(view, id, *significant))
         {
             return false;
         }
         self.happened(|event| {
             matches!(event, SupervisionEvent::ChildStarted { child, process, .. }
-                if is_called(child, id) && *process == now)
+                if has_name(child, id) && *process == actual)
         })
     }
 
     fn is_done(&self) -> bool {
-        match self.asked {
+        match self.request {
             Call::TerminateChild(id) => {
-                self.at_some_time(|view| view.child(id).is_none_or(|child| child.process.is_none()))
+                self.at_any_step(|view| view.child(id).is_none_or(|child| child.process.is_none()))
             }
             Call::TerminateProcess(process) => {
-                self.at_some_time(|view| view.of_process(*process).is_none())
+                self.at_any_step(|view| view.of_process(*process).is_none())
             }
             Call::DeleteChild(id) => self.happened(|event| {
                 matches!(event, SupervisionEvent::ChildRemoved { child, .. } if child == id)
@@ -158,13 +162,13 @@ impl Dialogue<'_> {
                 wrong: false,
                 ..
             } => {
-                let taken_over = self.happened(|event| {
+                let is_applied = self.happened(|event| {
                     matches!(event, SupervisionEvent::SupervisorReconfigured {
-                        strategy: now, intensity, period, auto_shutdown: shutdown, ..
-                    } if now == strategy && *intensity == limit.intensity
+                        strategy: actual, intensity, period, auto_shutdown: shutdown, ..
+                    } if actual == strategy && *intensity == limit.intensity
                         && *period == limit.period && shutdown == auto_shutdown)
                 });
-                taken_over
+                is_applied
                     && children.iter().all(|id| {
                         self.happened(|event| {
                             matches!(event, SupervisionEvent::ChildAdded { child, .. }
@@ -197,7 +201,7 @@ impl Dialogue<'_> {
         });
         // The strategy may have changed during the call.
         let strategies: BTreeSet<_> = self.steps.iter().map(|step| step.view.strategy).collect();
-        let group = |strategy| along(last, strategy, self.rules, id);
+        let group = |strategy| restart_group(last, strategy, self.rules, id);
         let old = |id: &Label| {
             let child = last.child(id);
             child.is_some_and(|child| child.started.is_some_and(|(index, _)| index < self.since))
@@ -213,19 +217,19 @@ impl Dialogue<'_> {
 
     /// Returns whether the requested child was absent at some point during the call.
     fn may_be_missing(&self) -> bool {
-        match self.asked {
+        match self.request {
             Call::TerminateProcess(process) => {
-                self.at_some_time(|view| view.of_process(*process).is_none())
+                self.at_any_step(|view| view.of_process(*process).is_none())
             }
             Call::FindSupervisor(id) => {
-                self.at_some_time(|view| view.child(id).is_none_or(|child| !child.runs()))
+                self.at_any_step(|view| view.child(id).is_none_or(|child| !child.runs()))
             }
             Call::StartChild { id, .. }
             | Call::RestartChild(id)
             | Call::RestartGroup(id)
             | Call::TerminateChild(id)
             | Call::DeleteChild(id)
-            | Call::WhichChild(id) => self.at_some_time(|view| view.child(id).is_none()),
+            | Call::WhichChild(id) => self.at_any_step(|view| view.child(id).is_none()),
             Call::WhichChildren | Call::CountChildren | Call::Reconfigure { .. } | Call::Stop => {
                 false
             }
@@ -234,12 +238,12 @@ impl Dialogue<'_> {
 
     /// Returns whether the spec or the settings were invalid at some point during the call.
     fn may_be_invalid(&self) -> bool {
-        match self.asked {
+        match self.request {
             Call::StartChild {
                 id,
                 significant,
                 wrong,
-            } => *wrong || self.at_some_time(|view| !self.accepts(view, id, *significant)),
+            } => *wrong || self.at_any_step(|view| !self.accepts(view, id, *significant)),
             Call::Reconfigure {
                 wrong,
                 auto_shutdown,
@@ -249,14 +253,14 @@ impl Dialogue<'_> {
                 let never = *auto_shutdown == AutoShutdown::Never;
                 let significant = |view: &View| view.children.iter().any(|child| child.significant);
                 // An upgrade revalidates the dependencies and peers of all children.
-                let torn = |view: &View| {
+                let has_missing_sibling = |view: &View| {
                     let present = view.children.iter().map(|child| &child.id);
                     let mut all = present.chain(children);
                     all.any(|id| !self.has_siblings(view, id))
                 };
                 *wrong
-                    || never && self.at_some_time(significant)
-                    || !children.is_empty() && self.at_some_time(torn)
+                    || never && self.at_any_step(significant)
+                    || !children.is_empty() && self.at_any_step(has_missing_sibling)
             }
             Call::RestartChild(_)
             | Call::RestartGroup(_)
@@ -271,9 +275,9 @@ impl Dialogue<'_> {
         }
     }
 
-    fn may_refuse(&self, refusal: &Refusal) -> bool {
+    fn is_valid_error(&self, error: &Refusal) -> bool {
         let last = self.steps.last().map(|step| &step.view);
-        let id = match self.asked {
+        let id = match self.request {
             Call::StartChild { id, .. }
             | Call::RestartChild(id)
             | Call::RestartGroup(id)
@@ -287,10 +291,10 @@ impl Dialogue<'_> {
             | Call::Reconfigure { .. }
             | Call::Stop => None,
         };
-        let at_some_time = |holds: &dyn Fn(&View, &Label) -> bool| {
-            id.is_some_and(|id| self.at_some_time(|view| holds(view, id)))
+        let at_any_step = |holds: &dyn Fn(&View, &Label) -> bool| {
+            id.is_some_and(|id| self.at_any_step(|view| holds(view, id)))
         };
-        match refusal {
+        match error {
             Refusal::Gone => {
                 self.killed || self.ended.is_some() || last.is_some_and(|view| view.stopped)
             }
@@ -301,31 +305,31 @@ impl Dialogue<'_> {
             // deadlock can occur.
             Refusal::NotTaken => false,
             Refusal::NotFound => self.may_be_missing(),
-            Refusal::Running(process) => at_some_time(&|view, id| {
+            Refusal::Running(process) => at_any_step(&|view, id| {
                 let running = view.child(id).and_then(|child| child.process);
                 running.is_some() && (process.is_none() || running == *process)
             }),
             // A child that is being restarted counts as present, as does a running child
             // while its siblings are stopped for a group restart.
-            Refusal::Present | Refusal::Restarting => at_some_time(&|view, id| {
+            Refusal::Present | Refusal::Restarting => at_any_step(&|view, id| {
                 let child = view.child(id);
                 child.is_some_and(|child| !child.runs() || view.is_busy())
             }),
             Refusal::Invalid => self.may_be_invalid(),
             Refusal::Ignored => self.happened(|event| {
                 matches!(event, SupervisionEvent::ChildIgnored { child, .. }
-                    if id.is_some_and(|id| is_called(child, id)))
+                    if id.is_some_and(|id| has_name(child, id)))
             }),
-            Refusal::Failed(failed, why) => {
+            Refusal::Failed(failed, expected) => {
                 let failed = failed.as_ref().or(id);
-                let is_it = |child: &Label| failed.is_some_and(|id| is_called(child, id));
-                let failed_so = self.happened(|event| {
+                let is_match = |child: &Label| failed.is_some_and(|id| has_name(child, id));
+                let has_failed = self.happened(|event| {
                     matches!(event, SupervisionEvent::ChildStartFailed { child, reason, .. }
-                        if is_it(child) && reason == why)
+                        if is_match(child) && reason == expected)
                 });
                 // The child may also have been stopped before it finished starting.
-                let removed = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildRemoved { child, .. } if is_it(child));
-                failed_so || *why == ExitReason::SHUTDOWN && self.happened(removed)
+                let removed = |event: &SupervisionEvent| matches!(event, SupervisionEvent::ChildRemoved { child, .. } if is_match(child));
+                has_failed || *expected == ExitReason::SHUTDOWN && self.happened(removed)
             }
             Refusal::MaxChildren(max) => self
                 .steps
@@ -338,14 +342,14 @@ impl Dialogue<'_> {
 
 /// Returns whether a child name from an event refers to `id`. Children of a dynamic
 /// supervisor have a numeric suffix.
-pub(super) fn is_called(child: &str, id: &str) -> bool {
+pub(super) fn has_name(child: &str, id: &str) -> bool {
     child
         .strip_prefix(id)
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('#'))
 }
 
 /// Returns the other children that restart together with `id`.
-pub(super) fn along(
+pub(super) fn restart_group(
     view: &View,
     strategy: Strategy,
     rules: &SupervisorRules,

@@ -8,8 +8,8 @@ use steadfast::process::ProcessId;
 use steadfast::supervision::AutoShutdown;
 
 use super::view::{Outlook, View};
-use crate::check::framework::{Checker, Findings, remove_ended};
-use crate::check::supervision::restart::is_needed;
+use crate::check::framework::{Checker, Findings, remove_terminated};
+use crate::check::supervision::restart::requires_restart;
 use crate::trace::subject::subject;
 use crate::trace::{Record, TraceEvent};
 
@@ -33,7 +33,7 @@ struct Supervisor {
     /// Processes that are starting or stopping.
     busy: BTreeSet<ProcessId>,
     /// The last child that exited, and whether its exit must stop the supervisor.
-    verdict: Option<(Label, bool)>,
+    last_exit: Option<(Label, bool)>,
 }
 
 impl Significance {
@@ -51,49 +51,49 @@ impl Significance {
             let supervisor = Supervisor {
                 view,
                 busy: BTreeSet::new(),
-                verdict: None,
+                last_exit: None,
             };
             self.supervisors.insert(id, supervisor);
         } else if let Some(supervisor) = self.supervisors.get_mut(&id) {
-            supervisor.judge(id, event, findings);
-            supervisor.view.take((record.index, record.time), event);
-            supervisor.take(event);
+            supervisor.check(id, event, findings);
+            supervisor.view.apply((record.index, record.time), event);
+            supervisor.apply(event);
         }
     }
 }
 
 impl Supervisor {
     /// Checks the event that follows an exit.
-    fn judge(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
+    fn check(&mut self, id: ProcessId, event: &SupervisionEvent, findings: &mut Findings) {
         use SupervisionEvent as E;
         if let (
             E::ChildRemoved { child, .. } | E::ChildLimitExceeded { child, .. },
-            Some((ended, _)),
-        ) = (event, &self.verdict)
-            && child == ended
+            Some((exited, _)),
+        ) = (event, &self.last_exit)
+            && child == exited
         {
             return;
         }
-        let verdict = self.verdict.take();
+        let last_exit = self.last_exit.take();
         if let E::AutoShutdown { child, .. } = event {
-            let decides = verdict
+            let is_justified = last_exit
                 .as_ref()
-                .is_none_or(|(ended, ends)| ended == child && *ends);
-            let lives = self
+                .is_none_or(|(exited, must_stop)| exited == child && *must_stop);
+            let is_alive = self
                 .view
                 .child(child)
                 .is_some_and(|child| child.process.is_some());
-            if !decides || lives || self.view.auto_shutdown == AutoShutdown::Never {
-                let detail = format!("{id} shuts down because of {child}: {verdict:?}");
+            if !is_justified || is_alive || self.view.auto_shutdown == AutoShutdown::Never {
+                let detail = format!("{id} shuts down because of {child}: {last_exit:?}");
                 findings.violated("only_significant_children_end_their_supervisor", detail);
             }
-        } else if let Some((ended, true)) = verdict {
-            let detail = format!("{id} keeps running after {ended} exited: {event:?}");
+        } else if let Some((exited, true)) = last_exit {
+            let detail = format!("{id} keeps running after {exited} exited: {event:?}");
             findings.violated("significant_children_end_their_supervisor", detail);
         }
     }
 
-    fn take(&mut self, event: &SupervisionEvent) {
+    fn apply(&mut self, event: &SupervisionEvent) {
         use SupervisionEvent as E;
         match event {
             E::ChildStarted { process, .. } => {
@@ -113,16 +113,16 @@ impl Supervisor {
                 let known = self.view.child(child);
                 if !waited_for
                     && !expected
-                    && known.is_some_and(|child| !is_needed(child.restart, reason))
+                    && known.is_some_and(|child| !requires_restart(child.restart, reason))
                 {
-                    self.ended_for_good(child);
+                    self.exited_permanently(child);
                 }
             }
             // The child either failed to start or exited on its own.
-            E::ChildLimitExceeded { child, .. } => self.ended_for_good(child),
+            E::ChildLimitExceeded { child, .. } => self.exited_permanently(child),
             E::SupervisorStopping { .. } => {
                 self.view.auto_shutdown = AutoShutdown::Never;
-                self.verdict = None;
+                self.last_exit = None;
             }
             E::SupervisorStarted { .. }
             | E::SupervisorReconfigured { .. }
@@ -141,11 +141,11 @@ impl Supervisor {
 
     /// Handles a child that exited and is not restarted. Checked only if the supervisor is
     /// idle.
-    fn ended_for_good(&mut self, ended: &Label) {
+    fn exited_permanently(&mut self, exited: &Label) {
         let significant = |id: &Label| self.view.child(id).is_some_and(|child| child.significant);
         let others = self.view.children.iter();
-        let others = others.filter(|child| child.significant && child.id != *ended);
-        let ends = match self.view.auto_shutdown {
+        let others = others.filter(|child| child.significant && child.id != *exited);
+        let must_stop = match self.view.auto_shutdown {
             AutoShutdown::Never => false,
             AutoShutdown::AnySignificant => true,
             AutoShutdown::AllSignificant => {
@@ -156,12 +156,13 @@ impl Supervisor {
                 if others.contains(&(false, Outlook::Undecided)) {
                     return;
                 }
-                let lives = |(runs, outlook): &(bool, Outlook)| *runs || *outlook == Outlook::Waits;
-                !others.iter().any(lives)
+                let is_alive =
+                    |(runs, outlook): &(bool, Outlook)| *runs || *outlook == Outlook::Waits;
+                !others.iter().any(is_alive)
             }
         };
         if self.busy.is_empty() {
-            self.verdict = Some((ended.clone(), ends && significant(ended)));
+            self.last_exit = Some((exited.clone(), must_stop && significant(exited)));
         }
     }
 }
@@ -195,7 +196,7 @@ impl Checker for Significance {
             | TraceEvent::Task(_)
             | TraceEvent::Net(_)
             | TraceEvent::Disk(_)
-            | TraceEvent::Fault(_) => remove_ended(&mut self.supervisors, record),
+            | TraceEvent::Fault(_) => remove_terminated(&mut self.supervisors, record),
         }
     }
 }

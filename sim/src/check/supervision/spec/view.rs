@@ -9,7 +9,7 @@ use steadfast::supervision::{
     AutoShutdown, ChildInfo, ChildStatus, Restart, ShutdownPolicy, Strategy,
 };
 
-use crate::check::supervision::restart::is_needed;
+use crate::check::supervision::restart::requires_restart;
 
 /// The state of a child that has no process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -24,7 +24,7 @@ pub(super) enum Outlook {
     Waits,
 }
 
-/// A child.
+/// A child. Its `Debug` output appears in violations.
 #[derive(Debug, Clone)]
 pub(super) struct Child {
     pub(super) id: Label,
@@ -41,7 +41,7 @@ pub(super) struct Child {
 
 impl Child {
     /// Returns whether `info` is a valid description of this child.
-    pub(super) fn fits(&self, info: &ChildInfo) -> bool {
+    pub(super) fn matches_info(&self, info: &ChildInfo) -> bool {
         let status = match (self.process, self.outlook) {
             (Some(_), _) if self.stopping => ChildStatus::Stopping,
             (Some(_), _) if self.started.is_some() => ChildStatus::Running,
@@ -153,9 +153,9 @@ impl View {
     }
 
     /// Applies an event with the given record index and time.
-    pub(super) fn take(&mut self, (index, time): (u64, u64), event: &SupervisionEvent) {
+    pub(super) fn apply(&mut self, (index, time): (u64, u64), event: &SupervisionEvent) {
         use SupervisionEvent as E;
-        let alone = self.dynamic || self.strategy == Strategy::OneForOne;
+        let restarts_alone = self.dynamic || self.strategy == Strategy::OneForOne;
         match event {
             E::SupervisorReconfigured {
                 strategy,
@@ -164,7 +164,7 @@ impl View {
             } => self.reconfigured(*strategy, *auto_shutdown),
             E::SupervisorStopping { .. } => {
                 self.stopping = true;
-                self.end_waits();
+                self.forget_delays();
             }
             E::ChildAdded {
                 child,
@@ -202,16 +202,18 @@ impl View {
                 if let Some(child) = self.child_mut(child)
                     && child.process == Some(*process)
                 {
-                    child.ended(reason);
+                    child.exited(reason);
                 }
             }
-            E::RestartScheduled { child, delay, .. } if alone && *delay > Duration::ZERO => {
-                self.expect(child, Outlook::Waits);
+            E::RestartScheduled { child, delay, .. }
+                if restarts_alone && *delay > Duration::ZERO =>
+            {
+                self.set_outlook(child, Outlook::Waits);
             }
-            E::RestartScheduled { child, .. } => self.expect(child, Outlook::Undecided),
+            E::RestartScheduled { child, .. } => self.set_outlook(child, Outlook::Undecided),
             E::RestartCancelled { child, .. }
             | E::ChildLimitExceeded { child, .. }
-            | E::ChildIgnored { child, .. } => self.expect(child, Outlook::Stopped),
+            | E::ChildIgnored { child, .. } => self.set_outlook(child, Outlook::Stopped),
             E::SupervisorStarted { .. }
             | E::ChildStartFailed { .. }
             | E::IntensityExceeded { .. }
@@ -220,7 +222,7 @@ impl View {
         }
     }
 
-    fn expect(&mut self, child: &str, outlook: Outlook) {
+    fn set_outlook(&mut self, child: &str, outlook: Outlook) {
         if let Some(child) = self.child_mut(child) {
             child.outlook = outlook;
         }
@@ -229,11 +231,11 @@ impl View {
     fn reconfigured(&mut self, strategy: Strategy, auto_shutdown: AutoShutdown) {
         self.strategy = strategy;
         self.auto_shutdown = auto_shutdown;
-        self.end_waits();
+        self.forget_delays();
     }
 
     /// Marks delayed restarts as undecided, because they may be cancelled without an event.
-    fn end_waits(&mut self) {
+    fn forget_delays(&mut self) {
         let waiting = self.children.iter_mut();
         for child in waiting.filter(|child| child.outlook == Outlook::Waits) {
             child.outlook = Outlook::Undecided;
@@ -263,20 +265,20 @@ impl View {
             stopping: false,
             outlook: Outlook::Stopped,
         };
-        let place = (index as usize).min(self.children.len());
-        self.children.insert(place, child);
+        let position = (index as usize).min(self.children.len());
+        self.children.insert(position, child);
     }
 }
 
 impl Child {
-    fn ended(&mut self, reason: &ExitReason) {
-        let (started, asked) = (self.started.is_some(), self.stopping);
+    fn exited(&mut self, reason: &ExitReason) {
+        let (started, was_requested) = (self.started.is_some(), self.stopping);
         self.process = None;
         self.started = None;
         self.stopping = false;
-        self.outlook = match (started, asked) {
+        self.outlook = match (started, was_requested) {
             (true, true) => Outlook::Stopped,
-            (true, false) if !is_needed(self.restart, reason) => Outlook::Over,
+            (true, false) if !requires_restart(self.restart, reason) => Outlook::Over,
             (true | false, _) => Outlook::Undecided,
         };
     }

@@ -7,20 +7,20 @@ use crate::fault::{Fault, Target};
 use crate::trace::{FaultEvent, NodeEvent, Record, TraceEvent};
 
 /// A record that is relevant to Raft.
-pub(super) enum Step<'a> {
+pub(super) enum Input<'a> {
     /// A node emitted a store event.
-    Fact(NodeId, &'a StoreEvent),
+    Event(NodeId, &'a StoreEvent),
     /// These nodes lost their disks.
     Wiped(Target),
     /// The files of these nodes were corrupted, which shows when they are next opened.
     Corrupted(&'a Target),
 }
 
-impl<'a> Step<'a> {
+impl<'a> Input<'a> {
     /// Converts a record. Returns `None` if it is unrelated to Raft.
     pub(super) fn of(record: &'a Record) -> Option<Self> {
         match &record.event {
-            TraceEvent::Core(Event::Store(event)) => Some(Self::Fact(record.node?, event)),
+            TraceEvent::Core(Event::Store(event)) => Some(Self::Event(record.node?, event)),
             TraceEvent::Node(NodeEvent::Crashed { wiped: true, .. }) => {
                 Some(Self::Wiped(Target::Node(record.node?)))
             }

@@ -6,21 +6,21 @@ use steadfast::runtime::NodeId;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// A record that is relevant to coordination.
-pub(super) enum Step<'a> {
+pub(super) enum Input<'a> {
     /// A node emitted a coordination event.
-    Fact(NodeId, &'a CoordinationEvent),
+    Event(NodeId, &'a CoordinationEvent),
     /// A node crashed or restarted, which discards everything that it held or observed.
-    Over(NodeId),
+    NodeReset(NodeId),
 }
 
-impl<'a> Step<'a> {
+impl<'a> Input<'a> {
     /// Converts a record. Returns `None` if it is unrelated to coordination.
     pub(super) fn of(record: &'a Record) -> Option<Self> {
         let node = record.node?;
         match &record.event {
-            TraceEvent::Core(Event::Coordination(event)) => Some(Self::Fact(node, event)),
+            TraceEvent::Core(Event::Coordination(event)) => Some(Self::Event(node, event)),
             TraceEvent::Node(NodeEvent::Crashed { .. } | NodeEvent::Started { .. }) => {
-                Some(Self::Over(node))
+                Some(Self::NodeReset(node))
             }
             TraceEvent::Core(_)
             | TraceEvent::Run(_)
