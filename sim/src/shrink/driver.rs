@@ -1,10 +1,10 @@
 //! The entry point for shrinking.
 
 use super::limits::ShrinkLimits;
-use super::runs::Runs;
+use super::minimize::smallest;
+use super::runner::Runs;
 use super::same_failure::Failure;
 use super::shrunk::{PlanSize, Shrunk};
-use super::smallest::smallest;
 use crate::isolation::{IsolationError, Stopwatch};
 use crate::scenario::Scenario;
 use crate::sweep::{PlannedRun, Watchdog};

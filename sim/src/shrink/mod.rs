@@ -6,12 +6,12 @@ mod deletion;
 mod driver;
 mod fewer_nodes;
 mod limits;
-mod runs;
+mod minimize;
+mod runner;
 mod same_failure;
 mod search;
 mod shrunk;
 mod simpler;
-mod smallest;
 mod test_source;
 #[cfg(test)]
 mod tests;

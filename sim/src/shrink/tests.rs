@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::smallest::{Attempts, smallest};
+use super::minimize::{Attempts, smallest};
 use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};

@@ -6,8 +6,8 @@ use std::io::{self, Write};
 use steadfast::runtime::NodeId;
 
 use super::chart::{At, Chart, Delivery, Message};
-use super::picture::Diagram;
-use super::words::Words;
+use super::describe::Words;
+use super::diagram::Diagram;
 use crate::explain::explain;
 use crate::outcome::Outcome;
 use crate::plan::Plan;

@@ -6,18 +6,18 @@
 //! <https://ui.perfetto.dev>. Use [`Diagram`] to draw part of a run.
 
 mod chart;
+mod describe;
+mod diagram;
 mod html;
 mod mermaid;
 mod perfetto;
-mod picture;
 #[cfg(test)]
 mod tests;
-mod words;
 
+pub use diagram::Diagram;
 pub use html::{EVENTS_MAX, html};
 pub use mermaid::mermaid;
 pub use perfetto::perfetto;
-pub use picture::Diagram;
 
 /// Renamed to [`Diagram`].
 #[deprecated(note = "renamed to `Diagram`")]

@@ -7,8 +7,8 @@ use serde::Serialize;
 use steadfast::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
-use super::picture::Diagram;
-use super::words::Words;
+use super::describe::Words;
+use super::diagram::Diagram;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::Record;

@@ -2,5 +2,5 @@
 
 mod fixture;
 mod formats;
-mod hostile;
-mod saved;
+mod fuzz;
+mod real_world;

@@ -8,14 +8,14 @@ use crate::trace::Record;
 
 /// The failure of a run, prepared for display.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::view) struct Failure {
+pub(crate) struct Failure {
     /// The record to focus on: the one that revealed the failure or, for a non-linearizable
     /// history, the operation that cannot be linearized.
-    pub(in crate::view) at: At,
+    pub(crate) at: At,
     /// A short title.
-    pub(in crate::view) title: String,
+    pub(crate) title: String,
     /// The full failure message.
-    pub(in crate::view) detail: String,
+    pub(crate) detail: String,
     /// The operations that the message mentions.
     pub(super) operations: NamedOperations,
 }

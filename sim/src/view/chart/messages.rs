@@ -7,7 +7,7 @@ use crate::trace::{DropCause, MessageId, NetEvent, Record, TraceEvent};
 
 /// The delivery status of a message.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::view) enum Delivery {
+pub(crate) enum Delivery {
     Delivered,
     /// Delivered after more than the longest healthy delay.
     Late,
@@ -21,14 +21,14 @@ pub(in crate::view) enum Delivery {
 
 /// One message arrow. Duplicates have their own arrows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(in crate::view) struct Message {
-    pub(in crate::view) id: MessageId,
+pub(crate) struct Message {
+    pub(crate) id: MessageId,
     /// The position of the send record.
-    pub(in crate::view) sent: usize,
+    pub(crate) sent: usize,
     /// The position of the delivery or drop record, which is on the sender if the message
     /// was lost in transit.
-    pub(in crate::view) ended: usize,
-    pub(in crate::view) delivery: Delivery,
+    pub(crate) ended: usize,
+    pub(crate) delivery: Delivery,
 }
 
 /// Returns the messages whose send and end records are both in `records`, ordered by end

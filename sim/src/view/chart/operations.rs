@@ -63,7 +63,7 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
 }
 
 /// Formats an invocation, such as `write x 3`.
-pub(in crate::view) fn call(entry: &Entry) -> String {
+pub(crate) fn call(entry: &Entry) -> String {
     let mut text = entry.op.as_deref().unwrap_or("operation").to_owned();
     if let Some(key) = &entry.key {
         text.push(' ');

@@ -9,15 +9,15 @@ use crate::trace::Record;
 
 /// A point in a trace: a time and a record index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(in crate::view) struct At {
-    pub(in crate::view) time: u64,
-    pub(in crate::view) record: u64,
+pub(crate) struct At {
+    pub(crate) time: u64,
+    pub(crate) record: u64,
 }
 
 impl At {
-    pub(in crate::view) const START: Self = Self { time: 0, record: 0 };
+    pub(crate) const START: Self = Self { time: 0, record: 0 };
 
-    pub(in crate::view) const fn of(record: &Record) -> Self {
+    pub(crate) const fn of(record: &Record) -> Self {
         Self {
             time: record.time,
             record: record.index,
@@ -28,7 +28,7 @@ impl At {
 /// The groups of rows, in drawing order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(in crate::view) enum Group {
+pub(crate) enum Group {
     Phases,
     Faults,
     Nodes,
@@ -40,7 +40,7 @@ pub(in crate::view) enum Group {
 }
 
 impl Group {
-    pub(in crate::view) const ALL: [Self; 8] = [
+    pub(crate) const ALL: [Self; 8] = [
         Self::Phases,
         Self::Faults,
         Self::Nodes,
@@ -52,7 +52,7 @@ impl Group {
     ];
 
     /// Returns the title of the group.
-    pub(in crate::view) const fn title(self) -> &'static str {
+    pub(crate) const fn title(self) -> &'static str {
         match self {
             Self::Phases => "Phases",
             Self::Faults => "Faults",
@@ -69,7 +69,7 @@ impl Group {
 /// The visual style of a bar.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
-pub(in crate::view) enum Style {
+pub(crate) enum Style {
     /// Normal.
     Usual,
     /// Had no effect, or has an unknown outcome.
@@ -82,18 +82,18 @@ pub(in crate::view) enum Style {
 
 /// The identity of a row, without its bars.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
-pub(in crate::view) struct Row {
-    pub(in crate::view) group: Group,
+pub(crate) struct Row {
+    pub(crate) group: Group,
     /// The node that the row belongs to, if any.
-    pub(in crate::view) node: Option<NodeId>,
+    pub(crate) node: Option<NodeId>,
     /// The sort key: one number per path segment, or empty to sort by path.
-    pub(in crate::view) order: Vec<u64>,
+    pub(crate) order: Vec<u64>,
     /// Path segments, starting at the root. Only process rows have more than one.
-    pub(in crate::view) path: Vec<String>,
+    pub(crate) path: Vec<String>,
 }
 
 impl Row {
-    pub(in crate::view) fn new(group: Group, name: impl Into<String>) -> Self {
+    pub(crate) fn new(group: Group, name: impl Into<String>) -> Self {
         Self {
             group,
             node: None,
@@ -105,24 +105,24 @@ impl Row {
 
 /// A time interval, which may still be open at the end of the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
-pub(in crate::view) struct Bar {
-    pub(in crate::view) from: At,
-    pub(in crate::view) to: Option<At>,
+pub(crate) struct Bar {
+    pub(crate) from: At,
+    pub(crate) to: Option<At>,
     /// A short label.
-    pub(in crate::view) text: String,
+    pub(crate) text: String,
     /// A description of how the interval ended.
-    pub(in crate::view) end: String,
-    pub(in crate::view) style: Style,
+    pub(crate) end: String,
+    pub(crate) style: Style,
     /// The nodes involved.
-    pub(in crate::view) nodes: Vec<NodeId>,
+    pub(crate) nodes: Vec<NodeId>,
     /// Whether the failure refers to this bar.
-    pub(in crate::view) marked: bool,
+    pub(crate) marked: bool,
     /// The position in the linearization of the history, starting at 1.
-    pub(in crate::view) place: Option<u64>,
+    pub(crate) place: Option<u64>,
 }
 
 impl Bar {
-    pub(in crate::view) fn new(from: At, text: impl Into<String>) -> Self {
+    pub(crate) fn new(from: At, text: impl Into<String>) -> Self {
         Self {
             from,
             to: None,
@@ -135,12 +135,12 @@ impl Bar {
         }
     }
 
-    pub(in crate::view) fn on(mut self, nodes: impl Into<Vec<NodeId>>) -> Self {
+    pub(crate) fn on(mut self, nodes: impl Into<Vec<NodeId>>) -> Self {
         self.nodes = nodes.into();
         self
     }
 
-    pub(in crate::view) fn end(&mut self, to: At, end: impl Into<String>, style: Style) {
+    pub(crate) fn end(&mut self, to: At, end: impl Into<String>, style: Style) {
         self.to = Some(to);
         self.end = end.into();
         self.style = style;
@@ -149,10 +149,10 @@ impl Bar {
 
 /// All rows, in drawing order.
 #[derive(Debug, Default)]
-pub(in crate::view) struct Rows(BTreeMap<Row, Vec<Bar>>);
+pub(crate) struct Rows(BTreeMap<Row, Vec<Bar>>);
 
 impl Rows {
-    pub(in crate::view) fn add(&mut self, row: Row, bar: Bar) {
+    pub(crate) fn add(&mut self, row: Row, bar: Bar) {
         self.0.entry(row).or_default().push(bar);
     }
 
@@ -161,7 +161,7 @@ impl Rows {
         self.0.entry(row).or_default();
     }
 
-    pub(in crate::view) fn iter(&self) -> impl Iterator<Item = (&Row, &[Bar])> {
+    pub(crate) fn iter(&self) -> impl Iterator<Item = (&Row, &[Bar])> {
         self.0.iter().map(|(row, bars)| (row, bars.as_slice()))
     }
 

@@ -14,7 +14,7 @@ use crate::report::describe_plan;
 use crate::trace::Record;
 use crate::trace::render::{Domain, domain};
 use crate::view::chart::{Bar, Chart, Delivery, Group, Message, Row, Style};
-use crate::view::picture::Diagram;
+use crate::view::diagram::Diagram;
 
 /// The data that is embedded in the page.
 #[derive(Serialize)]
@@ -140,7 +140,7 @@ fn row<'a>((row, bars): (&'a Row, &'a [Bar])) -> PageRow<'a> {
 /// Drops message, task and file events to reduce `places` to `max` entries, starting with
 /// those farthest from the failure, or from the end of a passing run. Returns the number
 /// dropped.
-pub(in crate::view) fn shorten(
+pub(crate) fn shorten(
     places: &mut Vec<usize>,
     max: usize,
     records: &[Record],
@@ -170,7 +170,7 @@ pub(in crate::view) fn shorten(
     before - places.len()
 }
 
-pub(in crate::view) fn is_traffic(record: &Record) -> bool {
+pub(crate) fn is_traffic(record: &Record) -> bool {
     matches!(
         domain(&record.event),
         Domain::Net | Domain::Task | Domain::Disk

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::trace::render::{Domain, Marks, Options, domain};
 use crate::trace::{NetEvent, Record, TraceEvent};
-use crate::view::words::Words;
+use crate::view::describe::Words;
 
 /// The placeholder for a number in a template. It never occurs in event text.
 const NUMBER: char = '\u{1}';

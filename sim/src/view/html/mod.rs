@@ -11,7 +11,7 @@ use std::io::{self, Write};
 
 use self::data::Page;
 use super::chart::Chart;
-use super::picture::Diagram;
+use super::diagram::Diagram;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
 use crate::trace::Record;

@@ -7,8 +7,8 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::limits::ShrinkLimits;
+use super::minimize::Attempts;
 use super::same_failure::Failure;
-use super::smallest::Attempts;
 use crate::isolation::{IsolationError, Separation, Stopwatch};
 use crate::plan::Plan;
 use crate::scenario::Scenario;
