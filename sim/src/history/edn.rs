@@ -1,21 +1,21 @@
 //! Parses events written as EDN maps.
 
 use super::edn_value::{Edn, clip, read};
-use super::fields::{Fields, Names};
-use super::format::{Fault, Line};
+use super::fields::{Fields, Naming};
+use super::format::{Line, SyntaxError};
 
-pub(super) fn parse(text: &str) -> Result<Line, Fault> {
+pub(super) fn parse(text: &str) -> Result<Line, SyntaxError> {
     let (Some(value), rest) = read(text)? else {
         // The input contains only comments.
         return Ok(Line::Skipped);
     };
     let Edn::Map(entries) = value else {
         let reason = format!("an event is a map, not {}", clip(text));
-        return Err(Fault::at(text, text, reason));
+        return Err(SyntaxError::at(text, text, reason));
     };
     if !rest.is_empty() {
         let reason = format!("{} comes after the map", clip(rest));
-        return Err(Fault::at(text, rest, reason));
+        return Err(SyntaxError::at(text, rest, reason));
     }
     let mut fields = Fields::default();
     for (name, value) in entries {
@@ -25,9 +25,9 @@ pub(super) fn parse(text: &str) -> Result<Line, Fault> {
         };
         if let Some(name) = name.name() {
             fields
-                .take(&name, value)
+                .insert(&name, value)
                 .map_err(|reason| format!(":{reason}"))?;
         }
     }
-    Ok(fields.line(Names::Edn)?)
+    Ok(fields.line(Naming::Edn)?)
 }

@@ -1,6 +1,6 @@
 //! A parser for the subset of EDN that histories use.
 
-use super::format::Fault;
+use super::format::SyntaxError;
 use super::value::Value;
 
 /// Maximum nesting depth of values.
@@ -15,10 +15,10 @@ pub(super) enum Edn {
 }
 
 /// A parse error and the remaining input.
-pub(super) type Stopped<'a> = (String, &'a str);
+pub(super) type ParseFailure<'a> = (String, &'a str);
 
 /// Parses one plain value and returns it with the remaining input.
-pub(super) fn read_value(text: &str) -> Result<(Value, &str), Stopped<'_>> {
+pub(super) fn read_value(text: &str) -> Result<(Value, &str), ParseFailure<'_>> {
     let mut scanner = Scanner { rest: text };
     match scanner.value(0) {
         Ok(Edn::Value(value)) => Ok((value, scanner.rest)),
@@ -32,12 +32,12 @@ pub(super) fn read_value(text: &str) -> Result<(Value, &str), Stopped<'_>> {
 
 /// Parses one value of any type and returns it with the remaining input. The value is
 /// `None` if the input contains only comments.
-pub(super) fn read(text: &str) -> Result<(Option<Edn>, &str), Fault> {
+pub(super) fn read(text: &str) -> Result<(Option<Edn>, &str), SyntaxError> {
     let mut scanner = Scanner { rest: text };
     let value = scanner.only_value();
     value
         .map(|value| (value, scanner.rest))
-        .map_err(|reason| Fault::at(text, scanner.rest, reason))
+        .map_err(|reason| SyntaxError::at(text, scanner.rest, reason))
 }
 
 /// Truncates and quotes input for error messages.

@@ -27,14 +27,14 @@ pub(super) type Field = Option<Value>;
 
 /// The field naming convention of a format.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Names {
+pub(super) enum Naming {
     /// `:process`, `:type`, `:f`: Jepsen's.
     Edn,
     /// `process`, `type`, `op`, or Jepsen's `f`.
     Json,
 }
 
-impl Names {
+impl Naming {
     const fn colon(self) -> &'static str {
         match self {
             Self::Edn => ":",
@@ -52,7 +52,7 @@ impl Names {
 
 impl Fields {
     /// Stores a field. Unknown fields are ignored.
-    pub(super) fn take(&mut self, name: &str, value: Field) -> Result<(), String> {
+    pub(super) fn insert(&mut self, name: &str, value: Field) -> Result<(), String> {
         let field = match name {
             "process" => &mut self.process,
             "type" => &mut self.kind,
@@ -65,7 +65,7 @@ impl Fields {
             _ => {
                 let known = ["key", "value"]
                     .into_iter()
-                    .find(|known| alike(name, known));
+                    .find(|known| resembles(name, known));
                 if let Some(known) = known {
                     self.misspelt = Some((name.into(), known));
                 }
@@ -83,12 +83,12 @@ impl Fields {
         self.process.is_none() && self.kind.is_none() && self.op.is_none() && self.f.is_none()
     }
 
-    pub(super) fn line(self, names: Names) -> Result<Line, String> {
-        let colon = names.colon();
+    pub(super) fn line(self, naming: Naming) -> Result<Line, String> {
+        let colon = naming.colon();
         let process = named(self.process, colon, "process")?;
-        let by_jepsen = names == Names::Edn || self.f.is_some();
+        let by_jepsen = naming == Naming::Edn || self.f.is_some();
         let op = self.f.or(self.op).filter(|op| *op != Some(Value::Null));
-        if process == "nemesis" && names == Names::Edn {
+        if process == "nemesis" && naming == Naming::Edn {
             return Ok(Line::Skipped);
         }
         let kind = named(self.kind, colon, "type")?;
@@ -104,7 +104,7 @@ impl Fields {
         }
         let op = match op {
             None if kind != Kind::Invoke => None,
-            op => Some(named(op, colon, names.op())?),
+            op => Some(named(op, colon, naming.op())?),
         };
         if let Some((name, known)) = self.misspelt
             && (if known == "key" {
@@ -120,10 +120,10 @@ impl Fields {
         }
         let value = match kind {
             Kind::Invoke | Kind::Ok => {
-                let refused = || format!("{colon}value is not {}", Value::EXPECTED);
+                let invalid = || format!("{colon}value is not {}", Value::EXPECTED);
                 self.value
                     .unwrap_or(Some(Value::Null))
-                    .ok_or_else(refused)?
+                    .ok_or_else(invalid)?
             }
             // The value of a failed or indeterminate completion is ignored.
             Kind::Fail | Kind::Info => Value::Null,
@@ -167,7 +167,7 @@ fn named(field: Option<Field>, colon: &str, name: &str) -> Result<Label, String>
 
 /// Returns whether `name` is a likely typo of `known`: truncated, one letter longer,
 /// transposed or in a different case.
-fn alike(name: &str, known: &str) -> bool {
+fn resembles(name: &str, known: &str) -> bool {
     let name = name.to_ascii_lowercase();
     let sorted = |word: &str| {
         let mut bytes = word.as_bytes().to_vec();

@@ -28,29 +28,29 @@ pub(super) enum Line {
 
 /// A syntax error.
 #[derive(Debug)]
-pub(super) struct Fault {
+pub(super) struct SyntaxError {
     /// The location: the line offset from the start of the event, and the column.
-    pub(super) place: Option<(usize, usize)>,
+    pub(super) location: Option<(usize, usize)>,
     pub(super) reason: String,
 }
 
-impl Fault {
+impl SyntaxError {
     /// Creates an error at the position in `text` where the suffix `rest` starts.
     pub(super) fn at(text: &str, rest: &str, reason: String) -> Self {
         let before = &text[..text.len() - rest.len()];
         let last = before.rsplit('\n').next().unwrap_or_default();
         let lines = before.matches('\n').count();
         Self {
-            place: Some((lines, last.chars().count() + 1)),
+            location: Some((lines, last.chars().count() + 1)),
             reason,
         }
     }
 }
 
-impl From<String> for Fault {
+impl From<String> for SyntaxError {
     fn from(reason: String) -> Self {
         Self {
-            place: None,
+            location: None,
             reason,
         }
     }
@@ -92,7 +92,7 @@ impl Format {
 
     /// Parses a possible event. `first` is set for the first piece of the file, and
     /// `in_log` if a logger line preceded it.
-    pub(super) fn parse(self, text: &str, first: bool, in_log: bool) -> Result<Line, Fault> {
+    pub(super) fn parse(self, text: &str, first: bool, in_log: bool) -> Result<Line, SyntaxError> {
         match self {
             Self::Jepsen => jepsen::parse(text, in_log),
             Self::Edn => edn::parse(text),

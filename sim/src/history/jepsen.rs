@@ -2,7 +2,7 @@
 
 use super::edn_value::read_value;
 use super::entry::{Entry, Kind};
-use super::format::{Fault, Line};
+use super::format::{Line, SyntaxError};
 use super::value::Value;
 
 /// The log levels that a line can start with.
@@ -21,8 +21,8 @@ pub(super) fn is_event(line: &str) -> bool {
     let (_, event) = relative_time(line);
     let (process, rest) = word(event);
     let (kind, _) = word(rest);
-    let asks = process == ":nemesis" || is_number(process);
-    asks && kind.starts_with(':')
+    let is_process = process == ":nemesis" || is_number(process);
+    is_process && kind.starts_with(':')
 }
 
 /// Returns the logger and the message of a log line in one of these layouts:
@@ -63,7 +63,7 @@ fn is_number(word: &str) -> bool {
 
 /// Parses a line. If `in_log` is set, a logger line preceded it, and a line that is not an
 /// event is treated as a continuation line.
-pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
+pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, SyntaxError> {
     let event = match logged(line) {
         // This logger also writes messages that are not events.
         Some((LOGGER, message)) if is_event(message) => message,
@@ -80,15 +80,15 @@ pub(super) fn parse(line: &str, in_log: bool) -> Result<Line, Fault> {
     }
     if !is_number(process) {
         let reason = format!("a process must be an integer, not {process:?}");
-        return Err(Fault::at(line, event.trim_start(), reason));
+        return Err(SyntaxError::at(line, event.trim_start(), reason));
     }
     let Some(kind) = keyword(kind).and_then(Kind::parse) else {
         let reason = format!("a type is :invoke, :ok, :fail or :info, not {kind:?}");
-        return Err(Fault::at(line, after_process.trim_start(), reason));
+        return Err(SyntaxError::at(line, after_process.trim_start(), reason));
     };
     let Some(op) = keyword(op) else {
         let reason = format!("an operation must start with a colon, not {op:?}");
-        return Err(Fault::at(line, after_kind.trim_start(), reason));
+        return Err(SyntaxError::at(line, after_kind.trim_start(), reason));
     };
     // A failed or indeterminate completion may have an error in place of the value.
     let value = match kind {
@@ -119,18 +119,19 @@ fn relative_time(event: &str) -> (Option<u64>, &str) {
 }
 
 /// Parses the value, which may be followed by an error.
-fn value(line: &str, text: &str) -> Result<Value, Fault> {
+fn value(line: &str, text: &str) -> Result<Value, SyntaxError> {
     let text = text.trim_start();
     if text.is_empty() {
         return Ok(Value::Null);
     }
-    let (value, rest) = read_value(text).map_err(|(reason, rest)| Fault::at(line, rest, reason))?;
+    let (value, rest) =
+        read_value(text).map_err(|(reason, rest)| SyntaxError::at(line, rest, reason))?;
     let rest = rest.trim_start();
     if rest.is_empty() || rest.starts_with(':') {
         Ok(value)
     } else {
         let reason = format!("{rest:?} comes after the value");
-        Err(Fault::at(line, rest, reason))
+        Err(SyntaxError::at(line, rest, reason))
     }
 }
 

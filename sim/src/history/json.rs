@@ -8,27 +8,27 @@ use serde::de::{Deserialize, Deserializer, Error, IgnoredAny, MapAccess, SeqAcce
 use steadfast::Label;
 
 use super::entry::{Entry, Kind};
-use super::fields::{Field, Fields, Names};
-use super::format::{Fault, Line};
+use super::fields::{Field, Fields, Naming};
+use super::format::{Line, SyntaxError};
 use super::value::Value;
 
 /// The supported format version.
 const VERSION: i64 = 1;
 
-pub(super) fn parse(text: &str, first: bool) -> Result<Line, Fault> {
+pub(super) fn parse(text: &str, first: bool) -> Result<Line, SyntaxError> {
     let fields: Fields = serde_json::from_str(text).map_err(|error| {
         // Strip the location from the end of the message.
         let reason = error.to_string();
         let reason = reason.split(" at line ").next().unwrap_or_default();
-        Fault {
-            place: Some((error.line().saturating_sub(1), error.column())),
+        SyntaxError {
+            location: Some((error.line().saturating_sub(1), error.column())),
             reason: reason.to_owned(),
         }
     })?;
     if let Some(version) = &fields.history_version {
         return Ok(version_line(&fields, version, first)?);
     }
-    Ok(fields.line(Names::Json)?)
+    Ok(fields.line(Naming::Json)?)
 }
 
 fn version_line(fields: &Fields, version: &Field, first: bool) -> Result<Line, String> {
@@ -69,7 +69,7 @@ impl<'de> Visitor<'de> for FieldsVisitor {
         let mut fields = Fields::default();
         while let Some(name) = map.next_key::<Name<'de>>()? {
             let AnyValue(value) = map.next_value()?;
-            fields.take(&name.0, value).map_err(A::Error::custom)?;
+            fields.insert(&name.0, value).map_err(A::Error::custom)?;
         }
         Ok(fields)
     }

@@ -7,11 +7,11 @@ use steadfast::Label;
 
 use super::entry::{Entry, Kind};
 use super::error::{EventError, HistoryError};
-use super::format::{Fault, Format, Line};
+use super::format::{Format, Line, SyntaxError};
 use super::jepsen;
 use super::log::{Completion, History};
 use super::operation::{Moment, Outcome};
-use super::scanner::{Piece, Scanner};
+use super::scanner::{Chunk, Scanner};
 use super::value::Value;
 use super::vocabulary::{HistoryOf, Invocation, Vocabulary};
 
@@ -91,30 +91,30 @@ impl<V: Vocabulary> HistoryFile<V> {
             vocabulary,
             history: History::new(limits.operations),
             lines: Vec::new(),
-            asked: BTreeMap::new(),
+            arguments: BTreeMap::new(),
             repeated: Some(Vec::new()),
-            times: Times::default(),
+            times: TimestampCheck::default(),
         };
         let (mut first, mut in_log) = (true, false);
         loop {
-            let piece = match format {
+            let chunk = match format {
                 Format::Jepsen if scanner.skip_blank()? => Some(scanner.rest_of_line()?),
                 Format::Jepsen => None,
                 Format::Edn | Format::Json => scanner.map()?,
             };
-            let Some(piece) = piece else { break };
+            let Some(chunk) = chunk else { break };
             let line = format
-                .parse(piece.text, first, in_log)
-                .map_err(|fault| refused(&piece, fault))?;
+                .parse(chunk.text, first, in_log)
+                .map_err(|error| locate(&chunk, error))?;
             if let Line::Event(entry) = line {
-                let taken = reader.take(entry, piece.line);
-                taken.map_err(|reason| HistoryError::Line {
-                    line: piece.line,
+                let result = reader.add(entry, chunk.line);
+                result.map_err(|reason| HistoryError::Line {
+                    line: chunk.line,
                     reason,
                 })?;
             }
             first = false;
-            in_log = in_log || (format == Format::Jepsen && jepsen::is_log(piece.text));
+            in_log = in_log || (format == Format::Jepsen && jepsen::is_log(chunk.text));
         }
         let lines = scanner.lines();
         let (history, place) = reader.finish()?;
@@ -164,27 +164,27 @@ fn detect(scanner: &mut Scanner<'_>) -> Result<Format, HistoryError> {
 }
 
 /// Converts a syntax error in a piece to an error with its location in the file.
-fn refused(piece: &Piece<'_>, fault: Fault) -> HistoryError {
-    let (lines, column) = match fault.place {
-        Some((0, column)) => (0, Some(piece.column - 1 + column)),
+fn locate(chunk: &Chunk<'_>, error: SyntaxError) -> HistoryError {
+    let (lines, column) = match error.location {
+        Some((0, column)) => (0, Some(chunk.column - 1 + column)),
         Some((lines, column)) => (lines, Some(column)),
-        None => (0, Some(piece.column).filter(|column| *column > 1)),
+        None => (0, Some(chunk.column).filter(|column| *column > 1)),
     };
     let reason = match column {
-        Some(column) => format!("column {column}: {}", fault.reason),
-        None => fault.reason,
+        Some(column) => format!("column {column}: {}", error.reason),
+        None => error.reason,
     };
     HistoryError::Line {
-        line: piece.line + lines as u64,
+        line: chunk.line + lines as u64,
         reason: EventError::Syntax(reason),
     }
 }
 
 /// The argument of a pending operation.
-struct Asked {
+struct Argument {
     value: Value,
     /// The error to report for an invalid argument, unless it turns out to be the result.
-    complaint: Option<String>,
+    error_message: Option<String>,
 }
 
 /// A history being read. Positions are event numbers until it is complete.
@@ -193,32 +193,32 @@ struct Reader<'a, V: Vocabulary> {
     history: HistoryOf<V>,
     /// The line of each event.
     lines: Vec<u64>,
-    asked: BTreeMap<Label, Asked>,
+    arguments: BTreeMap<Label, Argument>,
     /// Operations whose results may merely echo their arguments. `None` once such a result
     /// differs from its argument.
     repeated: Option<Vec<usize>>,
-    times: Times,
+    times: TimestampCheck,
 }
 
 impl<V: Vocabulary> Reader<'_, V> {
-    fn take(&mut self, entry: Entry, line: u64) -> Result<(), EventError> {
+    fn add(&mut self, entry: Entry, line: u64) -> Result<(), EventError> {
         self.lines.push(line);
         let moment = Moment {
             position: self.lines.len() as u64,
             time: entry.time,
         };
-        self.times.see(&entry, line);
-        let taken = match entry.kind {
+        self.times.observe(&entry, line);
+        let result = match entry.kind {
             Kind::Invoke => self.invoke(entry, moment),
-            Kind::Ok => self.answer(&entry, moment),
+            Kind::Ok => self.complete(&entry, moment),
             Kind::Fail | Kind::Info => enter(&entry, moment, self.vocabulary, &mut self.history),
         };
-        match taken {
+        match result {
             Err(EventError::StillOpen { process, since }) => {
                 let since = self.lines[since as usize - 1];
                 Err(EventError::StillOpen { process, since })
             }
-            taken => taken,
+            result => result,
         }
     }
 
@@ -226,33 +226,39 @@ impl<V: Vocabulary> Reader<'_, V> {
     fn invoke(&mut self, mut entry: Entry, moment: Moment) -> Result<(), EventError> {
         let entered = enter(&entry, moment, self.vocabulary, &mut self.history);
         let value = std::mem::take(&mut entry.value);
-        let complaint = match entered {
-            Err(EventError::Meaning(complaint)) if !value.is_null() => {
+        let error_message = match entered {
+            Err(EventError::Meaning(error_message)) if !value.is_null() => {
                 let bare = enter(&entry, moment, self.vocabulary, &mut self.history);
-                bare.map_err(|_| EventError::Meaning(complaint.clone()))?;
-                Some(complaint)
+                bare.map_err(|_| EventError::Meaning(error_message.clone()))?;
+                Some(error_message)
             }
             entered => {
                 entered?;
                 None
             }
         };
-        self.asked.insert(entry.process, Asked { value, complaint });
+        self.arguments.insert(
+            entry.process,
+            Argument {
+                value,
+                error_message,
+            },
+        );
         Ok(())
     }
 
-    fn answer(&mut self, entry: &Entry, moment: Moment) -> Result<(), EventError> {
-        let asked = self.asked.remove(&entry.process);
-        if let Some(asked) = asked {
-            match asked.complaint {
-                Some(complaint) if asked.value != entry.value => {
+    fn complete(&mut self, entry: &Entry, moment: Moment) -> Result<(), EventError> {
+        let argument = self.arguments.remove(&entry.process);
+        if let Some(argument) = argument {
+            match argument.error_message {
+                Some(error_message) if argument.value != entry.value => {
                     return Err(EventError::Meaning(format!(
-                        "{complaint}, and the result is {}",
+                        "{error_message}, and the result is {}",
                         entry.value
                     )));
                 }
                 None if entry.by_jepsen && !entry.value.is_null() => {
-                    self.compare(&entry.process, asked.value == entry.value);
+                    self.compare(&entry.process, argument.value == entry.value);
                 }
                 Some(_) | None => {}
             }
@@ -303,7 +309,7 @@ impl<V: Vocabulary> Reader<'_, V> {
 /// concatenated logs of several clients, however, the timestamps restart, and the line
 /// order is not the real-time order.
 #[derive(Default)]
-struct Times {
+struct TimestampCheck {
     /// The minimum and maximum timestamps.
     range: Option<(u64, u64)>,
     /// The latest completion time.
@@ -313,8 +319,8 @@ struct Times {
     back: Option<(u64, u64, u64, u64)>,
 }
 
-impl Times {
-    fn see(&mut self, entry: &Entry, line: u64) {
+impl TimestampCheck {
+    fn observe(&mut self, entry: &Entry, line: u64) {
         let Some(time) = entry.time else { return };
         let (first, last) = self.range.unwrap_or((time, time));
         self.range = Some((first.min(time), last.max(time)));
@@ -349,9 +355,9 @@ pub(crate) fn enter<V: Vocabulary>(
     let process = &entry.process;
     let completion = match entry.kind {
         Kind::Invoke => return invoke(entry, moment, vocabulary, history),
-        Kind::Ok => Completion::Ok(answer(entry, vocabulary, history)?),
+        Kind::Ok => Completion::Ok(parse_result(entry, vocabulary, history)?),
         Kind::Fail | Kind::Info => {
-            asked(entry, vocabulary, history)?;
+            pending_call(entry, vocabulary, history)?;
             if entry.kind == Kind::Fail {
                 Completion::Failed
             } else {
@@ -368,19 +374,19 @@ fn invoke<V: Vocabulary>(
     vocabulary: &V,
     history: &mut HistoryOf<V>,
 ) -> Result<(), EventError> {
-    let said = Invocation {
+    let invocation = Invocation {
         process: &entry.process,
         op: entry.op.as_deref().unwrap_or_default(),
         key: entry.key.as_ref(),
         value: &entry.value,
     };
-    let call = vocabulary.call(said).map_err(EventError::Meaning)?;
+    let call = vocabulary.call(invocation).map_err(EventError::Meaning)?;
     let key = entry.key.clone().unwrap_or_else(|| Label::from(""));
     history.invoke(entry.process.clone(), key, call, moment)
 }
 
 /// Returns the call that a completion belongs to, if its operation and key match.
-fn asked<'a, V: Vocabulary>(
+fn pending_call<'a, V: Vocabulary>(
     entry: &Entry,
     vocabulary: &V,
     history: &'a HistoryOf<V>,
@@ -390,24 +396,25 @@ fn asked<'a, V: Vocabulary>(
         let process = process.clone();
         return Err(EventError::NothingOpen { process });
     };
-    let differs = |what: &str, said: &Label, asked: &str| {
-        let text = format!("process {process} completes {what} {said:?}, but invoked {asked:?}");
+    let differs = |what: &str, actual: &Label, expected: &str| {
+        let text =
+            format!("process {process} completes {what} {actual:?}, but invoked {expected:?}");
         Err(EventError::Meaning(text))
     };
     let op = vocabulary.op(&open.call);
     match (&entry.op, &entry.key) {
-        (Some(said), _) if *said != op => differs("operation", said, op),
-        (_, Some(said)) if *said != open.key => differs("key", said, &open.key),
+        (Some(actual), _) if *actual != op => differs("operation", actual, op),
+        (_, Some(actual)) if *actual != open.key => differs("key", actual, &open.key),
         (_, _) => Ok(&open.call),
     }
 }
 
-fn answer<V: Vocabulary>(
+fn parse_result<V: Vocabulary>(
     entry: &Entry,
     vocabulary: &V,
     history: &HistoryOf<V>,
 ) -> Result<V::Answer, EventError> {
-    let call = asked(entry, vocabulary, history)?;
+    let call = pending_call(entry, vocabulary, history)?;
     vocabulary
         .answer(call, &entry.value)
         .map_err(EventError::Meaning)

@@ -7,7 +7,7 @@ use super::read::HistoryLimits;
 use crate::trace::file::DecodedText;
 
 /// A possible event: a log line, or a map that may span lines.
-pub(super) struct Piece<'a> {
+pub(super) struct Chunk<'a> {
     pub(super) text: &'a str,
     /// The starting line and column, counted from 1.
     pub(super) line: u64,
@@ -25,7 +25,7 @@ pub(super) struct Scanner<'a> {
     bytes: u64,
     /// The closing bracket of the enclosing array, vector or list, and the line on which it
     /// opened.
-    around: Option<(u8, u64)>,
+    enclosing: Option<(u8, u64)>,
     /// The last piece and its starting position.
     text: Vec<u8>,
     begin: (u64, usize),
@@ -40,7 +40,7 @@ impl<'a> Scanner<'a> {
             line: 1,
             column: 1,
             bytes: 0,
-            around: None,
+            enclosing: None,
             text: Vec::new(),
             begin: (1, 1),
         })
@@ -71,39 +71,39 @@ impl<'a> Scanner<'a> {
     }
 
     /// Reads the rest of the current line.
-    pub(super) fn rest_of_line(&mut self) -> Result<Piece<'_>, HistoryError> {
+    pub(super) fn rest_of_line(&mut self) -> Result<Chunk<'_>, HistoryError> {
         self.begin();
         while let Some(byte) = self.next_byte()?
             && byte != b'\n'
         {
-            self.take(byte)?;
+            self.push(byte)?;
         }
-        self.piece()
+        self.chunk()
     }
 
     /// Reads the next map, or any other input in its position. Skips whitespace, commas,
     /// comments and the enclosing brackets.
-    pub(super) fn map(&mut self) -> Result<Option<Piece<'_>>, HistoryError> {
+    pub(super) fn map(&mut self) -> Result<Option<Chunk<'_>>, HistoryError> {
         while self.skip_blank()? {
             let Some(byte) = self.next_byte()? else { break };
-            match (byte, self.around) {
+            match (byte, self.enclosing) {
                 (b',', _) => self.advance(byte)?,
                 (b';', _) => {
                     self.rest_of_line()?;
                 }
                 (b'[' | b'(', None) => {
                     let end = if byte == b'[' { b']' } else { b')' };
-                    self.around = Some((end, self.line));
+                    self.enclosing = Some((end, self.line));
                     self.advance(byte)?;
                 }
                 (_, Some((end, _))) if byte == end => {
-                    self.around = None;
+                    self.enclosing = None;
                     self.advance(byte)?;
                 }
                 _ => return self.balanced().map(Some),
             }
         }
-        match self.around {
+        match self.enclosing {
             Some((end, line)) => Err(HistoryError::Line {
                 line,
                 reason: EventError::Syntax(format!(
@@ -117,7 +117,7 @@ impl<'a> Scanner<'a> {
 
     /// Reads up to the matching closing bracket, or to the end of the line if no bracket
     /// opens.
-    fn balanced(&mut self) -> Result<Piece<'_>, HistoryError> {
+    fn balanced(&mut self) -> Result<Chunk<'_>, HistoryError> {
         self.begin();
         let mut depth = 0_usize;
         let (mut quoted, mut escaped, mut comment) = (false, false, false);
@@ -130,7 +130,7 @@ impl<'a> Scanner<'a> {
                     break;
                 }
             }
-            self.take(byte)?;
+            self.push(byte)?;
             match byte {
                 b'\n' if comment => comment = false,
                 _ if comment => {}
@@ -149,7 +149,7 @@ impl<'a> Scanner<'a> {
                 _ => {}
             }
         }
-        self.piece()
+        self.chunk()
     }
 
     fn begin(&mut self) {
@@ -157,10 +157,10 @@ impl<'a> Scanner<'a> {
         self.begin = (self.line, self.column);
     }
 
-    fn piece(&self) -> Result<Piece<'_>, HistoryError> {
+    fn chunk(&self) -> Result<Chunk<'_>, HistoryError> {
         let (line, column) = self.begin;
         match std::str::from_utf8(&self.text) {
-            Ok(text) => Ok(Piece {
+            Ok(text) => Ok(Chunk {
                 text: text.trim_end(),
                 line,
                 column,
@@ -185,7 +185,7 @@ impl<'a> Scanner<'a> {
     }
 
     /// Adds the next byte to the piece.
-    fn take(&mut self, byte: u8) -> Result<(), HistoryError> {
+    fn push(&mut self, byte: u8) -> Result<(), HistoryError> {
         if self.text.len() >= self.limits.line_bytes {
             let max = self.limits.line_bytes;
             return Err(HistoryError::Line {

@@ -36,7 +36,7 @@ pub trait Vocabulary {
     ///
     /// Returns a message with the cause and the offending input if the invocation is
     /// invalid.
-    fn call(&self, said: Invocation<'_>) -> Result<Self::Call, String>;
+    fn call(&self, invocation: Invocation<'_>) -> Result<Self::Call, String>;
 
     /// Parses the value of an `ok` completion.
     ///

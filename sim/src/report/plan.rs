@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 
 use crate::fault::{Episode, Start, Trigger};
 use crate::plan::{Limits, Plan, Topology};
-use crate::trace::render::{fault_place, fault_strength};
+use crate::trace::render::{describe_parameters, describe_target};
 
 /// Describes a plan in one line: its nodes and operations, then any non-default settings.
 #[must_use]
@@ -23,26 +23,26 @@ pub fn describe_plan(plan: &Plan) -> String {
         let operations = count(plan.operations.len() as u64, "operation");
         append(&mut text, &format!("{operations} ({})", actions.join(", ")));
     }
-    let usual = Topology::new(plan.topology.nodes);
+    let default = Topology::new(plan.topology.nodes);
     let delays = (plan.topology.delay_min, plan.topology.delay_max);
-    if delays != (usual.delay_min, usual.delay_max) {
+    if delays != (default.delay_min, default.delay_max) {
         append(
             &mut text,
             &format!("delays {:?} to {:?}", delays.0, delays.1),
         );
     }
-    let (limits, usual) = (&plan.limits, Limits::default());
+    let (limits, default) = (&plan.limits, Limits::default());
     let durations = [
-        ("safety", limits.safety, usual.safety),
-        ("liveness", limits.liveness, usual.liveness),
-        ("stop", limits.stop, usual.stop),
+        ("safety", limits.safety, default.safety),
+        ("liveness", limits.liveness, default.liveness),
+        ("stop", limits.stop, default.stop),
     ];
-    for (name, limit, usual) in durations {
-        if limit != usual {
+    for (name, limit, default) in durations {
+        if limit != default {
             append(&mut text, &format!("{name} {limit:?}"));
         }
     }
-    if limits.records_max != usual.records_max {
+    if limits.records_max != default.records_max {
         append(
             &mut text,
             &format!("at most {} records", limits.records_max),
@@ -61,8 +61,8 @@ pub fn describe_plan(plan: &Plan) -> String {
 #[must_use]
 pub fn describe_episode(episode: &Episode) -> String {
     let word = episode.fault.word_on(&episode.target);
-    let mut text = format!("{word} {}", fault_place(&episode.target));
-    if let Some(strength) = fault_strength(&episode.fault) {
+    let mut text = format!("{word} {}", describe_target(&episode.target));
+    if let Some(strength) = describe_parameters(&episode.fault) {
         write!(text, " ({strength})").expect("writing to a String cannot fail");
     }
     text.push(' ');
@@ -80,10 +80,10 @@ fn append(text: &mut String, part: &str) {
     text.push_str(part);
 }
 
-fn count(number: u64, thing: &str) -> String {
+fn count(number: u64, noun: &str) -> String {
     match number {
-        1 => format!("1 {thing}"),
-        _ => format!("{number} {thing}s"),
+        1 => format!("1 {noun}"),
+        _ => format!("{number} {noun}s"),
     }
 }
 

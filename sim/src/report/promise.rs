@@ -1,7 +1,7 @@
 //! Descriptions of invariants whose names are not self-explanatory.
 
 /// Invariant names and their descriptions, sorted by name.
-const PROMISES: [(&str, &str); 34] = [
+const DESCRIPTIONS: [(&str, &str); 34] = [
     (
         "a_term_comes_from_its_state",
         "an observer never sees a leader before the store records it",
@@ -121,8 +121,8 @@ const PROMISES: [(&str, &str); 34] = [
 
 /// Returns the description of an invariant, or `None` if its name is self-explanatory.
 pub(super) fn promise(invariant: &str) -> Option<&'static str> {
-    let found = PROMISES.binary_search_by_key(&invariant, |(name, _)| name);
-    found.ok().map(|place| PROMISES[place].1)
+    let found = DESCRIPTIONS.binary_search_by_key(&invariant, |(name, _)| name);
+    found.ok().map(|index| DESCRIPTIONS[index].1)
 }
 
 #[cfg(test)]
@@ -131,7 +131,7 @@ mod tests {
 
     #[test]
     fn promises_are_found_by_name() {
-        assert!(PROMISES.is_sorted_by_key(|(name, _)| name));
+        assert!(DESCRIPTIONS.is_sorted_by_key(|(name, _)| name));
         assert!(promise("untouched").unwrap().contains("keeps running"));
         assert_eq!(promise("no task outlives its owner"), None);
     }

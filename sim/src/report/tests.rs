@@ -32,7 +32,7 @@ fn planned(outcome: Outcome, episodes: usize, tail: usize) -> PlannedRun {
             Target::Node(NodeId(1 + index as u32 % 3)),
         ));
     }
-    let became = |index: usize| EpisodeReport {
+    let report = |index: usize| EpisodeReport {
         fault: "crash".to_owned(),
         armed: true,
         fired: index < 3,
@@ -45,7 +45,7 @@ fn planned(outcome: Outcome, episodes: usize, tail: usize) -> PlannedRun {
                 digest: Digest(0xabc),
                 records: 2_000,
                 simulated: Duration::from_millis(12_345),
-                episodes: (0..episodes).map(became).collect(),
+                episodes: (0..episodes).map(report).collect(),
                 tail: (0..tail)
                     .map(|line| format!("+{line}s line {line}"))
                     .collect(),
@@ -198,23 +198,23 @@ fn an_episode_is_told_with_fault_target_start_and_length() {
         min: Duration::from_millis(1),
         max: Duration::from_millis(2),
     };
-    let mut told = episode(Fault::Delay(delay), link);
+    let mut described = episode(Fault::Delay(delay), link);
     assert_eq!(
-        describe_episode(&told),
+        describe_episode(&described),
         "delay_uniform on n1->n2 (1ms to 2ms) at 1.2s for 3s"
     );
-    told.fault = Fault::Drop { probability: 0.25 };
-    told.target = Target::Between {
+    described.fault = Fault::Drop { probability: 0.25 };
+    described.target = Target::Between {
         left: vec![NodeId(1)],
         right: vec![NodeId(2), NodeId(3)],
     };
-    told.start = Start::On {
+    described.start = Start::On {
         event: Trigger::Restart,
         count: 2,
     };
-    told.duration = None;
+    described.duration = None;
     assert_eq!(
-        describe_episode(&told),
+        describe_episode(&described),
         "drop between n1 and n2, n3 (probability 0.25) on restart 2, permanent"
     );
 }

@@ -28,7 +28,7 @@ impl Deletion {
     }
 
     /// Advances after the range turned out to be needed. `len` is the length of the list.
-    pub(super) const fn refused(self, len: usize) -> Self {
+    pub(super) const fn rejected(self, len: usize) -> Self {
         let end = self.end.saturating_sub(self.size);
         match (end, self.size) {
             (0, 0 | 1) => Self { size: 0, end: 0 },
@@ -71,7 +71,7 @@ mod tests {
                 list = fewer;
                 deletion = deletion.accepted(list.len());
             } else {
-                deletion = deletion.refused(list.len());
+                deletion = deletion.rejected(list.len());
             }
         }
         (list, attempts)

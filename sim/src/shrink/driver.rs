@@ -1,8 +1,8 @@
 //! The entry point for shrinking.
 
 use super::limits::ShrinkLimits;
-use super::minimize::smallest;
-use super::runner::Runs;
+use super::minimize::minimize;
+use super::runner::Runner;
 use super::same_failure::Failure;
 use super::shrunk::{PlanSize, Shrunk};
 use crate::isolation::{IsolationError, Stopwatch};
@@ -43,12 +43,12 @@ pub fn shrink(
     let Some(failure) = Failure::of(failed) else {
         return Ok(shrunk(failed.clone(), 0, true));
     };
-    let mut runs = Runs::new(scenario, failure, limits, watchdog);
-    let Some(first) = runs.first(failed)? else {
-        return Ok(shrunk(failed.clone(), runs.count(), false));
+    let mut runner = Runner::new(scenario, failure, limits, watchdog);
+    let Some(first) = runner.first(failed)? else {
+        return Ok(shrunk(failed.clone(), runner.count(), false));
     };
-    let (smallest, finished) = smallest(first, &mut runs)?;
-    let explained = runs.explained(&smallest.plan)?;
+    let (smallest, finished) = minimize(first, &mut runner)?;
+    let explained = runner.explained(&smallest.plan)?;
     let planned = explained.unwrap_or(smallest);
-    Ok(shrunk(planned, runs.count(), finished))
+    Ok(shrunk(planned, runner.count(), finished))
 }

@@ -30,11 +30,11 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
             .copied()
             .unwrap_or(NodeId(number.saturating_sub(1) % count + 1));
     }
-    let is_ours = |node: NodeId| plan.topology.ids().any(|ours| ours == node);
+    let is_member = |node: NodeId| plan.topology.ids().any(|member| member == node);
     let renumber = |node: NodeId| match kept.get(&node) {
         Some(new) => Some(*new),
         // A disk or a placeholder that is resolved during the run.
-        None => (!is_ours(node)).then_some(node),
+        None => (!is_member(node)).then_some(node),
     };
     smaller.episodes = (plan.episodes.iter())
         .filter_map(|episode| renumbered(episode, &renumber))
@@ -44,14 +44,14 @@ pub(super) fn with_nodes(plan: &Plan, count: u32) -> Plan {
 
 /// Returns the nodes to keep, mapped to their new ids.
 fn kept(plan: &Plan, count: u32) -> BTreeMap<NodeId, NodeId> {
-    let mut named: BTreeMap<NodeId, u64> = BTreeMap::new();
+    let mut references: BTreeMap<NodeId, u64> = BTreeMap::new();
     let operations = plan.operations.iter().map(|operation| operation.node);
     let targets = plan.episodes.iter().flat_map(|it| it.target.nodes());
     for node in operations.chain(targets) {
-        *named.entry(node).or_default() += 1;
+        *references.entry(node).or_default() += 1;
     }
     let mut nodes: Vec<_> = plan.topology.ids().collect();
-    nodes.sort_by_key(|node| std::cmp::Reverse(named.get(node).copied()));
+    nodes.sort_by_key(|node| std::cmp::Reverse(references.get(node).copied()));
     nodes.truncate(count as usize);
     nodes.sort_unstable();
     nodes.into_iter().zip((1..).map(NodeId)).collect()

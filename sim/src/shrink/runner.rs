@@ -7,7 +7,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use super::limits::ShrinkLimits;
-use super::minimize::Attempts;
+use super::minimize::Oracle;
 use super::same_failure::Failure;
 use crate::isolation::{IsolationError, Separation, Stopwatch};
 use crate::plan::Plan;
@@ -18,13 +18,13 @@ use crate::sweep::{Keep, PlannedRun, Pool, Source, Watchdog, compare, run_isolat
 const TAIL_LINES: usize = 24;
 
 /// The timeout of a candidate, as a multiple of the longest run so far.
-const SLOWER_MAX: u32 = 10;
+const TIMEOUT_FACTOR: u32 = 10;
 
 /// The minimum timeout of a candidate.
-const LIMIT_MIN: Duration = Duration::from_millis(500);
+const TIMEOUT_MIN: Duration = Duration::from_millis(500);
 
 /// Runs plans of a scenario and checks them for one specific failure.
-pub(super) struct Runs<'a> {
+pub(super) struct Runner<'a> {
     scenario: &'a dyn Scenario,
     failure: Failure,
     limits: ShrinkLimits,
@@ -49,7 +49,7 @@ struct Timed {
     took: Duration,
 }
 
-impl<'a> Runs<'a> {
+impl<'a> Runner<'a> {
     pub(super) fn new(
         scenario: &'a dyn Scenario,
         failure: Failure,
@@ -82,17 +82,17 @@ impl<'a> Runs<'a> {
         }
         // Rerunning a hang would take the full timeout again. Instead, measure a normal run
         // using the plan without faults and operations.
-        let mut calm = failed.plan.clone();
-        calm.episodes.clear();
-        calm.operations.clear();
-        let hangs = self.fails(&calm)?;
+        let mut baseline = failed.plan.clone();
+        baseline.episodes.clear();
+        baseline.operations.clear();
+        let hangs = self.fails(&baseline)?;
         Ok(Some(hangs.unwrap_or_else(|| failed.clone())))
     }
 
     /// Reruns the plan to capture an explanation, and returns the run if it still fails.
     pub(super) fn explained(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, IsolationError> {
-        let timed = self.run(plan, Keep::Tail(TAIL_LINES), self.limit())?;
-        Ok(self.judge(timed))
+        let timed = self.run(plan, Keep::Tail(TAIL_LINES), self.timeout())?;
+        Ok(self.evaluate(timed))
     }
 
     /// Runs a plan once, or twice if the failure is a divergence.
@@ -116,7 +116,7 @@ impl<'a> Runs<'a> {
     }
 
     /// Counts a run, and returns it if it fails in the same way.
-    fn judge(&mut self, timed: Timed) -> Option<PlannedRun> {
+    fn evaluate(&mut self, timed: Timed) -> Option<PlannedRun> {
         self.count += 1;
         let failure = Failure::of(&timed.planned);
         if !failure.as_ref().is_some_and(Failure::is_hang) {
@@ -127,7 +127,7 @@ impl<'a> Runs<'a> {
 
     /// Returns the timeout of the next run. A hung run must not use up the whole time
     /// budget.
-    fn limit(&self) -> Duration {
+    fn timeout(&self) -> Duration {
         if self.limits.time == Duration::MAX {
             // The result must not depend on the speed of the machine.
             return self.watchdog.limit;
@@ -140,9 +140,9 @@ impl<'a> Runs<'a> {
                 self.watchdog.limit
             }
         } else {
-            self.longest * SLOWER_MAX
+            self.longest * TIMEOUT_FACTOR
         };
-        limit.max(LIMIT_MIN).min(self.watchdog.limit)
+        limit.max(TIMEOUT_MIN).min(self.watchdog.limit)
     }
 
     /// Returns a pool of workers for parallel runs, if one can be created.
@@ -159,41 +159,41 @@ impl<'a> Runs<'a> {
     }
 }
 
-impl Attempts for Runs<'_> {
+impl Oracle for Runner<'_> {
     type Error = IsolationError;
 
     fn nodes_min(&self) -> u32 {
         self.scenario.nodes_min()
     }
 
-    fn are_over(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.count >= self.limits.runs
             || self.since.elapsed() >= self.limits.time
             || self.limits.stop.load(Ordering::Relaxed)
     }
 
-    fn fail_each(
+    fn run_each(
         &mut self,
         plans: &mut dyn Iterator<Item = Plan>,
-        take: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
+        on_result: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
     ) -> Result<(), IsolationError> {
         let Some(pool) = self.workers() else {
-            while !self.are_over()
+            while !self.is_exhausted()
                 && let Some(plan) = plans.next()
-                && take(self.fails(&plan)?).is_continue()
+                && on_result(self.fails(&plan)?).is_continue()
             {}
             return Ok(());
         };
-        let limit = self.limit();
+        let limit = self.timeout();
         let jobs = plans.map(|plan| Job { plan, limit });
         let ran = pool.stopped_by(self.limits.stop.clone()).run(
             jobs,
             |_| (),
             |timed| {
-                if self.are_over() {
+                if self.is_exhausted() {
                     return ControlFlow::Break(());
                 }
-                take(self.judge(timed))
+                on_result(self.evaluate(timed))
             },
         );
         if ran.is_err() {
@@ -204,7 +204,7 @@ impl Attempts for Runs<'_> {
     }
 
     fn fails(&mut self, plan: &Plan) -> Result<Option<PlannedRun>, IsolationError> {
-        let timed = self.run(plan, Keep::Report, self.limit())?;
-        Ok(self.judge(timed))
+        let timed = self.run(plan, Keep::Report, self.timeout())?;
+        Ok(self.evaluate(timed))
     }
 }

@@ -8,7 +8,7 @@ use crate::sweep::{PlannedRun, WALL_CLOCK};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) struct Failure {
     key: String,
-    more: String,
+    detail: String,
     diverges: bool,
 }
 
@@ -16,9 +16,9 @@ impl Failure {
     /// Returns the failure of a run, or `None` if it passed.
     pub(super) fn of(planned: &PlannedRun) -> Option<Self> {
         let outcome = &planned.run.report.outcome;
-        let more = match outcome {
+        let detail = match outcome {
             Outcome::Passed => return None,
-            Outcome::Violated(violation) if is_told_by_scenario(violation) => {
+            Outcome::Violated(violation) if is_scenario_error(violation) => {
                 wording(&violation.detail)
             }
             Outcome::Stalled { bound, .. } => bound.clone(),
@@ -29,14 +29,14 @@ impl Failure {
         };
         Some(Self {
             key: outcome.key(),
-            more,
+            detail,
             diverges: matches!(outcome, Outcome::Diverged { .. }),
         })
     }
 
     /// Returns whether the run hung and its process was killed.
     pub(super) fn is_hang(&self) -> bool {
-        self.more == WALL_CLOCK
+        self.detail == WALL_CLOCK
     }
 
     /// Returns whether the failure is a divergence, which takes two runs to detect.
@@ -47,7 +47,7 @@ impl Failure {
 
 /// Returns whether the violation is an error returned by the scenario. All errors of one
 /// scenario function share the same checker and invariant.
-fn is_told_by_scenario(violation: &Violation) -> bool {
+fn is_scenario_error(violation: &Violation) -> bool {
     matches!(
         violation.checker.as_str(),
         "workload" | "liveness" | "boot" | "host"

@@ -42,7 +42,7 @@ struct Stage {
     schedulers: &'static [u64],
 }
 
-const LESS: &[Step] = &[
+const REMOVALS: &[Step] = &[
     Step::Idle,
     Step::Episodes,
     Step::Operations,
@@ -51,21 +51,21 @@ const LESS: &[Step] = &[
 ];
 
 /// Scheduler seeds to try for failures that depend on the exact interleaving.
-const LUCK: &[u64] = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
+const SCHEDULER_SEEDS: &[u64] = &[0, 1, 2, 3, 4, 5, 6, 7, 8, 9];
 
 /// The stages, most effective first, because the time limit may expire at any point.
 const STAGES: &[Stage] = &[
     Stage {
-        steps: LESS,
+        steps: REMOVALS,
         schedulers: &[],
     },
     Stage {
-        steps: LESS,
+        steps: REMOVALS,
         schedulers: &[0, 1, 2],
     },
     Stage {
         steps: &[Step::OneEpisode],
-        schedulers: LUCK,
+        schedulers: SCHEDULER_SEEDS,
     },
     Stage {
         steps: &[
@@ -80,13 +80,13 @@ const STAGES: &[Stage] = &[
     },
     Stage {
         steps: &[Step::Episodes, Step::Operations],
-        schedulers: LUCK,
+        schedulers: SCHEDULER_SEEDS,
     },
 ];
 
 /// The position within a step.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-enum Place {
+enum Cursor {
     Begin,
     Deletion(Deletion),
     Variant { item: usize, variant: usize },
@@ -97,12 +97,12 @@ enum Place {
 pub(super) struct Search {
     stage: usize,
     step: usize,
-    place: Place,
+    cursor: Cursor,
     scheduler: usize,
     /// Whether this stage has made progress.
-    found: bool,
+    progressed: bool,
     /// Whether the operations are identified by their values, which must then not change.
-    are_named: bool,
+    values_are_ids: bool,
 }
 
 impl Search {
@@ -112,30 +112,30 @@ impl Search {
         Self {
             stage: 0,
             step: 0,
-            place: Place::Begin,
+            cursor: Cursor::Begin,
             scheduler: 0,
-            found: false,
-            are_named: values.len() > 1 && values.len() == plan.operations.len(),
+            progressed: false,
+            values_are_ids: values.len() > 1 && values.len() == plan.operations.len(),
         }
     }
 
     /// Returns the next candidate given the smallest plan so far, or `None` if there are no
-    /// more. Call [`accepted`](Self::accepted) or [`refused`](Self::refused) before calling
+    /// more. Call [`accepted`](Self::accepted) or [`rejected`](Self::refused) before calling
     /// this again.
     pub(super) fn candidate(&mut self, smallest: &PlannedRun) -> Option<Candidate> {
         loop {
             let stage = STAGES.get(self.stage)?;
             let Some(step) = stage.steps.get(self.step) else {
                 // A simplification may have made something else unnecessary.
-                self.stage = if self.found { 0 } else { self.stage + 1 };
-                self.found = false;
+                self.stage = if self.progressed { 0 } else { self.stage + 1 };
+                self.progressed = false;
                 self.step = 0;
-                self.place = Place::Begin;
+                self.cursor = Cursor::Begin;
                 continue;
             };
             let Some(mut candidate) = self.of_step(*step, smallest) else {
                 self.step += 1;
-                self.place = Place::Begin;
+                self.cursor = Cursor::Begin;
                 continue;
             };
             if candidate.plan == smallest.plan {
@@ -155,19 +155,19 @@ impl Search {
 
     /// Reports that the last candidate, `smallest`, reproduced the failure.
     pub(super) fn accepted(&mut self, smallest: &Plan) {
-        self.found = true;
+        self.progressed = true;
         self.scheduler = 0;
-        self.place = match self.place {
-            Place::Deletion(deletion) => Place::Deletion(deletion.accepted(self.len(smallest))),
+        self.cursor = match self.cursor {
+            Cursor::Deletion(deletion) => Cursor::Deletion(deletion.accepted(self.len(smallest))),
             // Variants are ordered simplest first, so restart with those of the new plan.
-            Place::Variant { item, .. } => Place::Variant { item, variant: 0 },
-            Place::Begin => Place::Begin,
+            Cursor::Variant { item, .. } => Cursor::Variant { item, variant: 0 },
+            Cursor::Begin => Cursor::Begin,
         };
     }
 
     /// Reports that the last candidate did not reproduce the failure. `smallest` is
     /// unchanged.
-    pub(super) fn refused(&mut self, smallest: &Plan) {
+    pub(super) fn rejected(&mut self, smallest: &Plan) {
         let schedulers = STAGES.get(self.stage).map_or(0, |it| it.schedulers.len());
         if self.scheduler + 1 < schedulers {
             self.scheduler += 1;
@@ -179,13 +179,13 @@ impl Search {
     /// Moves past the current candidate.
     fn advance(&mut self, smallest: &Plan) {
         self.scheduler = 0;
-        self.place = match self.place {
-            Place::Deletion(deletion) => Place::Deletion(deletion.refused(self.len(smallest))),
-            Place::Variant { item, variant } => Place::Variant {
+        self.cursor = match self.cursor {
+            Cursor::Deletion(deletion) => Cursor::Deletion(deletion.rejected(self.len(smallest))),
+            Cursor::Variant { item, variant } => Cursor::Variant {
                 item,
                 variant: variant + 1,
             },
-            Place::Begin => Place::Begin,
+            Cursor::Begin => Cursor::Begin,
         };
     }
 
@@ -204,11 +204,11 @@ impl Search {
         let plan = &smallest.plan;
         match step {
             Step::Episodes | Step::Operations => {
-                let deletion = match self.place {
-                    Place::Deletion(deletion) => deletion,
-                    Place::Begin | Place::Variant { .. } => Deletion::new(self.len(plan)),
+                let deletion = match self.cursor {
+                    Cursor::Deletion(deletion) => deletion,
+                    Cursor::Begin | Cursor::Variant { .. } => Deletion::new(self.len(plan)),
                 };
-                self.place = Place::Deletion(deletion);
+                self.cursor = Cursor::Deletion(deletion);
                 let range = deletion.range()?;
                 let mut smaller = plan.clone();
                 if step == Step::Episodes {
@@ -229,15 +229,15 @@ impl Search {
             Step::Safety => self
                 .of_variants(1, |_| variants::with_shorter_safety(smallest))
                 .map(Candidate::controlled),
-            Step::Scheduler => self.of_variants(1, |_| variants::with_usual_scheduler(plan)),
+            Step::Scheduler => self.of_variants(1, |_| variants::with_default_scheduler(plan)),
             Step::Faults => self.of_episodes(plan, variants::with_simpler_fault),
             Step::Targets => self.of_episodes(plan, variants::with_simpler_target),
             Step::Lengths => self.of_episodes(plan, variants::with_shorter_episode),
             Step::Starts => self.of_episodes(plan, variants::with_earlier_episode),
             Step::EachOperation => {
-                let are_named = self.are_named;
+                let values_are_ids = self.values_are_ids;
                 self.of_variants(plan.operations.len(), |item| {
-                    variants::with_simpler_operation(plan, item, are_named)
+                    variants::with_simpler_operation(plan, item, values_are_ids)
                 })
             }
         }
@@ -257,13 +257,13 @@ impl Search {
         items: usize,
         variants: impl Fn(usize) -> Vec<Plan>,
     ) -> Option<Candidate> {
-        let (mut item, mut variant) = match self.place {
-            Place::Variant { item, variant } => (item, variant),
-            Place::Begin | Place::Deletion(_) => (0, 0),
+        let (mut item, mut variant) = match self.cursor {
+            Cursor::Variant { item, variant } => (item, variant),
+            Cursor::Begin | Cursor::Deletion(_) => (0, 0),
         };
         while item < items {
             if let Some(plan) = variants(item).into_iter().nth(variant) {
-                self.place = Place::Variant { item, variant };
+                self.cursor = Cursor::Variant { item, variant };
                 return Some(Candidate {
                     plan,
                     control: None,

@@ -79,10 +79,10 @@ impl fmt::Display for Shrunk {
     }
 }
 
-fn count(number: u64, thing: &str) -> String {
+fn count(number: u64, noun: &str) -> String {
     match number {
-        1 => format!("1 {thing}"),
-        _ => format!("{number} {thing}s"),
+        1 => format!("1 {noun}"),
+        _ => format!("{number} {noun}s"),
     }
 }
 

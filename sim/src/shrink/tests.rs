@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use steadfast::runtime::NodeId;
 
-use super::minimize::{Attempts, smallest};
+use super::minimize::{Oracle, minimize};
 use super::variants::with_fewer_nodes;
 use super::{ShrinkLimits, Shrunk, shrink};
 use crate::fault::{Episode, ExtendedFault, Fault, Target};
@@ -30,32 +30,32 @@ fn runs(runs: u64) -> ShrinkLimits {
 }
 
 /// Decides from the plan alone whether a run fails.
-struct Judge<F> {
+struct FakeOracle<F> {
     fails: F,
     runs: u64,
     runs_max: u64,
 }
 
-impl<F: Fn(&Plan) -> bool> Attempts for Judge<F> {
+impl<F: Fn(&Plan) -> bool> Oracle for FakeOracle<F> {
     type Error = Infallible;
 
-    fn are_over(&self) -> bool {
+    fn is_exhausted(&self) -> bool {
         self.runs >= self.runs_max
     }
 
-    fn fail_each(
+    fn run_each(
         &mut self,
         plans: &mut dyn Iterator<Item = Plan>,
-        take: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
+        on_result: &mut dyn FnMut(Option<PlannedRun>) -> ControlFlow<()>,
     ) -> Result<(), Infallible> {
         let mut plans = plans.peekable();
-        while !self.are_over()
+        while !self.is_exhausted()
             && let Some(plan) = plans.next()
         {
             // Request one more candidate than is evaluated.
             plans.peek();
             let Ok(run) = self.fails(&plan);
-            if take(run).is_break() {
+            if on_result(run).is_break() {
                 break;
             }
         }
@@ -88,13 +88,13 @@ fn failed(plan: Plan) -> PlannedRun {
 
 /// Returns the shrunk plan, whether shrinking finished, and the number of runs.
 fn reduced(plan: Plan, runs_max: u64, fails: impl Fn(&Plan) -> bool) -> (Plan, bool, u64) {
-    let mut judge = Judge {
+    let mut oracle = FakeOracle {
         fails,
         runs: 0,
         runs_max,
     };
-    let Ok((smallest, finished)) = smallest(failed(plan), &mut judge);
-    (smallest.plan, finished, judge.runs)
+    let Ok((smallest, finished)) = minimize(failed(plan), &mut oracle);
+    (smallest.plan, finished, oracle.runs)
 }
 
 fn crash(node: u32, at: Duration) -> Episode {
@@ -235,11 +235,11 @@ fn brittle() -> Arc<dyn Scenario> {
         .drive(|world| async move {
             for operation in &world.plan().operations {
                 world.sleep_until(operation.at).await;
-                let fell = |node| world.incarnation(NodeId(node)).is_some_and(|it| it.0 > 1);
-                if &*operation.action == "write" && fell(2) && fell(4) {
+                let has_crashed = |node| world.incarnation(NodeId(node)).is_some_and(|it| it.0 > 1);
+                if &*operation.action == "write" && has_crashed(2) && has_crashed(4) {
                     return Err(format!("{} was written", operation.value).into());
                 }
-                if &*operation.action == "clear" && fell(5) {
+                if &*operation.action == "clear" && has_crashed(5) {
                     return Err("cleared".into());
                 }
             }

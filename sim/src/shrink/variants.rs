@@ -75,7 +75,7 @@ fn with_safety(plan: &Plan, length: Duration) -> Option<Plan> {
 }
 
 /// Returns the plan with the default scheduler seed, which equals the plan's seed.
-pub(super) fn with_usual_scheduler(plan: &Plan) -> Vec<Plan> {
+pub(super) fn with_default_scheduler(plan: &Plan) -> Vec<Plan> {
     vec![Plan {
         scheduler_seed: plan.seed,
         ..plan.clone()
@@ -157,13 +157,13 @@ pub(super) fn with_earlier_episode(plan: &Plan, index: usize) -> Vec<Plan> {
 }
 
 /// Returns plans in which one operation runs on the first node, runs earlier, or has a
-/// smaller value. The value is kept if `is_named` is set, because it identifies the
+/// smaller value. The value is kept if `value_is_id` is set, because it identifies the
 /// operation.
-pub(super) fn with_simpler_operation(plan: &Plan, index: usize, is_named: bool) -> Vec<Plan> {
+pub(super) fn with_simpler_operation(plan: &Plan, index: usize, value_is_id: bool) -> Vec<Plan> {
     let Some(operation) = plan.operations.get(index) else {
         return Vec::new();
     };
-    let named = if is_named { 0 } else { operation.value };
+    let named = if value_is_id { 0 } else { operation.value };
     let values = simpler::numbers(named).into_iter();
     let values = values.map(|value| Operation {
         value,

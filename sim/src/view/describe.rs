@@ -11,32 +11,32 @@ use crate::trace::{Record, RunEvent, TraceEvent};
 
 /// Renders events like trace lines, but spells out client operations and labels session IDs
 /// with the word `session`.
-pub(super) struct Words {
+pub(super) struct Describer {
     renderer: Renderer,
     /// The latest invocation of each client in each history.
-    asked: BTreeMap<(Label, Label), Entry>,
+    invocations: BTreeMap<(Label, Label), Entry>,
 }
 
-impl Words {
+impl Describer {
     pub(super) fn new(options: Options) -> Self {
         Self {
             renderer: Renderer::new(options),
-            asked: BTreeMap::new(),
+            invocations: BTreeMap::new(),
         }
     }
 
     /// Describes a record, with [`Marks`] around names.
     pub(super) fn marked(&mut self, record: &Record) -> String {
-        let words = self.renderer.marked_words(record);
+        let text = self.renderer.marked_words(record);
         self.operation(record)
-            .unwrap_or_else(|| words.replace(Marks::SESSION, "session "))
+            .unwrap_or_else(|| text.replace(Marks::SESSION, "session "))
     }
 
     /// Describes a record as plain text.
     pub(super) fn plain(&mut self, record: &Record) -> String {
-        let mut words = self.marked(record);
-        words.retain(|char| char != Marks::NAME_START && char != Marks::NAME_END);
-        words
+        let mut text = self.marked(record);
+        text.retain(|char| char != Marks::NAME_START && char != Marks::NAME_END);
+        text
     }
 
     /// Updates the state from a record that is not shown.
@@ -58,27 +58,27 @@ impl Words {
         };
         let history = history_of(text)?;
         let entry = event_of_note(text, history)?.ok()?;
-        let who = format!("{history}: {}", Name(&entry.process));
+        let client = format!("{history}: {}", Name(&entry.process));
         let key = (Label::from(history), entry.process.clone());
-        let told = match entry.kind {
+        let result = match entry.kind {
             Kind::Invoke => {
-                let said = format!("{who} invokes: {}", named(&entry));
-                self.asked.insert(key, entry);
-                return Some(said);
+                let description = format!("{client} invokes: {}", marked_call(&entry));
+                self.invocations.insert(key, entry);
+                return Some(description);
             }
             Kind::Ok if entry.value.is_null() => "ok".to_owned(),
             Kind::Ok => entry.value.to_string(),
             Kind::Fail => "failure".to_owned(),
             Kind::Info => "no response".to_owned(),
         };
-        let asked = self.asked.get(&key);
-        let asked = asked.map_or_else(String::new, |asked| format!(" ({})", named(asked)));
-        Some(format!("{who} receives: {told}{asked}"))
+        let call = self.invocations.get(&key).map(marked_call);
+        let call = call.map_or_else(String::new, |call| format!(" ({call})"));
+        Some(format!("{client} receives: {result}{call}"))
     }
 }
 
 /// Formats an invocation, with marks around the key.
-fn named(entry: &Entry) -> String {
+fn marked_call(entry: &Entry) -> String {
     let key = entry.key.as_ref().map(|key| Name(key).to_string());
     call(&Entry {
         key: key.map(Label::from),

@@ -48,8 +48,8 @@ impl<'a> Diagram<'a> {
     /// [`Filter::select`](crate::trace::Filter::select). Intervals, such as faults,
     /// processes and locks, are still drawn.
     #[must_use]
-    pub fn only(mut self, places: Vec<usize>) -> Self {
-        self.selected = Some(places);
+    pub fn only(mut self, positions: Vec<usize>) -> Self {
+        self.selected = Some(positions);
         self
     }
 
@@ -81,9 +81,9 @@ impl<'a> Diagram<'a> {
     }
 
     /// Returns the positions of the records to show.
-    pub(super) fn places(&self) -> Vec<usize> {
+    pub(super) fn positions(&self) -> Vec<usize> {
         match &self.selected {
-            Some(places) => places.clone(),
+            Some(positions) => positions.clone(),
             None => (0..self.records.len()).collect(),
         }
     }

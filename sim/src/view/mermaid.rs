@@ -5,8 +5,8 @@ use std::io::{self, Write};
 
 use steadfast::runtime::NodeId;
 
-use super::chart::{At, Chart, Delivery, Message};
-use super::describe::Words;
+use super::chart::{Chart, Delivery, Message, Point};
+use super::describe::Describer;
 use super::diagram::Diagram;
 use crate::explain::explain;
 use crate::outcome::Outcome;
@@ -43,26 +43,27 @@ pub fn mermaid(
     Diagram::new(plan, records, outcome).mermaid(out)
 }
 
-pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()> {
-    let chart = Chart::new(picture.plan, picture.records, picture.outcome);
+pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()> {
+    let chart = Chart::new(diagram.plan, diagram.records, diagram.outcome);
     let focus = chart
         .failure
         .as_ref()
         .map_or(chart.end, |failure| failure.at);
-    let mut places = match &picture.selected {
-        Some(places) => places.clone(),
-        None => important(picture, &chart, focus),
+    let mut positions = match &diagram.selected {
+        Some(positions) => positions.clone(),
+        None => relevant_positions(diagram, &chart, focus),
     };
     // Keep the events closest to the failure.
-    let left_out = places.len().saturating_sub(LINES_MAX);
-    let after = places.partition_point(|place| picture.records[*place].index <= focus.record);
-    places.drain(..left_out.min(after));
-    places.truncate(LINES_MAX);
-    let diagram = SequenceDiagram {
-        records: picture.records,
+    let omitted = positions.len().saturating_sub(LINES_MAX);
+    let after =
+        positions.partition_point(|position| diagram.records[*position].index <= focus.record);
+    positions.drain(..omitted.min(after));
+    positions.truncate(LINES_MAX);
+    let sequence = SequenceDiagram {
+        records: diagram.records,
         arrows: arrows(&chart),
     };
-    let lines = diagram.lines(&places);
+    let lines = sequence.lines(&positions);
     let shown: BTreeSet<NodeId> = lines.iter().flat_map(|(nodes, _)| nodes.clone()).collect();
     writeln!(out, "sequenceDiagram")?;
     let all: Vec<NodeId> = match shown.is_empty() {
@@ -71,17 +72,17 @@ pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()
     };
     all.iter()
         .try_for_each(|node| writeln!(out, "    participant {node}"))?;
-    let across = match all.as_slice() {
+    let span = match all.as_slice() {
         [first, .., last] => format!("{first},{last}"),
         [only] => only.to_string(),
         [] => return Ok(()),
     };
-    if left_out > 0 {
-        writeln!(out, "    Note over {across}: {left_out} events omitted")?;
+    if omitted > 0 {
+        writeln!(out, "    Note over {span}: {omitted} events omitted")?;
     }
     for (nodes, line) in &lines {
         let line = if nodes.is_empty() {
-            format!("Note over {across}: {line}")
+            format!("Note over {span}: {line}")
         } else {
             line.clone()
         };
@@ -91,8 +92,8 @@ pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()
         return Ok(());
     };
     let detail = failure.detail.lines().next().unwrap_or_default();
-    let said = format!("{}: {}: {detail}", picture.outcome.word(), failure.title);
-    writeln!(out, "    Note over {across}: {}", text(&said))
+    let label = format!("{}: {}: {detail}", diagram.outcome.word(), failure.title);
+    writeln!(out, "    Note over {span}: {}", escape(&label))
 }
 
 /// Returns the messages, keyed by the position of their end record.
@@ -103,28 +104,29 @@ fn arrows(chart: &Chart) -> BTreeMap<usize, Message> {
 
 /// Returns the positions of the records that explain the failure, and of the last messages
 /// that led to it.
-fn important(picture: &Diagram<'_>, chart: &Chart, focus: At) -> Vec<usize> {
-    let records = picture.records;
-    let place = |index: &u64| {
-        let place = records.binary_search_by_key(index, |record| record.index);
-        place.ok()
+fn relevant_positions(diagram: &Diagram<'_>, chart: &Chart, focus: Point) -> Vec<usize> {
+    let records = diagram.records;
+    let position = |index: &u64| {
+        let position = records.binary_search_by_key(index, |record| record.index);
+        position.ok()
     };
-    let explanation = explain(records, picture.outcome);
-    let mut places: BTreeSet<usize> = explanation.records().iter().filter_map(place).collect();
-    places.extend(place(&focus.record));
-    places.extend(leading_messages(records, chart, focus));
-    places.into_iter().collect()
+    let explanation = explain(records, diagram.outcome);
+    let mut positions: BTreeSet<usize> =
+        explanation.records().iter().filter_map(position).collect();
+    positions.extend(position(&focus.record));
+    positions.extend(leading_messages(records, chart, focus));
+    positions.into_iter().collect()
 }
 
 /// Follows the chain of messages back from the failure: the last one that its node
 /// received, the last one that the sender had received before that, and so on.
-fn leading_messages(records: &[Record], chart: &Chart, focus: At) -> Vec<usize> {
+fn leading_messages(records: &[Record], chart: &Chart, focus: Point) -> Vec<usize> {
     let arrows = arrows(chart);
     let end = records.partition_point(|record| record.index <= focus.record);
     let mut node = records[..end].iter().rev().find_map(|record| record.node);
     let mut before = end;
-    let mut places = Vec::new();
-    while places.len() < MESSAGES_MAX {
+    let mut positions = Vec::new();
+    while positions.len() < MESSAGES_MAX {
         let arrived = arrows.range(..before).rev().find(|(_, message)| {
             Some(message.id.to) == node
                 && !matches!(message.delivery, Delivery::Dropped(_) | Delivery::Refused)
@@ -132,10 +134,10 @@ fn leading_messages(records: &[Record], chart: &Chart, focus: At) -> Vec<usize> 
         let Some((ended, message)) = arrived else {
             break;
         };
-        places.push(*ended);
+        positions.push(*ended);
         (node, before) = (Some(message.id.from), message.sent);
     }
-    places
+    positions
 }
 
 struct SequenceDiagram<'a> {
@@ -146,24 +148,24 @@ struct SequenceDiagram<'a> {
 impl SequenceDiagram<'_> {
     /// Returns a line for each record, with the nodes that it involves. A line without
     /// nodes is a note that spans all of them.
-    fn lines(&self, places: &[usize]) -> Vec<(Vec<NodeId>, String)> {
-        let mut words = Words::new(Options::STORY);
-        let mut places = places.iter().peekable();
+    fn lines(&self, positions: &[usize]) -> Vec<(Vec<NodeId>, String)> {
+        let mut describer = Describer::new(Options::STORY);
+        let mut positions = positions.iter().peekable();
         let mut lines = Vec::new();
-        for (place, record) in self.records.iter().enumerate() {
-            if places.next_if_eq(&&place).is_none() {
-                words.learn(record);
+        for (position, record) in self.records.iter().enumerate() {
+            if positions.next_if_eq(&&position).is_none() {
+                describer.learn(record);
                 continue;
             }
             if let TraceEvent::Net(event) = &record.event {
-                lines.extend(self.arrow(place, event));
+                lines.extend(self.arrow(position, event));
                 continue;
             }
-            let said = words.plain(record);
-            let said = text(&format!("{} {said}", seconds(record.time)));
+            let label = describer.plain(record);
+            let label = escape(&format!("{} {label}", seconds(record.time)));
             lines.push(match record.node {
-                Some(node) => (vec![node], format!("Note over {node}: {said}")),
-                None => (Vec::new(), said),
+                Some(node) => (vec![node], format!("Note over {node}: {label}")),
+                None => (Vec::new(), label),
             });
         }
         lines
@@ -171,8 +173,8 @@ impl SequenceDiagram<'_> {
 
     /// Returns the arrow for a message's end record. Send records have no line of their
     /// own.
-    fn arrow(&self, place: usize, event: &NetEvent) -> Option<(Vec<NodeId>, String)> {
-        let message = self.arrows.get(&place)?;
+    fn arrow(&self, position: usize, event: &NetEvent) -> Option<(Vec<NodeId>, String)> {
+        let message = self.arrows.get(&position)?;
         if matches!(event, NetEvent::Sent { .. }) {
             return None;
         }
@@ -184,15 +186,15 @@ impl SequenceDiagram<'_> {
             Delivery::Dropped(_) => ("-x", ", lost"),
             Delivery::Refused => ("-x", ", refused"),
         };
-        let record = &self.records[place];
-        let said = text(&format!(
+        let record = &self.records[position];
+        let label = escape(&format!(
             "{} message {}{delivery}",
             seconds(record.time),
             id.ordinal
         ));
         Some((
             vec![id.from, id.to],
-            format!("{}{line}{}: {said}", id.from, id.to),
+            format!("{}{line}{}: {label}", id.from, id.to),
         ))
     }
 }
@@ -203,10 +205,10 @@ fn seconds(time: u64) -> String {
 
 /// Escapes characters that are special to Mermaid or the surrounding Markdown, and wraps
 /// the text to a readable width.
-fn text(said: &str) -> String {
+fn escape(label: &str) -> String {
     let mut text = String::new();
     let mut length = 0;
-    for (index, char) in said.chars().enumerate() {
+    for (index, char) in label.chars().enumerate() {
         if index == CHARS_MAX {
             text.push('…');
             break;

@@ -7,7 +7,7 @@ use serde::Serialize;
 use steadfast::runtime::NodeId;
 
 use super::chart::{Bar, Chart, Delivery, Group, Row};
-use super::describe::Words;
+use super::describe::Describer;
 use super::diagram::Diagram;
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -33,19 +33,19 @@ pub fn perfetto(
     Diagram::new(plan, records, outcome).perfetto(out)
 }
 
-pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()> {
-    let chart = Chart::new(picture.plan, picture.records, picture.outcome);
+pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()> {
+    let chart = Chart::new(diagram.plan, diagram.records, diagram.outcome);
     let mut tracks = Tracks::default();
     for (row, bars) in chart.rows.iter() {
         for bar in bars {
             tracks.add_bar(row, bar, chart.end.time);
         }
     }
-    tracks.add_messages(picture, &chart);
+    tracks.add_messages(diagram, &chart);
     out.write_all(b"{\"displayTimeUnit\":\"ns\",\"traceEvents\":[")?;
     let mut writer = EventWriter { out, first: true };
     tracks.write(&mut writer)?;
-    write_instants(&mut writer, picture, &chart)?;
+    write_instants(&mut writer, diagram, &chart)?;
     out.write_all(b"\n]}\n")
 }
 
@@ -124,22 +124,22 @@ impl EventWriter<'_> {
 
 /// A group of tracks, which the format calls a process.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Place {
-    Of(Group),
+enum TrackGroup {
+    Rows(Group),
     Node(NodeId),
 }
 
-impl Place {
+impl TrackGroup {
     const fn number(self) -> u32 {
         match self {
-            Self::Of(group) => 1 + group as u32,
+            Self::Rows(group) => 1 + group as u32,
             Self::Node(node) => 100 + node.0,
         }
     }
 
     fn name(self) -> String {
         match self {
-            Self::Of(group) => group.title().to_owned(),
+            Self::Rows(group) => group.title().to_owned(),
             Self::Node(node) => node.to_string(),
         }
     }
@@ -158,13 +158,13 @@ struct Slice {
 
 /// The slices of each track, sorted in track order.
 #[derive(Debug, Default)]
-struct Tracks(BTreeMap<(Place, String), Vec<Slice>>);
+struct Tracks(BTreeMap<(TrackGroup, String), Vec<Slice>>);
 
 impl Tracks {
     fn add_bar(&mut self, row: &Row, bar: &Bar, end: u64) {
-        let place = match (row.group, row.node) {
-            (Group::Nodes | Group::Processes, Some(node)) => Place::Node(node),
-            (group, _) => Place::Of(group),
+        let track_group = match (row.group, row.node) {
+            (Group::Nodes | Group::Processes, Some(node)) => TrackGroup::Node(node),
+            (group, _) => TrackGroup::Rows(group),
         };
         let name = match row.group {
             Group::Nodes => "node".to_owned(),
@@ -184,12 +184,12 @@ impl Tracks {
             record: bar.from.record,
             arrow: None,
         };
-        self.0.entry((place, name)).or_default().push(slice);
+        self.0.entry((track_group, name)).or_default().push(slice);
     }
 
-    fn add_messages(&mut self, picture: &Diagram<'_>, chart: &Chart) {
-        let places = picture.places();
-        let is_shown = |place: &usize| places.binary_search(place).is_ok();
+    fn add_messages(&mut self, diagram: &Diagram<'_>, chart: &Chart) {
+        let positions = diagram.positions();
+        let is_shown = |position: &usize| positions.binary_search(position).is_ok();
         for (number, message) in chart.messages.iter().enumerate() {
             if !is_shown(&message.sent) || !is_shown(&message.ended) {
                 continue;
@@ -210,12 +210,12 @@ impl Tracks {
                     record: record.index,
                     arrow: arrives.then_some((number, phase)),
                 };
-                let track = (Place::Node(node), "messages".to_owned());
+                let track = (TrackGroup::Node(node), "messages".to_owned());
                 self.0.entry(track).or_default().push(slice);
             };
-            add(message.id.from, &picture.records[message.sent], 's');
+            add(message.id.from, &diagram.records[message.sent], 's');
             if arrives {
-                add(message.id.to, &picture.records[message.ended], 'f');
+                add(message.id.to, &diagram.records[message.ended], 'f');
             }
         }
     }
@@ -225,11 +225,11 @@ impl Tracks {
     fn write(self, writer: &mut EventWriter<'_>) -> io::Result<()> {
         let mut last = None;
         let mut track = 1_000;
-        for ((place, name), mut slices) in self.0 {
-            let group = place.number();
-            if last != Some(place) {
-                last = Some(place);
-                write_name(writer, "process_name", (group, 0), &place.name())?;
+        for ((track_group, name), mut slices) in self.0 {
+            let group = track_group.number();
+            if last != Some(track_group) {
+                last = Some(track_group);
+                write_name(writer, "process_name", (group, 0), &track_group.name())?;
                 write_order(writer, "process_sort_index", (group, 0), group)?;
             }
             slices.sort_by_key(|slice| slice.from);
@@ -254,11 +254,11 @@ impl Tracks {
 
 fn write_name(
     writer: &mut EventWriter<'_>,
-    what: &str,
+    kind: &str,
     at: (u32, u32),
     name: &str,
 ) -> io::Result<()> {
-    let mut event = Event::new('M', what, at, 0);
+    let mut event = Event::new('M', kind, at, 0);
     event.args = Some(Arguments {
         name: Some(name),
         ..Arguments::default()
@@ -268,11 +268,11 @@ fn write_name(
 
 fn write_order(
     writer: &mut EventWriter<'_>,
-    what: &str,
+    kind: &str,
     at: (u32, u32),
     index: u32,
 ) -> io::Result<()> {
-    let mut event = Event::new('M', what, at, 0);
+    let mut event = Event::new('M', kind, at, 0);
     event.args = Some(Arguments {
         sort_index: Some(index),
         ..Arguments::default()
@@ -303,26 +303,26 @@ fn write_slice(writer: &mut EventWriter<'_>, slice: &Slice, at: (u32, u32)) -> i
 /// global marker for the failure.
 fn write_instants(
     writer: &mut EventWriter<'_>,
-    picture: &Diagram<'_>,
+    diagram: &Diagram<'_>,
     chart: &Chart,
 ) -> io::Result<()> {
     let number = |node: Option<NodeId>| match node {
-        Some(node) => Place::Node(node).number(),
-        None => Place::Of(Group::Phases).number(),
+        Some(node) => TrackGroup::Node(node).number(),
+        None => TrackGroup::Rows(Group::Phases).number(),
     };
     for node in chart.nodes.iter().copied().map(Some).chain([None]) {
         write_name(writer, "thread_name", (number(node), 1), "events")?;
     }
-    let mut words = Words::new(Options::FULL);
-    let mut places = picture.places().into_iter().peekable();
-    for (place, record) in picture.records.iter().enumerate() {
+    let mut describer = Describer::new(Options::FULL);
+    let mut positions = diagram.positions().into_iter().peekable();
+    for (position, record) in diagram.records.iter().enumerate() {
         let is_drawn = matches!(domain(&record.event), Domain::Net | Domain::Task);
-        if places.next_if_eq(&place).is_none() || is_drawn {
-            words.learn(record);
+        if positions.next_if_eq(&position).is_none() || is_drawn {
+            describer.learn(record);
             continue;
         }
-        let said = words.plain(record);
-        let mut event = Event::new('i', &said, (number(record.node), 1), record.time);
+        let label = describer.plain(record);
+        let mut event = Event::new('i', &label, (number(record.node), 1), record.time);
         event.s = Some('t');
         event.cat = Some(domain(&record.event).word());
         event.args = Some(Arguments {

@@ -10,12 +10,12 @@ pub(super) fn registers(text: &str) -> Result<(Registers, Format), HistoryError>
 }
 
 /// Returns the parse error of a file.
-pub(super) fn complaint(text: &str) -> String {
+pub(super) fn error_of(text: &str) -> String {
     registers(text).map(|_| ()).unwrap_err().to_string()
 }
 
 /// An operation as one line.
-pub(super) fn shown(operation: &Operation<RegisterCall, RegisterAnswer>) -> String {
+pub(super) fn describe(operation: &Operation<RegisterCall, RegisterAnswer>) -> String {
     let outcome = match &operation.outcome {
         Outcome::Ok(answer) => answer.to_string(),
         Outcome::Failed => "failed".to_owned(),

@@ -1,12 +1,12 @@
 //! Tests of history formats and of invalid input.
 
-use super::fixture::{complaint, registers, shown};
+use super::fixture::{describe, error_of, registers};
 use crate::check::linearizability::{Kv, Register};
 use crate::history::{Format, HistoryError, HistoryLimits, read};
 
 fn read_as(text: &str) -> (Vec<String>, Format) {
     let (history, format) = registers(text).unwrap();
-    (history.operations().iter().map(shown).collect(), format)
+    (history.operations().iter().map(describe).collect(), format)
 }
 
 #[test]
@@ -95,16 +95,16 @@ fn lines_of_json_are_read() {
 }
 
 /// Asserts that each text is rejected with the given error.
-fn refused(cases: &[(&str, &str)]) {
+fn assert_errors(cases: &[(&str, &str)]) {
     for (text, expected) in cases {
-        assert_eq!(complaint(text), *expected, "{text}");
+        assert_eq!(error_of(text), *expected, "{text}");
     }
 }
 
 #[test]
 fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
     let invoke = "0 :invoke :read nil\n";
-    refused(&[
+    assert_errors(&[
         ("", "no operations in 0 lines"),
         ("\n\n", "no operations in 2 lines"),
         ("INFO  jepsen.core - hello\n", "no operations in 1 lines"),
@@ -162,7 +162,7 @@ fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
 
 #[test]
 fn a_bad_map_of_edn_is_told_with_its_reason() {
-    refused(&[
+    assert_errors(&[
         (
             "{:process 0, :type :invoke, :f :read",
             "line 1: column 37: expected a value, found end of input",
@@ -187,7 +187,7 @@ fn a_bad_map_of_edn_is_told_with_its_reason() {
 
 #[test]
 fn a_bad_line_of_json_is_told_with_its_reason() {
-    refused(&[
+    assert_errors(&[
         ("{\"process\":0}", "line 1: type is missing"),
         ("{\"type\":\"ok\"}", "line 1: process is missing"),
         (
@@ -222,9 +222,9 @@ fn a_bad_line_of_json_is_told_with_its_reason() {
     ]);
     // The message comes from the JSON parser; only the location is ours.
     for text in ["{\"process\":0,\"process\":1}", "{\"process\":", "[]{"] {
-        let complaint = complaint(&format!("{{\"history_version\":1}}\n{text}"));
-        assert!(complaint.starts_with("line 2: column "), "{complaint}");
-        assert!(!complaint.contains(" at line "), "{complaint}");
+        let error_of = error_of(&format!("{{\"history_version\":1}}\n{text}"));
+        assert!(error_of.starts_with("line 2: column "), "{error_of}");
+        assert!(!error_of.contains(" at line "), "{error_of}");
     }
 }
 
@@ -257,22 +257,22 @@ fn what_is_too_large_is_refused_at_its_line() {
         line_bytes: 25,
         operations: 2,
     };
-    let complaint = |text: &str| {
+    let error_of = |text: &str| {
         let read = read(text.as_bytes(), None, &Register, limits);
         read.map(|_| ()).unwrap_err().to_string()
     };
     let line = |process: u8| format!("{process} :invoke :read nil\n");
     let long = format!("0 :invoke :read nil{}\n", " ".repeat(7));
     assert_eq!(
-        complaint(&long),
+        error_of(&long),
         "line 1: longer than the line limit of 25 bytes"
     );
     assert_eq!(
-        complaint(&"\n".repeat(61)),
+        error_of(&"\n".repeat(61)),
         "line 61: the file is larger than the limit of 60 bytes"
     );
     let three = line(0) + &line(1) + &line(2);
-    assert_eq!(complaint(&three), "line 3: more than 2 operations");
+    assert_eq!(error_of(&three), "line 3: more than 2 operations");
     assert!(registers(&three).is_ok());
     assert!(
         read(&b"\xff\n"[..], None, &Register, limits)

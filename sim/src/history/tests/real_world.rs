@@ -1,6 +1,6 @@
 //! Untidy real-world histories parse like clean ones.
 
-use super::fixture::{complaint, registers, shown};
+use super::fixture::{describe, error_of, registers};
 use crate::check::linearizability::{Bounds, Counter, Kv, Register, Verdict, check};
 use crate::history::{Format, HistoryFile, HistoryLimits, read};
 
@@ -15,11 +15,11 @@ const CLEAN: &str = "\
 const OPERATIONS: [&str; 2] = ["0 : write 3 done", "1 : read 3"];
 
 /// The operations without their lines, and the format.
-fn said(text: &str) -> (Vec<String>, Format) {
+fn parse(text: &str) -> (Vec<String>, Format) {
     let (history, format) = registers(text).unwrap_or_else(|error| panic!("{error}: {text}"));
     let operations = history.operations().iter().map(|operation| {
-        let shown = shown(operation);
-        shown.split_once(' ').unwrap().1.to_owned()
+        let describe = describe(operation);
+        describe.split_once(' ').unwrap().1.to_owned()
     });
     (operations.collect(), format)
 }
@@ -52,7 +52,7 @@ fn maps_are_read_in_vectors_lists_and_over_lines() {
         CLEAN.replace("{:process", "#jepsen.history.Op{:index 7, :process"),
     ] {
         assert_eq!(
-            said(&text),
+            parse(&text),
             (OPERATIONS.map(str::to_owned).to_vec(), Format::Edn),
             "{text}"
         );
@@ -99,7 +99,7 @@ fn objects_are_read_in_arrays_with_jepsens_names_and_with_more_fields() {
             .replace("invoke", "INVOKE"),
     ] {
         assert_eq!(
-            said(&text),
+            parse(&text),
             (OPERATIONS.map(str::to_owned).to_vec(), Format::Json),
             "{text}"
         );
@@ -122,18 +122,18 @@ lein run test --time-limit 180
 2022-07-28 07:53:03,618{GMT}\tINFO\t[jepsen worker 1] jepsen.util: [ 2109 ] 1\t:ok\t:read\t3
 ";
     assert_eq!(
-        said(text),
+        parse(text),
         (OPERATIONS.map(str::to_owned).to_vec(), Format::Jepsen)
     );
     let (history, _) = registers(text).unwrap();
     assert_eq!(history.operations()[0].invoked.time, Some(1_350));
     let nemesis = ":nemesis\t:info\t:kill\t(\"n5\" \"n4\")\n0 :invoke :write 3\n1 :invoke :read \
         nil\n0 :ok :write 3\n1 :ok :read 3";
-    assert_eq!(said(nemesis).0, OPERATIONS);
+    assert_eq!(parse(nemesis).0, OPERATIONS);
     // A truncated operation is not skipped as unrelated text.
     let cut = text.replace("1\t:ok\t:read\t3", "1\t:o");
     assert_eq!(
-        complaint(&cut),
+        error_of(&cut),
         "line 10: column 77: a type is :invoke, :ok, :fail or :info, not \":o\""
     );
 }
@@ -170,19 +170,19 @@ fn times_may_be_late_or_missing_but_not_begin_anew() {
         [-1, -1, 5, -1],
         [5, 4, 7, 6],
     ] {
-        assert_eq!(said(&timed(times)).0, OPERATIONS);
+        assert_eq!(parse(&timed(times)).0, OPERATIONS);
     }
     let logs = "\
 {\"process\":0,\"type\":\"invoke\",\"op\":\"write\",\"value\":3,\"time\":100}
 {\"process\":0,\"type\":\"ok\",\"time\":900}
 {\"process\":1,\"type\":\"invoke\",\"op\":\"read\",\"time\":110}
 {\"process\":1,\"type\":\"ok\",\"time\":880}";
-    let told = complaint(logs);
+    let message = error_of(logs);
     assert!(
-        told.starts_with("line 3: time 110 is long before 900"),
-        "{told}"
+        message.starts_with("line 3: time 110 is long before 900"),
+        "{message}"
     );
-    assert!(told.contains("sort the lines by time"), "{told}");
+    assert!(message.contains("sort the lines by time"), "{message}");
 }
 
 #[test]
@@ -192,9 +192,9 @@ fn a_read_may_be_invoked_with_what_it_will_answer_and_with_nothing_else() {
             "{{:process 4, :type :invoke, :f :read, :value 4}}\n{{:process 4, :type :ok, :f :read, :value {answer}}}"
         )
     };
-    assert_eq!(said(&read("4")).0, ["4 : read 4"]);
+    assert_eq!(parse(&read("4")).0, ["4 : read 4"]);
     assert_eq!(
-        complaint(&read("5")),
+        error_of(&read("5")),
         "line 2: a read takes no value, not 4, and the result is 5"
     );
 }
@@ -202,18 +202,18 @@ fn a_read_may_be_invoked_with_what_it_will_answer_and_with_nothing_else() {
 #[test]
 fn what_was_cut_off_is_told_at_its_beginning() {
     let vector = format!("[{CLEAN}");
-    assert!(complaint(&vector).starts_with("line 1: the file ends before the ']'"));
+    assert!(error_of(&vector).starts_with("line 1: the file ends before the ']'"));
     // The next event is not parsed as part of the truncated one.
     let cut = CLEAN.replacen(", :value 3}", "", 1);
     assert_eq!(
-        complaint(&cut),
+        error_of(&cut),
         "line 1: column 38: expected a value, found end of input"
     );
     let cut = json("op").replacen(",\"index\":0}", "", 1);
-    let told = complaint(&cut);
+    let message = error_of(&cut);
     assert!(
-        told.starts_with("line 1: column ") && told.contains("EOF"),
-        "{told}"
+        message.starts_with("line 1: column ") && message.contains("EOF"),
+        "{message}"
     );
 }
 
@@ -272,13 +272,14 @@ fn an_unpacked_size_is_bounded_like_any_other() {
         ..HistoryLimits::default()
     };
     assert!(packed.len() < 10_000);
-    let told = read(&packed[..], None, &Register, limits)
+    let message = read(&packed[..], None, &Register, limits)
         .map(|_| ())
         .unwrap_err();
     assert!(
-        told.to_string()
+        message
+            .to_string()
             .ends_with("larger than the limit of 10000 bytes"),
-        "{told}"
+        "{message}"
     );
 }
 

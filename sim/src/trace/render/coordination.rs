@@ -6,11 +6,11 @@ use steadfast::event::{
     SessionEvent,
 };
 
-use super::core::CoreWords;
+use super::core::CoreRenderer;
 use super::names::{Name, OneLine, Session};
 
 /// Renders an event as `session L ...`, `lock N ...`, `election N ...` and so on.
-pub(super) fn event(words: &CoreWords<'_>, event: &CoordinationEvent) -> String {
+pub(super) fn event(words: &CoreRenderer<'_>, event: &CoordinationEvent) -> String {
     match event {
         CoordinationEvent::Session(event) => session(words, event),
         CoordinationEvent::Lock(event) => lock(event),
@@ -21,7 +21,7 @@ pub(super) fn event(words: &CoreWords<'_>, event: &CoordinationEvent) -> String 
     }
 }
 
-fn session(words: &CoreWords<'_>, event: &SessionEvent) -> String {
+fn session(words: &CoreRenderer<'_>, event: &SessionEvent) -> String {
     match event {
         SessionEvent::Opened {
             session,

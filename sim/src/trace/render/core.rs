@@ -9,12 +9,12 @@ use super::names::{Name, Names, OneLine};
 use super::supervision;
 
 /// A renderer for library events.
-pub(super) struct CoreWords<'a> {
+pub(super) struct CoreRenderer<'a> {
     pub(super) names: &'a Names,
     pub(super) ids: bool,
 }
 
-impl CoreWords<'_> {
+impl CoreRenderer<'_> {
     pub(super) fn event(&self, event: &Event) -> String {
         match event {
             Event::Process(event) => self.process_event(event),

@@ -14,10 +14,10 @@ pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
             fault,
             target,
         } => {
-            let (name, place) = (names.fault(*episode), place(target));
-            match strength(fault) {
-                None => format!("fault {name} fired {place}"),
-                Some(strength) => format!("fault {name} fired {place}: {strength}"),
+            let (name, target) = (names.fault(*episode), describe_target(target));
+            match describe_parameters(fault) {
+                None => format!("fault {name} fired {target}"),
+                Some(parameters) => format!("fault {name} fired {target}: {parameters}"),
             }
         }
         FaultEvent::Effective { episode } => {
@@ -30,7 +30,7 @@ pub(super) fn event(names: &Names, event: &FaultEvent) -> String {
 }
 
 /// Describes the target of a fault, such as `on n2`.
-pub(crate) fn place(target: &Target) -> String {
+pub(crate) fn describe_target(target: &Target) -> String {
     match target {
         Target::All => "everywhere".to_owned(),
         Target::Leader => "on the leader".to_owned(),
@@ -53,7 +53,7 @@ fn group(nodes: &[NodeId]) -> String {
 }
 
 /// Describes the parameters of a fault, if it has any.
-pub(crate) fn strength(fault: &Fault) -> Option<String> {
+pub(crate) fn describe_parameters(fault: &Fault) -> Option<String> {
     if let Some(extended) = fault.extended() {
         return extended.rate().map(|rate| format!("{rate} bytes/s"));
     }

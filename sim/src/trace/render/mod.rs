@@ -25,7 +25,7 @@ mod supervision;
 mod tests;
 mod world;
 
-pub(crate) use fault::{place as fault_place, strength as fault_strength};
+pub(crate) use fault::{describe_parameters, describe_target};
 pub(crate) use names::{Marks, Name, OneLine};
 pub use options::{Domain, Domains, Options};
 pub use renderer::{Renderer, domain, render};

@@ -14,14 +14,14 @@ use crate::trace::{FaultEvent, NodeEvent, Record, TaskEvent, TaskId, TraceEvent}
 struct ProcessName {
     path: Label,
     /// The number of earlier processes with this path in the same incarnation, plus one.
-    turn: u64,
+    occurrence: u64,
 }
 
 /// The names defined by the records so far.
 #[derive(Default)]
 pub(super) struct Names {
     processes: BTreeMap<ProcessId, ProcessName>,
-    turns: BTreeMap<(NodeId, Incarnation, Label), u64>,
+    occurrences: BTreeMap<(NodeId, Incarnation, Label), u64>,
     tasks: BTreeMap<TaskId, Label>,
     faults: BTreeMap<u32, &'static str>,
     incarnations: BTreeMap<NodeId, Incarnation>,
@@ -32,10 +32,11 @@ impl Names {
         match &record.event {
             TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) => {
                 let place = (process.node, process.incarnation, path.clone());
-                let turns = self.turns.entry(place).or_default();
-                *turns += 1;
-                let (path, turn) = (path.clone(), *turns);
-                self.processes.insert(*process, ProcessName { path, turn });
+                let occurrences = self.occurrences.entry(place).or_default();
+                *occurrences += 1;
+                let (path, occurrence) = (path.clone(), *occurrences);
+                self.processes
+                    .insert(*process, ProcessName { path, occurrence });
             }
             TraceEvent::Node(NodeEvent::Started { incarnation }) => {
                 if let Some(node) = record.node {
@@ -76,8 +77,8 @@ impl Names {
         match self.processes.get(&process) {
             None => process.to_string(),
             Some(name) if ids => format!("{process} {}", Name(&name.path)),
-            Some(name) if name.turn == 1 => Name(&name.path).to_string(),
-            Some(name) => format!("{}({})", Name(&name.path), name.turn),
+            Some(name) if name.occurrence == 1 => Name(&name.path).to_string(),
+            Some(name) => format!("{}({})", Name(&name.path), name.occurrence),
         }
     }
 
@@ -144,7 +145,7 @@ impl fmt::Display for Session {
 
 /// Removes the marks from rendered text. With `quoted`, puts names in quotes and prefixes
 /// session IDs with `session`.
-pub(super) fn shown(mut marked: String, quoted: bool) -> String {
+pub(super) fn unmark(mut marked: String, quoted: bool) -> String {
     if !quoted {
         let marks = [Marks::NAME_START, Marks::NAME_END, Marks::SESSION];
         marked.retain(|char| !marks.contains(&char));

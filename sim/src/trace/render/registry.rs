@@ -4,7 +4,7 @@ use steadfast::event::RegistryEvent;
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Metadata, RegistryKey};
 
-use super::core::{CoreWords, health};
+use super::core::{CoreRenderer, health};
 use super::names::{Name, OneLine};
 
 /// Renders an event as `registry R ...`, or as `registry R s:name ...` if it concerns a
@@ -13,7 +13,7 @@ use super::names::{Name, OneLine};
     clippy::too_many_lines,
     reason = "one short arm for each event of a closed vocabulary"
 )]
-pub(super) fn event(words: &CoreWords<'_>, event: &RegistryEvent) -> String {
+pub(super) fn event(words: &CoreRenderer<'_>, event: &RegistryEvent) -> String {
     use RegistryEvent as E;
     let holder = |process: &ProcessId| holder(words, *process);
     match event {
@@ -171,7 +171,7 @@ fn about(registry: &str, key: &RegistryKey, said: &str) -> String {
 
 /// Renders a holder. Without its ID it is prefixed with its node, because the same path may
 /// exist on every node.
-fn holder(words: &CoreWords<'_>, process: ProcessId) -> String {
+fn holder(words: &CoreRenderer<'_>, process: ProcessId) -> String {
     let name = words.process(process);
     if words.ids {
         name
@@ -180,7 +180,7 @@ fn holder(words: &CoreWords<'_>, process: ProcessId) -> String {
     }
 }
 
-fn why(words: &CoreWords<'_>, cause: &Cause) -> String {
+fn why(words: &CoreRenderer<'_>, cause: &Cause) -> String {
     match cause {
         Cause::Conflict { winner, rule } => format!("lost to {} by {rule}", holder(words, *winner)),
         Cause::Unregistered | Cause::Exited | Cause::NodeGone | Cause::ScopeClosed => {

@@ -2,9 +2,9 @@
 
 use steadfast::event::Event;
 
-use super::core::CoreWords;
+use super::core::CoreRenderer;
 use super::fault;
-use super::names::{Names, shown};
+use super::names::{Names, unmark};
 use super::options::{Domain, Options};
 use super::world;
 use crate::trace::{Record, TraceEvent};
@@ -51,7 +51,7 @@ impl Renderer {
             return None;
         }
         let place = self.names.place(record.node);
-        let words = shown(self.words(&record.event), self.quoted);
+        let words = unmark(self.words(&record.event), self.quoted);
         Some(if self.options.times {
             format!("{} {place} {words}", time(record.time))
         } else {
@@ -73,7 +73,7 @@ impl Renderer {
 
     fn words(&self, event: &TraceEvent) -> String {
         match event {
-            TraceEvent::Core(event) => CoreWords {
+            TraceEvent::Core(event) => CoreRenderer {
                 names: &self.names,
                 ids: self.options.ids,
             }

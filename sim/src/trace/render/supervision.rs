@@ -5,12 +5,12 @@ use std::time::Duration;
 use steadfast::event::SupervisionEvent;
 use steadfast::supervision::{AutoShutdown, Restart, ShutdownPolicy, Strategy};
 
-use super::core::{CoreWords, exit};
+use super::core::{CoreRenderer, exit};
 use super::names::Name;
 use crate::trace::subject::subject;
 
 /// Renders an event as `supervisor S ...` or `supervisor S child c ...`.
-pub(super) fn event(words: &CoreWords<'_>, event: &SupervisionEvent) -> String {
+pub(super) fn event(words: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
     let (supervisor, child) = subject(event);
     let supervisor = words.process(supervisor);
     let predicate = predicate(words, event);
@@ -24,7 +24,7 @@ pub(super) fn event(words: &CoreWords<'_>, event: &SupervisionEvent) -> String {
     clippy::too_many_lines,
     reason = "one short arm for each event of a closed vocabulary"
 )]
-fn predicate(words: &CoreWords<'_>, event: &SupervisionEvent) -> String {
+fn predicate(words: &CoreRenderer<'_>, event: &SupervisionEvent) -> String {
     use SupervisionEvent as E;
     match event {
         E::SupervisorStarted {

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use super::rows::{At, Bar, Group, Row};
+use super::rows::{Bar, Group, Point, Row};
 use crate::outcome::Outcome;
 use crate::trace::Record;
 
@@ -11,40 +11,40 @@ use crate::trace::Record;
 pub(crate) struct Failure {
     /// The record to focus on: the one that revealed the failure or, for a non-linearizable
     /// history, the operation that cannot be linearized.
-    pub(crate) at: At,
+    pub(crate) at: Point,
     /// A short title.
     pub(crate) title: String,
     /// The full failure message.
     pub(crate) detail: String,
     /// The operations that the message mentions.
-    pub(super) operations: NamedOperations,
+    pub(super) operations: Roles,
 }
 
 /// Operations, keyed by the record index of their invocation.
-pub(super) type NamedOperations = BTreeMap<u64, Named>;
+pub(super) type Roles = BTreeMap<u64, Role>;
 
 /// The role of an operation in a failure.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default)]
-pub(super) struct Named {
+pub(super) struct Role {
     /// Whether this is the operation that cannot be linearized.
-    pub(super) is_wrong: bool,
+    pub(super) is_culprit: bool,
     /// Whether this is one of the conflicting operations.
-    pub(super) is_fact: bool,
+    pub(super) is_conflicting: bool,
     /// Its position in the linearization of the other operations, starting at 1.
-    pub(super) place: Option<u64>,
+    pub(super) rank: Option<u64>,
 }
 
 impl Failure {
     pub(super) fn new(outcome: &Outcome, records: &[Record]) -> Option<Self> {
-        let last = records.last().map_or(At::START, At::of);
+        let last = records.last().map_or(Point::START, Point::of);
         let (at, title, detail) = match outcome {
             Outcome::Passed => return None,
             Outcome::Violated(violation) => {
-                let at = At {
+                let at = Point {
                     time: violation.time,
                     record: violation.index,
                 };
-                let title = format!("{} ({})", words(&violation.invariant), violation.checker);
+                let title = format!("{} ({})", humanize(&violation.invariant), violation.checker);
                 (at, title, violation.detail.clone())
             }
             Outcome::Stalled { bound, live } => {
@@ -61,7 +61,7 @@ impl Failure {
             } => {
                 let record = records.iter().find(|record| record.index == *index);
                 let detail = format!("expected: {expected}\nfound: {found}");
-                let at = record.map_or(last, At::of);
+                let at = record.map_or(last, Point::of);
                 (at, "two runs of this plan differ".to_owned(), detail)
             }
             Outcome::Panicked { text, place } => {
@@ -73,7 +73,7 @@ impl Failure {
         let at = records
             .iter()
             .find(|record| Some(record.index) == ended)
-            .map_or(at, At::of);
+            .map_or(at, Point::of);
         Some(Self {
             at,
             title,
@@ -83,7 +83,7 @@ impl Failure {
     }
 
     /// Returns `true` if the failure message refers to `bar`.
-    pub(super) fn concerns(&self, row: &Row, bar: &Bar) -> bool {
+    pub(super) fn mentions(&self, row: &Row, bar: &Bar) -> bool {
         match row.group {
             Group::Processes => self.detail.contains(&bar.text),
             Group::Leaders | Group::Locks | Group::Names => {
@@ -99,7 +99,7 @@ impl Failure {
 
 /// Replaces the underscores in an invariant name, such as `a_name_has_one_holder`, with
 /// spaces.
-fn words(invariant: &str) -> String {
+fn humanize(invariant: &str) -> String {
     invariant.replace('_', " ")
 }
 
@@ -118,36 +118,36 @@ fn has_word(text: &str, name: &str) -> bool {
 ///
 /// Operation lines look like `1222 to 1223    process a: read -> 5`. Lines of a
 /// linearization end with the resulting state, `=> 5`, and may follow `… 83 before these`.
-fn operations(detail: &str) -> (NamedOperations, Option<u64>) {
-    let mut operations = NamedOperations::new();
-    let (mut ended, mut place) = (None, 0);
+fn operations(detail: &str) -> (Roles, Option<u64>) {
+    let mut operations = Roles::new();
+    let (mut ended, mut rank) = (None, 0);
     for line in detail.lines() {
         let words: Vec<&str> = line.split_whitespace().take(4).collect();
         let (invoked, end) = match words.as_slice() {
             [invoked, "to", end, "process"] => (invoked.parse(), end),
             ["…", before, "before", "these"] => {
-                place = before.parse().unwrap_or(0);
+                rank = before.parse().unwrap_or(0);
                 continue;
             }
             _ => {
-                place = 0;
+                rank = 0;
                 continue;
             }
         };
         let Ok(invoked) = invoked else {
             continue;
         };
-        let is_wrong = operations.is_empty();
-        if is_wrong {
+        let is_culprit = operations.is_empty();
+        if is_culprit {
             ended = end.parse().ok();
         }
-        let named: &mut Named = operations.entry(invoked).or_default();
-        named.is_wrong |= is_wrong;
+        let named: &mut Role = operations.entry(invoked).or_default();
+        named.is_culprit |= is_culprit;
         if line.contains("  => ") {
-            place += 1;
-            named.place = Some(place);
+            rank += 1;
+            named.rank = Some(rank);
         } else {
-            named.is_fact = true;
+            named.is_conflicting = true;
         }
     }
     (operations, ended)

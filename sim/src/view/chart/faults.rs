@@ -4,23 +4,23 @@ use std::collections::BTreeMap;
 
 use steadfast::runtime::NodeId;
 
-use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
+use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::fault::{Episode, Target};
 use crate::plan::Plan;
-use crate::trace::render::{fault_place, fault_strength};
+use crate::trace::render::{describe_parameters, describe_target};
 use crate::trace::{FaultEvent, Record, TraceEvent};
 
 const NO_EFFECT: &str = "no effect";
 
 pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
-    let mut open: Open<u32> = Open::new();
+    let mut open: OpenBars<u32> = OpenBars::new();
     let mut effective = vec![false; plan.episodes.len()];
     let mut waiting: BTreeMap<usize, &Episode> = plan.episodes.iter().enumerate().collect();
     for record in records {
         let TraceEvent::Fault(event) = &record.event else {
             continue;
         };
-        let at = At::of(record);
+        let at = Point::of(record);
         match event {
             FaultEvent::Armed { .. } => {}
             FaultEvent::Fired {
@@ -28,10 +28,10 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
                 fault,
                 target,
             } => {
-                let (word, place) = (fault.word_on(target), fault_place(target));
+                let (word, target_text) = (fault.word_on(target), describe_target(target));
                 waiting.remove(&(*episode as usize));
-                let row = row(*episode as usize, word, &place);
-                let text = fault_strength(fault).unwrap_or_default();
+                let row = row(*episode as usize, word, &target_text);
+                let text = describe_parameters(fault).unwrap_or_default();
                 let mut bar = Bar::new(at, text).on(nodes(plan, target));
                 bar.style = Style::Faint;
                 NO_EFFECT.clone_into(&mut bar.end);
@@ -42,30 +42,30 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
                     *effective = true;
                 }
                 if let Some(bar) = open.get(episode) {
-                    bar.style = Style::Usual;
+                    bar.style = Style::Normal;
                     bar.end.clear();
                 }
             }
             FaultEvent::Healed { episode, .. } => {
-                let over = match effective.get(*episode as usize) {
-                    Some(true) => ("", Style::Usual),
+                let ending = match effective.get(*episode as usize) {
+                    Some(true) => ("", Style::Normal),
                     Some(false) | None => (NO_EFFECT, Style::Faint),
                 };
-                open.end(rows, episode, at, over.0, over.1);
+                open.end(rows, episode, at, ending.0, ending.1);
             }
         }
     }
     open.finish(rows);
     for (number, Episode { fault, target, .. }) in waiting {
-        rows.keep(row(number, fault.word_on(target), &fault_place(target)));
+        rows.keep(row(number, fault.word_on(target), &describe_target(target)));
     }
 }
 
 /// Returns the row of an episode. Episodes that never fired have one, too.
-fn row(number: usize, word: &str, place: &str) -> Row {
+fn row(number: usize, word: &str, target_text: &str) -> Row {
     Row {
         order: vec![number as u64],
-        ..Row::new(Group::Faults, format!("{number} {word} {place}"))
+        ..Row::new(Group::Faults, format!("{number} {word} {target_text}"))
     }
 }
 

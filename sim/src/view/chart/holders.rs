@@ -11,7 +11,7 @@ use steadfast::process::ProcessId;
 use steadfast::registry::RegistryKey;
 use steadfast::runtime::NodeId;
 
-use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
+use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 /// Identifies something that is held. Unique per holder node.
@@ -28,18 +28,18 @@ enum Holding {
 }
 
 struct Holders<'a> {
-    open: Open<(NodeId, Holding)>,
+    open: OpenBars<(NodeId, Holding)>,
     rows: &'a mut Rows,
-    at: At,
+    at: Point,
     node: NodeId,
     paths: BTreeMap<ProcessId, Label>,
 }
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
     let mut holders = Holders {
-        open: Open::new(),
+        open: OpenBars::new(),
         rows,
-        at: At::START,
+        at: Point::START,
         node: NodeId(0),
         paths: BTreeMap::new(),
     };
@@ -47,13 +47,13 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
         let Some(node) = record.node else {
             continue;
         };
-        (holders.at, holders.node) = (At::of(record), node);
+        (holders.at, holders.node) = (Point::of(record), node);
         match &record.event {
             TraceEvent::Node(NodeEvent::Crashed { .. }) => {
                 holders.node_ended("its node crashed", Style::Bad);
             }
             TraceEvent::Node(NodeEvent::Stopped { .. }) => {
-                holders.node_ended("its node stopped", Style::Usual);
+                holders.node_ended("its node stopped", Style::Normal);
             }
             TraceEvent::Core(Event::Process(ProcessEvent::Spawned { process, path, .. })) => {
                 holders.paths.insert(*process, path.clone());
@@ -91,8 +91,9 @@ impl Holders<'_> {
 
     fn node_ended(&mut self, end: &str, style: Style) {
         let node = self.node;
-        let is_over = |(holder, _): &(NodeId, Holding)| *holder == node;
-        self.open.end_all(self.rows, self.at, (end, style), is_over);
+        let should_end = |(holder, _): &(NodeId, Holding)| *holder == node;
+        self.open
+            .end_all(self.rows, self.at, (end, style), should_end);
     }
 
     /// Tracks leadership of a log, which lasts until the leader sees a later term.
@@ -119,7 +120,7 @@ impl Holders<'_> {
         };
         if seen.is_some_and(|leader| leader != self.node) {
             let holding = Holding::Log(store.clone());
-            self.end(holding, "saw a later term", Style::Usual);
+            self.end(holding, "saw a later term", Style::Normal);
         }
     }
 
@@ -149,7 +150,7 @@ impl Holders<'_> {
                 ..
             } => {
                 let holding = Holding::Election(election.clone(), session.0, term.0.0);
-                self.end(holding, "resigned", Style::Usual);
+                self.end(holding, "resigned", Style::Normal);
             }
             E::Lost {
                 election,
@@ -198,7 +199,7 @@ impl Holders<'_> {
                 ..
             } => {
                 let holding = Holding::Lock(lock.clone(), session.0, token.0.0);
-                self.end(holding, "released", Style::Usual);
+                self.end(holding, "released", Style::Normal);
             }
             E::Lost {
                 lock,
@@ -247,7 +248,7 @@ impl Holders<'_> {
         } = event
             && let Some(holding) = holding(registry, key, *process)
         {
-            self.end(holding, &cause.to_string(), Style::Usual);
+            self.end(holding, &cause.to_string(), Style::Normal);
         } else if let E::ConflictLost {
             registry,
             key,

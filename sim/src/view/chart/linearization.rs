@@ -16,8 +16,8 @@ const STEPS_MAX: u64 = 300_000;
 
 /// Returns each operation's position in the linearization of its key, starting at 1 and
 /// keyed by its invocation record. Omits histories that no built-in model can parse, and
-/// the keys of the operations in `wrong`.
-pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
+/// the keys of the operations in `culprits`.
+pub(super) fn ranks(records: &[Record], culprits: &BTreeSet<u64>) -> BTreeMap<u64, u64> {
     let mut histories: BTreeMap<&str, Vec<(Moment, Entry)>> = BTreeMap::new();
     for record in records {
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
@@ -31,7 +31,7 @@ pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64,
         }
     }
     let orders = histories.into_values().flat_map(|entries| {
-        let entries = without_wrong_keys(entries, wrong);
+        let entries = without_illegal_keys(entries, culprits);
         orders(&Register, &entries)
             .or_else(|| orders(&Kv, &entries))
             .or_else(|| orders(&Counter, &entries))
@@ -44,24 +44,24 @@ pub(super) fn places(records: &[Record], wrong: &BTreeSet<u64>) -> BTreeMap<u64,
 }
 
 /// Removes the keys that are known to be non-linearizable, to avoid searching them again.
-fn without_wrong_keys(
+fn without_illegal_keys(
     mut entries: Vec<(Moment, Entry)>,
-    wrong: &BTreeSet<u64>,
+    culprits: &BTreeSet<u64>,
 ) -> Vec<(Moment, Entry)> {
-    let is_wrong = |(moment, _): &&(Moment, Entry)| wrong.contains(&moment.position);
-    let keys = entries.iter().filter(is_wrong);
+    let is_culprit = |(moment, _): &&(Moment, Entry)| culprits.contains(&moment.position);
+    let keys = entries.iter().filter(is_culprit);
     let keys: BTreeSet<Option<Label>> = keys.map(|(_, entry)| entry.key.clone()).collect();
     // A completion belongs to the client's most recent invocation.
-    let mut left_out = BTreeSet::new();
+    let mut omitted = BTreeSet::new();
     entries.retain(|(_, entry)| {
         if entry.is_invocation() {
             if keys.contains(&entry.key) {
-                left_out.insert(entry.process.clone());
+                omitted.insert(entry.process.clone());
             } else {
-                left_out.remove(&entry.process);
+                omitted.remove(&entry.process);
             }
         }
-        !left_out.contains(&entry.process)
+        !omitted.contains(&entry.process)
     });
     entries
 }

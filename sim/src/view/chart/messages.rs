@@ -37,13 +37,13 @@ pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
     let healthy = u64::try_from(plan.topology.delay_max.as_nanos()).unwrap_or(u64::MAX);
     let mut sent: BTreeMap<MessageId, usize> = BTreeMap::new();
     let mut messages = Vec::new();
-    for (place, record) in records.iter().enumerate() {
+    for (position, record) in records.iter().enumerate() {
         let TraceEvent::Net(event) = &record.event else {
             continue;
         };
         let (id, delivery) = match *event {
             NetEvent::Sent { message, .. } => {
-                sent.insert(message, place);
+                sent.insert(message, position);
                 continue;
             }
             NetEvent::Delivered { message, copy: 0 } => (message, Delivery::Delivered),
@@ -59,7 +59,7 @@ pub(super) fn of(plan: &Plan, records: &[Record]) -> Vec<Message> {
         messages.push(Message {
             id,
             sent,
-            ended: place,
+            ended: position,
             delivery: if is_late { Delivery::Late } else { delivery },
         });
     }

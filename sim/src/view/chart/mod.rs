@@ -16,7 +16,7 @@ use steadfast::runtime::NodeId;
 pub(super) use failure::Failure;
 pub(super) use messages::{Delivery, Message};
 pub(super) use operations::call;
-pub(super) use rows::{At, Bar, Group, Row, Rows, Style};
+pub(super) use rows::{Bar, Group, Point, Row, Rows, Style};
 
 use crate::outcome::Outcome;
 use crate::plan::Plan;
@@ -29,7 +29,7 @@ pub(super) struct Chart {
     pub(super) messages: Vec<Message>,
     pub(super) failure: Option<Failure>,
     /// The last record.
-    pub(super) end: At,
+    pub(super) end: Point,
 }
 
 impl Chart {
@@ -50,7 +50,7 @@ impl Chart {
             rows,
             messages: messages::of(plan, records),
             failure,
-            end: records.last().map_or(At::START, At::of),
+            end: records.last().map_or(Point::START, Point::of),
         }
     }
 }

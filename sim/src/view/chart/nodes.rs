@@ -2,7 +2,7 @@
 
 use steadfast::runtime::NodeId;
 
-use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
+use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::plan::Plan;
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
@@ -21,13 +21,13 @@ pub(super) fn row(node: NodeId) -> Row {
 }
 
 pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
-    let mut open: Open<(NodeId, State)> = Open::new();
+    let mut open: OpenBars<(NodeId, State)> = OpenBars::new();
     for record in records {
         let (Some(node), TraceEvent::Node(event)) = (record.node, &record.event) else {
             continue;
         };
-        let at = At::of(record);
-        let ended = |end: &str, style, open: &mut Open<_>, rows: &mut Rows| {
+        let at = Point::of(record);
+        let ended = |end: &str, style, open: &mut OpenBars<_>, rows: &mut Rows| {
             open.end(rows, &(node, State::Paused), at, end, Style::Faint);
             open.end(rows, &(node, State::Up), at, end, style);
         };
@@ -55,7 +55,7 @@ pub(super) fn draw(plan: &Plan, records: &[Record], rows: &mut Rows) {
             }
             NodeEvent::Stopping { .. } => {}
             NodeEvent::Stopped { orderly: true, .. } => {
-                ended("stopped", Style::Usual, &mut open, rows);
+                ended("stopped", Style::Normal, &mut open, rows);
             }
             NodeEvent::Stopped { orderly: false, .. } => {
                 ended("stopped forcibly", Style::Bad, &mut open, rows);

@@ -6,19 +6,19 @@ use steadfast::Label;
 
 use super::failure::Failure;
 use super::linearization;
-use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
+use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::history::{Entry, Kind, event_of_note, history_of};
 use crate::trace::{Record, RunEvent, TraceEvent};
 
 const UNKNOWN: &str = "outcome unknown";
 
 pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Rows) {
-    let mut open: Open<(Label, Label)> = Open::new();
+    let mut open: OpenBars<(Label, Label)> = OpenBars::new();
     let named = failure.map(|failure| failure.operations.clone());
     let named = named.unwrap_or_default();
-    let wrong = named.iter().filter(|(_, named)| named.is_wrong);
-    let wrong: BTreeSet<u64> = wrong.map(|(invoked, _)| *invoked).collect();
-    let places = linearization::places(records, &wrong);
+    let culprits = named.iter().filter(|(_, named)| named.is_culprit);
+    let culprits: BTreeSet<u64> = culprits.map(|(invoked, _)| *invoked).collect();
+    let ranks = linearization::ranks(records, &culprits);
     for record in records {
         let TraceEvent::Run(RunEvent::Note { text }) = &record.event else {
             continue;
@@ -29,7 +29,7 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
         let Some(Ok(entry)) = event_of_note(text, history) else {
             continue;
         };
-        let at = At::of(record);
+        let at = Point::of(record);
         let key = (Label::from(history), entry.process.clone());
         let (end, style) = match entry.kind {
             Kind::Invoke => {
@@ -41,22 +41,22 @@ pub(super) fn draw(records: &[Record], failure: Option<&Failure>, rows: &mut Row
                 let mut bar = Bar::new(at, call(&entry)).on(Vec::from_iter(record.node));
                 UNKNOWN.clone_into(&mut bar.end);
                 bar.style = Style::Faint;
-                bar.place = places.get(&record.index).copied();
+                bar.rank = ranks.get(&record.index).copied();
                 if let Some(named) = named.get(&record.index) {
-                    bar.marked = named.is_fact;
-                    bar.place = named.place;
+                    bar.marked = named.is_conflicting;
+                    bar.rank = named.rank;
                 }
                 open.begin(rows, key, row, bar);
                 continue;
             }
-            Kind::Ok if entry.value.is_null() => ("done".to_owned(), Style::Usual),
-            Kind::Ok => (entry.value.to_string(), Style::Usual),
+            Kind::Ok if entry.value.is_null() => ("done".to_owned(), Style::Normal),
+            Kind::Ok => (entry.value.to_string(), Style::Normal),
             Kind::Fail => ("failed".to_owned(), Style::Faint),
             Kind::Info => (UNKNOWN.to_owned(), Style::Faint),
         };
-        let asked = open.get(&key).and_then(|bar| named.get(&bar.from.record));
-        let is_wrong = asked.is_some_and(|named| named.is_wrong);
-        let style = if is_wrong { Style::Wrong } else { style };
+        let invocation = open.get(&key).and_then(|bar| named.get(&bar.from.record));
+        let is_culprit = invocation.is_some_and(|named| named.is_culprit);
+        let style = if is_culprit { Style::Wrong } else { style };
         open.end(rows, &key, at, &end, style);
     }
     open.finish(rows);

@@ -1,6 +1,6 @@
 //! The row for the phases of a run.
 
-use super::rows::{At, Bar, Group, Row, Rows, Style};
+use super::rows::{Bar, Group, Point, Row, Rows, Style};
 use crate::trace::{Phase, Record, RunEvent, TraceEvent};
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
@@ -11,12 +11,12 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
             continue;
         };
         let next = match event {
-            RunEvent::PhaseStarted { phase } => Some(Bar::new(At::of(record), word(*phase))),
+            RunEvent::PhaseStarted { phase } => Some(Bar::new(Point::of(record), word(*phase))),
             RunEvent::Finished => None,
             RunEvent::CoreHealed { .. } | RunEvent::Note { .. } => continue,
         };
         if let Some(mut bar) = open.take() {
-            bar.end(At::of(record), "", Style::Usual);
+            bar.end(Point::of(record), "", Style::Normal);
             rows.add(row(), bar);
         }
         open = next;

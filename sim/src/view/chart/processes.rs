@@ -6,14 +6,14 @@ use steadfast::event::{Event, ProcessEvent};
 use steadfast::process::ProcessId;
 use steadfast::runtime::NodeId;
 
-use super::rows::{At, Bar, Group, Open, Row, Rows, Style};
+use super::rows::{Bar, Group, OpenBars, Point, Row, Rows, Style};
 use crate::trace::{NodeEvent, Record, TraceEvent};
 
 pub(super) fn draw(records: &[Record], rows: &mut Rows) {
-    let mut open: Open<ProcessId> = Open::new();
+    let mut open: OpenBars<ProcessId> = OpenBars::new();
     let mut tree = Tree::default();
     for record in records {
-        let at = At::of(record);
+        let at = Point::of(record);
         match &record.event {
             TraceEvent::Core(Event::Process(ProcessEvent::Spawned {
                 process,
@@ -27,13 +27,13 @@ pub(super) fn draw(records: &[Record], rows: &mut Rows) {
             TraceEvent::Core(Event::Process(ProcessEvent::Exited { process, reason })) => {
                 let style = match reason.is_abnormal() {
                     true => Style::Bad,
-                    false => Style::Usual,
+                    false => Style::Normal,
                 };
                 open.end(rows, process, at, &reason.to_string(), style);
             }
             TraceEvent::Node(NodeEvent::Crashed { incarnation, .. }) => {
-                let over = ("its node crashed", Style::Bad);
-                open.end_all(rows, at, over, |process| {
+                let ending = ("its node crashed", Style::Bad);
+                open.end_all(rows, at, ending, |process| {
                     Some(process.node) == record.node && process.incarnation == *incarnation
                 });
             }
@@ -58,10 +58,10 @@ struct Tree {
 }
 
 impl Tree {
-    fn add(&mut self, process: ProcessId, parent: Option<ProcessId>, path: &str, at: At) -> Row {
-        let above = parent.and_then(|parent| self.rows.get(&parent));
-        let (mut order, mut names) = above.map_or_else(Default::default, |above| {
-            (above.order.clone(), above.path.clone())
+    fn add(&mut self, process: ProcessId, parent: Option<ProcessId>, path: &str, at: Point) -> Row {
+        let parent_row = parent.and_then(|parent| self.rows.get(&parent));
+        let (mut order, mut names) = parent_row.map_or_else(Default::default, |parent_row| {
+            (parent_row.order.clone(), parent_row.path.clone())
         });
         // A name may contain a slash, so strip the parent's path instead of splitting.
         let start = format!("{}/", names.join("/"));

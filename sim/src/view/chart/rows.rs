@@ -9,12 +9,12 @@ use crate::trace::Record;
 
 /// A point in a trace: a time and a record index.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
-pub(crate) struct At {
+pub(crate) struct Point {
     pub(crate) time: u64,
     pub(crate) record: u64,
 }
 
-impl At {
+impl Point {
     pub(crate) const START: Self = Self { time: 0, record: 0 };
 
     pub(crate) const fn of(record: &Record) -> Self {
@@ -70,8 +70,9 @@ impl Group {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub(crate) enum Style {
-    /// Normal.
-    Usual,
+    /// The default style.
+    #[serde(rename = "usual")]
+    Normal,
     /// Had no effect, or has an unknown outcome.
     Faint,
     /// A crash, an abnormal exit, a lost lock or a similar problem.
@@ -106,8 +107,8 @@ impl Row {
 /// A time interval, which may still be open at the end of the run.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Bar {
-    pub(crate) from: At,
-    pub(crate) to: Option<At>,
+    pub(crate) from: Point,
+    pub(crate) to: Option<Point>,
     /// A short label.
     pub(crate) text: String,
     /// A description of how the interval ended.
@@ -118,20 +119,20 @@ pub(crate) struct Bar {
     /// Whether the failure refers to this bar.
     pub(crate) marked: bool,
     /// The position in the linearization of the history, starting at 1.
-    pub(crate) place: Option<u64>,
+    pub(crate) rank: Option<u64>,
 }
 
 impl Bar {
-    pub(crate) fn new(from: At, text: impl Into<String>) -> Self {
+    pub(crate) fn new(from: Point, text: impl Into<String>) -> Self {
         Self {
             from,
             to: None,
             text: text.into(),
             end: String::new(),
-            style: Style::Usual,
+            style: Style::Normal,
             nodes: Vec::new(),
             marked: false,
-            place: None,
+            rank: None,
         }
     }
 
@@ -140,7 +141,7 @@ impl Bar {
         self
     }
 
-    pub(crate) fn end(&mut self, to: At, end: impl Into<String>, style: Style) {
+    pub(crate) fn end(&mut self, to: Point, end: impl Into<String>, style: Style) {
         self.to = Some(to);
         self.end = end.into();
         self.style = style;
@@ -176,9 +177,9 @@ impl Rows {
 }
 
 /// Bars that have started but not ended, by key.
-pub(super) struct Open<K>(BTreeMap<K, (Row, Bar)>);
+pub(super) struct OpenBars<K>(BTreeMap<K, (Row, Bar)>);
 
-impl<K: Ord> Open<K> {
+impl<K: Ord> OpenBars<K> {
     pub(super) const fn new() -> Self {
         Self(BTreeMap::new())
     }
@@ -196,25 +197,30 @@ impl<K: Ord> Open<K> {
         self.0.get_mut(key).map(|(_, bar)| bar)
     }
 
-    pub(super) fn end(&mut self, rows: &mut Rows, key: &K, at: At, end: &str, style: Style) {
+    pub(super) fn end(&mut self, rows: &mut Rows, key: &K, at: Point, end: &str, style: Style) {
         if let Some((row, mut bar)) = self.0.remove(key) {
             bar.end(at, end, style);
             rows.add(row, bar);
         }
     }
 
-    /// Ends all bars for which `is_over` returns `true`.
+    /// Ends all bars for which `should_end` returns `true`.
     pub(super) fn end_all(
         &mut self,
         rows: &mut Rows,
-        at: At,
+        at: Point,
         (end, style): (&str, Style),
-        is_over: impl Fn(&K) -> bool,
+        should_end: impl Fn(&K) -> bool,
     ) where
         K: Clone,
     {
-        let over: Vec<K> = self.0.keys().filter(|key| is_over(key)).cloned().collect();
-        for key in over {
+        let keys: Vec<K> = self
+            .0
+            .keys()
+            .filter(|key| should_end(key))
+            .cloned()
+            .collect();
+        for key in keys {
             self.end(rows, &key, at, end, style);
         }
     }

@@ -75,18 +75,18 @@ struct PageBar<'a>(
 );
 
 impl<'a> Page<'a> {
-    pub(super) fn new(picture: &Diagram<'a>, chart: &'a Chart) -> Self {
-        let (plan, records) = (picture.plan, picture.records);
-        let mut places = picture.places();
+    pub(super) fn new(diagram: &Diagram<'a>, chart: &'a Chart) -> Self {
+        let (plan, records) = (diagram.plan, diagram.records);
+        let mut positions = diagram.positions();
         let why = chart
             .failure
             .as_ref()
-            .map(|_| explain(records, picture.outcome));
-        let left_out = shorten(&mut places, EVENTS_MAX, records, chart);
+            .map(|_| explain(records, diagram.outcome));
+        let left_out = omit_traffic(&mut positions, EVENTS_MAX, records, chart);
         Self {
             scenario: &plan.scenario,
             seed: plan.seed,
-            outcome: picture.outcome.word(),
+            outcome: diagram.outcome.word(),
             failure: chart.failure.as_ref().map(|failure| Failure {
                 time: failure.at.time,
                 record: failure.at.record,
@@ -97,11 +97,11 @@ impl<'a> Page<'a> {
             nodes: chart.nodes.iter().map(|node| node.0).collect(),
             end: chart.end.time,
             marks: MARKS,
-            messages: messages(&chart.messages, &places),
-            events: Events::new(records, &places),
+            messages: messages(&chart.messages, &positions),
+            events: Events::new(records, &positions),
             why: why.map_or_else(Vec::new, |why| why.records().to_vec()),
             left_out,
-            selected: picture.selected.is_some(),
+            selected: diagram.selected.is_some(),
             groups: Group::ALL.map(|group| (group, group.title())).to_vec(),
             rows: chart.rows.iter().map(row).collect(),
         }
@@ -126,7 +126,7 @@ fn row<'a>((row, bars): (&'a Row, &'a [Bar])) -> PageRow<'a> {
             bar.style,
             &bar.nodes,
             bar.marked.into(),
-            bar.place,
+            bar.rank,
         )
     };
     PageRow {
@@ -137,16 +137,16 @@ fn row<'a>((row, bars): (&'a Row, &'a [Bar])) -> PageRow<'a> {
     }
 }
 
-/// Drops message, task and file events to reduce `places` to `max` entries, starting with
+/// Drops message, task and file events to reduce `positions` to `max` entries, starting with
 /// those farthest from the failure, or from the end of a passing run. Returns the number
 /// dropped.
-pub(crate) fn shorten(
-    places: &mut Vec<usize>,
+pub(crate) fn omit_traffic(
+    positions: &mut Vec<usize>,
     max: usize,
     records: &[Record],
     chart: &Chart,
 ) -> usize {
-    let too_many = places.len().saturating_sub(max);
+    let too_many = positions.len().saturating_sub(max);
     if too_many == 0 {
         return 0;
     }
@@ -154,20 +154,20 @@ pub(crate) fn shorten(
         .failure
         .as_ref()
         .map_or(chart.end, |failure| failure.at);
-    let mut distances: Vec<u64> = places
+    let mut distances: Vec<u64> = positions
         .iter()
-        .map(|place| &records[*place])
+        .map(|position| &records[*position])
         .filter(|record| is_traffic(record))
         .map(|record| record.index.abs_diff(focus.record))
         .collect();
     distances.sort_unstable_by(|left, right| right.cmp(left));
     let too_far = distances.get(too_many - 1).copied().unwrap_or(0);
-    let before = places.len();
-    places.retain(|place| {
-        let record = &records[*place];
+    let before = positions.len();
+    positions.retain(|position| {
+        let record = &records[*position];
         !is_traffic(record) || record.index.abs_diff(focus.record) < too_far
     });
-    before - places.len()
+    before - positions.len()
 }
 
 pub(crate) fn is_traffic(record: &Record) -> bool {
@@ -178,11 +178,11 @@ pub(crate) fn is_traffic(record: &Record) -> bool {
 }
 
 /// Encodes the messages whose send and end events are both on the page.
-fn messages(messages: &[Message], places: &[usize]) -> Vec<(i64, u64, &'static str)> {
-    let place = |record: usize| places.binary_search(&record).ok();
+fn messages(messages: &[Message], positions: &[usize]) -> Vec<(i64, u64, &'static str)> {
+    let position = |record: usize| positions.binary_search(&record).ok();
     let mut last = 0_i64;
     let shown = messages.iter().filter_map(|message| {
-        let (sent, ended) = (place(message.sent)?, place(message.ended)?);
+        let (sent, ended) = (position(message.sent)?, position(message.ended)?);
         let difference = sent as i64 - last;
         last = sent as i64;
         Some((

@@ -6,7 +6,7 @@ use serde::Serialize;
 
 use crate::trace::render::{Domain, Marks, Options, domain};
 use crate::trace::{NetEvent, Record, TraceEvent};
-use crate::view::describe::Words;
+use crate::view::describe::Describer;
 
 /// The placeholder for a number in a template. It never occurs in event text.
 const NUMBER: char = '\u{1}';
@@ -23,36 +23,38 @@ pub(super) struct Events {
     times: Vec<u64>,
     /// Index into `places`.
     at: Vec<usize>,
-    /// Index into `sentences`.
-    said: Vec<usize>,
+    /// Index into `templates`.
+    #[serde(rename = "said")]
+    template: Vec<usize>,
     /// The numbers extracted from all events, concatenated.
     numbers: Vec<u64>,
     /// Nodes with their incarnations.
     places: Vec<String>,
     /// Text templates and their domains. Names are delimited by marks, and numbers are
     /// replaced by placeholders.
-    sentences: Vec<(&'static str, String)>,
+    #[serde(rename = "sentences")]
+    templates: Vec<(&'static str, String)>,
 }
 
 /// Lookup tables for deduplicating places and templates.
 #[derive(Default)]
-struct Known {
+struct Interned {
     places: BTreeMap<String, usize>,
-    sentences: BTreeMap<(Domain, String), usize>,
+    templates: BTreeMap<(Domain, String), usize>,
 }
 
 impl Events {
     /// Encodes the records at the given positions. The other records are only used to
     /// resolve names.
-    pub(super) fn new(records: &[Record], places: &[usize]) -> Self {
+    pub(super) fn new(records: &[Record], positions: &[usize]) -> Self {
         let mut events = Self::default();
-        let mut known = Known::default();
-        let mut words = Words::new(Options::FULL);
-        let mut places = places.iter().peekable();
+        let mut interned = Interned::default();
+        let mut describer = Describer::new(Options::FULL);
+        let mut positions = positions.iter().peekable();
         let mut last = 0;
-        for (place, record) in records.iter().enumerate() {
-            if places.next_if_eq(&&place).is_none() {
-                words.learn(record);
+        for (position, record) in records.iter().enumerate() {
+            if positions.next_if_eq(&&position).is_none() {
+                describer.learn(record);
                 continue;
             }
             events.times.push(record.time - last);
@@ -61,72 +63,72 @@ impl Events {
                 Some((first, count)) if *first + *count == record.index => *count += 1,
                 _ => events.records.push((record.index, 1)),
             }
-            events.add(record, &mut words, &mut known);
+            events.add(record, &mut describer, &mut interned);
         }
         events
     }
 
-    fn add(&mut self, record: &Record, words: &mut Words, known: &mut Known) {
-        let said = words.marked(record);
-        let sentence = self.sentence(without_hash(&said, &record.event));
+    fn add(&mut self, record: &Record, describer: &mut Describer, interned: &mut Interned) {
+        let text = describer.marked(record);
+        let template = self.extract_numbers(without_hash(&text, &record.event));
         let domain = domain(&record.event);
-        let next = self.sentences.len();
-        let said = *known
-            .sentences
-            .entry((domain, sentence))
-            .or_insert_with_key(|(_, sentence)| {
-                self.sentences.push((domain.word(), sentence.clone()));
+        let next = self.templates.len();
+        let index = *interned
+            .templates
+            .entry((domain, template))
+            .or_insert_with_key(|(_, template)| {
+                self.templates.push((domain.word(), template.clone()));
                 next
             });
-        self.said.push(said);
+        self.template.push(index);
         let next = self.places.len();
-        let place = words.place(record);
-        let at = *known.places.entry(place).or_insert_with_key(|place| {
+        let place = describer.place(record);
+        let at = *interned.places.entry(place).or_insert_with_key(|place| {
             self.places.push(place.clone());
             next
         });
         self.at.push(at);
     }
 
-    /// Moves the numbers in `words` to `numbers` and returns the remaining template.
-    fn sentence(&mut self, words: &str) -> String {
-        let mut sentence = String::with_capacity(words.len());
-        let mut rest = words;
+    /// Moves the numbers in `text` to `numbers` and returns the remaining template.
+    fn extract_numbers(&mut self, text: &str) -> String {
+        let mut template = String::with_capacity(text.len());
+        let mut rest = text;
         while let Some(start) = rest.find(|char: char| char.is_ascii_digit()) {
             let digits = &rest[start..];
             let length = digits.find(|char: char| !char.is_ascii_digit());
             let length = length.unwrap_or(digits.len());
             let (digits, after) = digits.split_at(length);
-            sentence.push_str(&rest[..start]);
+            template.push_str(&rest[..start]);
             let is_plain = length <= DIGITS_MAX && (length == 1 || !digits.starts_with('0'));
             match digits.parse() {
                 Ok(number) if is_plain => {
                     self.numbers.push(number);
-                    sentence.push(NUMBER);
+                    template.push(NUMBER);
                 }
-                _ => sentence.push_str(digits),
+                _ => template.push_str(digits),
             }
             rest = after;
         }
-        sentence.push_str(rest);
-        sentence
+        template.push_str(rest);
+        template
     }
 }
 
 /// Removes the payload hash from a message's text. It is of no use to readers and would
 /// make every template unique.
-fn without_hash<'a>(words: &'a str, event: &TraceEvent) -> &'a str {
+fn without_hash<'a>(text: &'a str, event: &TraceEvent) -> &'a str {
     match event {
-        TraceEvent::Net(NetEvent::Sent { .. }) => words
-            .split_once(", hash ")
-            .map_or(words, |(words, _)| words),
+        TraceEvent::Net(NetEvent::Sent { .. }) => {
+            text.split_once(", hash ").map_or(text, |(text, _)| text)
+        }
         TraceEvent::Core(_)
         | TraceEvent::Run(_)
         | TraceEvent::Node(_)
         | TraceEvent::Task(_)
         | TraceEvent::Net(_)
         | TraceEvent::Disk(_)
-        | TraceEvent::Fault(_) => words,
+        | TraceEvent::Fault(_) => text,
     }
 }
 

@@ -59,9 +59,9 @@ pub fn html(
     Diagram::new(plan, records, outcome).html(out)
 }
 
-pub(super) fn write(out: &mut dyn Write, picture: &Diagram<'_>) -> io::Result<()> {
-    let chart = Chart::new(picture.plan, picture.records, picture.outcome);
-    let page = Page::new(picture, &chart);
+pub(super) fn write(out: &mut dyn Write, diagram: &Diagram<'_>) -> io::Result<()> {
+    let chart = Chart::new(diagram.plan, diagram.records, diagram.outcome);
+    let page = Page::new(diagram, &chart);
     let mut rest = PAGE;
     for (mark, part) in &PARTS {
         let (before, after) = rest.split_once(mark).unwrap_or((rest, ""));

@@ -34,18 +34,18 @@ pub(super) fn open<R: DeserializeOwned>(page: &[u8], script: &str, real_time: bo
     if !real_time {
         command.arg("--virtual-time-budget=5000");
     }
-    let said = command
+    let output = command
         .arg("--dump-dom")
         .arg(format!("file://{}", path.display()))
         .output()
         .unwrap();
-    let errors = String::from_utf8_lossy(&said.stderr);
+    let errors = String::from_utf8_lossy(&output.stderr);
     let console: Vec<&str> = errors
         .lines()
         .filter(|line| line.contains("CONSOLE"))
         .collect();
     assert!(console.is_empty(), "{console:#?}");
-    let dom = String::from_utf8(said.stdout).unwrap();
+    let dom = String::from_utf8(output.stdout).unwrap();
     let result = dom.rsplit_once("<pre id=\"result\">");
     let (_, result) = result.unwrap_or_else(|| panic!("no result: {errors}"));
     let (result, _) = result.split_once("</pre>").unwrap();

@@ -2,7 +2,7 @@
 
 use std::fmt::Write;
 
-use super::fixture::{SampleRun, failed, told};
+use super::fixture::{SampleRun, failed, with_history};
 use crate::view::chart::Chart;
 
 /// Returns a line for each row and each of its bars: records, label, outcome and style.
@@ -14,14 +14,12 @@ fn bars(run: &SampleRun) -> String {
         writeln!(text, "{}: {path}", row.group.title()).unwrap();
         for bar in bars {
             let end = bar.to.map_or("…".to_owned(), |to| to.record.to_string());
-            let place = bar
-                .place
-                .map_or(String::new(), |place| format!("{place}. "));
+            let rank = bar.rank.map_or(String::new(), |rank| format!("{rank}. "));
             let mark = if bar.marked { ", named" } else { "" };
-            let (from, said, ended, style) = (bar.from.record, &bar.text, &bar.end, bar.style);
+            let (from, label, ended, style) = (bar.from.record, &bar.text, &bar.end, bar.style);
             writeln!(
                 text,
-                "  {from}-{end} {place}{said} -> {ended} {style:?}{mark}"
+                "  {from}-{end} {rank}{label} -> {ended} {style:?}{mark}"
             )
             .unwrap();
         }
@@ -37,7 +35,7 @@ fn intervals_become_bars_with_their_outcome() {
 #[test]
 fn operations_are_numbered_in_linearization_order() {
     // The second write begins first, and the read between them has seen neither.
-    let run = told(&[
+    let run = with_history(&[
         ("a", "invoke", "write", "2"),
         ("b", "invoke", "write", "1"),
         ("c", "invoke", "read", ""),

@@ -41,16 +41,16 @@ impl SampleRun {
             time: 0,
         };
         let phase = Phase::Safety;
-        run.tell(None, TraceEvent::Run(RunEvent::PhaseStarted { phase }));
+        run.push(None, TraceEvent::Run(RunEvent::PhaseStarted { phase }));
         for node in 1..=nodes {
             let incarnation = FIRST;
-            run.tell(node, TraceEvent::Node(NodeEvent::Started { incarnation }));
+            run.push(node, TraceEvent::Node(NodeEvent::Started { incarnation }));
         }
         run
     }
 
     /// Appends an event 0.1 ms after the previous one, and returns its index.
-    fn tell(&mut self, node: impl Into<Option<u32>>, event: TraceEvent) -> u64 {
+    fn push(&mut self, node: impl Into<Option<u32>>, event: TraceEvent) -> u64 {
         let index = self.records.len() as u64;
         self.records.push(Record {
             index,
@@ -63,12 +63,12 @@ impl SampleRun {
     }
 
     fn core(&mut self, node: u32, event: Event) -> u64 {
-        self.tell(node, TraceEvent::Core(event))
+        self.push(node, TraceEvent::Core(event))
     }
 
     fn note(&mut self, node: u32, text: String) -> u64 {
         let text = text.into();
-        self.tell(node, TraceEvent::Run(RunEvent::Note { text }))
+        self.push(node, TraceEvent::Run(RunEvent::Note { text }))
     }
 
     fn send(&mut self, from: u32, to: u32, ordinal: u64) -> MessageId {
@@ -83,13 +83,13 @@ impl SampleRun {
             len: 64,
             hash: ordinal,
         };
-        self.tell(from, TraceEvent::Net(sent));
+        self.push(from, TraceEvent::Net(sent));
         message
     }
 
-    fn arrive(&mut self, message: MessageId, copy: u8) {
+    fn deliver(&mut self, message: MessageId, copy: u8) {
         let delivered = NetEvent::Delivered { message, copy };
-        self.tell(message.to.0, TraceEvent::Net(delivered));
+        self.push(message.to.0, TraceEvent::Net(delivered));
     }
 
     fn lock(&mut self, node: u32, session: u64, name: &str) {
@@ -151,23 +151,23 @@ pub(super) fn failed() -> SampleRun {
         fault: CUT,
         target: Target::Node(NodeId(3)),
     };
-    run.tell(None, TraceEvent::Fault(fired));
+    run.push(None, TraceEvent::Fault(fired));
     let lost = run.send(1, 3, 1);
     let cause = DropCause::Cut;
     let dropped = NetEvent::Dropped {
         message: lost,
         cause,
     };
-    run.tell(1, TraceEvent::Net(dropped));
+    run.push(1, TraceEvent::Net(dropped));
     let episode = 0;
-    run.tell(None, TraceEvent::Fault(FaultEvent::Effective { episode }));
+    run.push(None, TraceEvent::Fault(FaultEvent::Effective { episode }));
     run.lead(2, 2);
     let twice = run.send(1, 2, 1);
-    run.arrive(twice, 0);
-    run.arrive(twice, 1);
+    run.deliver(twice, 0);
+    run.deliver(twice, 1);
     let late = run.send(2, 1, 1);
     run.time += 5_000_000;
-    run.arrive(late, 0);
+    run.deliver(late, 0);
     run.lock(2, 6, HOSTILE);
     let exited = ProcessEvent::Exited {
         process: process(1, 2),
@@ -177,19 +177,19 @@ pub(super) fn failed() -> SampleRun {
     let incarnation = FIRST;
     let wiped = false;
     let crashed = NodeEvent::Crashed { incarnation, wiped };
-    run.tell(1, TraceEvent::Node(crashed));
+    run.push(1, TraceEvent::Node(crashed));
     let [write, read] = ["write", "read"].map(|op| {
-        let asks = [
+        let invocation = [
             ("process", op),
             ("type", "invoke"),
             ("op", op),
             ("key", HOSTILE),
         ];
-        let invoked = run.note(2, line(&asks));
-        let told = [("process", op), ("type", "ok"), ("value", "old")];
-        (invoked, run.note(2, line(&told)))
+        let invoked = run.note(2, line(&invocation));
+        let completion = [("process", op), ("type", "ok"), ("value", "old")];
+        (invoked, run.note(2, line(&completion)))
     });
-    run.tell(None, TraceEvent::Run(RunEvent::Finished));
+    run.push(None, TraceEvent::Run(RunEvent::Finished));
     let detail = format!(
         "key {HOSTILE:?}: no order of the operations explains what was seen up to record {}\n\
          {:>6} to {:<6}  process read: read -> old\n\
@@ -209,7 +209,7 @@ pub(super) fn failed() -> SampleRun {
 
 /// A run with a client history. Each entry has the client, event kind, operation and
 /// value, each of which may be empty.
-pub(super) fn told(events: &[(&str, &str, &str, &str)]) -> SampleRun {
+pub(super) fn with_history(events: &[(&str, &str, &str, &str)]) -> SampleRun {
     let mut run = SampleRun::new(1);
     for (process, kind, op, value) in events {
         let all = [
@@ -218,11 +218,11 @@ pub(super) fn told(events: &[(&str, &str, &str, &str)]) -> SampleRun {
             ("op", *op),
             ("value", *value),
         ];
-        let said: Vec<_> = all
+        let fields: Vec<_> = all
             .into_iter()
             .filter(|(_, text)| !text.is_empty())
             .collect();
-        run.note(1, line(&said));
+        run.note(1, line(&fields));
     }
     run
 }
@@ -236,18 +236,21 @@ pub(super) fn long(events: usize) -> SampleRun {
         ordinal += 1;
         let (from, to) = [(1, 2), (2, 3), (3, 1), (2, 1)][ordinal as usize % 4];
         let message = run.send(from, to, ordinal);
-        run.arrive(message, 0);
+        run.deliver(message, 0);
         if ordinal.is_multiple_of(3) {
             let process = format!("client-{}", ordinal % 5);
             let key = format!("register/{}", ordinal % 9);
-            let asks = [
+            let invocation = [
                 ("process", process.as_str()),
                 ("type", "invoke"),
                 ("op", "write"),
             ];
-            run.note(from, line(&[asks.as_slice(), &[("key", &key)]].concat()));
-            let told = [("process", process.as_str()), ("type", "ok")];
-            run.note(from, line(&told));
+            run.note(
+                from,
+                line(&[invocation.as_slice(), &[("key", &key)]].concat()),
+            );
+            let completion = [("process", process.as_str()), ("type", "ok")];
+            run.note(from, line(&completion));
         }
     }
     run.outcome = outcome;

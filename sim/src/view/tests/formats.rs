@@ -22,9 +22,9 @@ fn a_sequence_diagram_shows_what_led_to_the_failure() {
 fn sequence_diagram_is_bounded_and_reports_omissions() {
     let run = long(2_000);
     assert!(drawn(&run).lines().count() < 50);
-    let picture = Diagram::new(&run.plan, &run.records, &run.outcome);
+    let diagram = Diagram::new(&run.plan, &run.records, &run.outcome);
     let mut text = Vec::new();
-    picture
+    diagram
         .only((0..1_000).collect())
         .mermaid(&mut text)
         .unwrap();

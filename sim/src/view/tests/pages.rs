@@ -6,13 +6,13 @@ use super::browser;
 use super::fixture::{HOSTILE, SampleRun, failed, long};
 use crate::view::chart::Chart;
 use crate::view::html;
-use crate::view::html::data::{is_traffic, shorten};
+use crate::view::html::data::{is_traffic, omit_traffic};
 
 /// Maximum time to open or search a page of 50,000 events.
 const MILLISECONDS_MAX: f64 = 2_000.0;
 
 /// Number of attempts, since the machine may be busy.
-const TRIES: usize = 5;
+const ATTEMPTS: usize = 5;
 
 fn page(run: &SampleRun) -> Vec<u8> {
     let mut page = Vec::new();
@@ -31,7 +31,7 @@ fn page_is_self_contained_and_escapes_names() {
 }
 
 #[derive(Debug, Deserialize)]
-struct Seen {
+struct PageState {
     title: String,
     failure: String,
     harmed: bool,
@@ -50,7 +50,7 @@ struct Seen {
     other_end: String,
 }
 
-const LOOK: &str = r##"
+const INSPECT: &str = r##"
 const wait = () => new Promise((done) => setTimeout(done, 200));
 const press = (key) => document.body.dispatchEvent(new KeyboardEvent("keydown", { key, bubbles: true }));
 const enter = async (id, value) => {
@@ -95,51 +95,63 @@ result.images = document.images.length;
 #[test]
 fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
     let run = failed();
-    let Some(seen) = browser::open::<Seen>(&page(&run), LOOK, false) else {
+    let Some(state) = browser::open::<PageState>(&page(&run), INSPECT, false) else {
         return;
     };
-    assert_eq!(seen.title, "run seed 7: violated");
+    assert_eq!(state.title, "run seed 7: violated");
     assert!(
-        seen.failure.contains("linearizable (registers)"),
-        "{seen:?}"
+        state.failure.contains("linearizable (registers)"),
+        "{state:?}"
     );
-    assert!(seen.failure.contains("read -> old"), "{seen:?}");
+    assert!(state.failure.contains("read -> old"), "{state:?}");
     // The non-linearizable response, not the end of the run.
-    assert_eq!(seen.chosen, run.records.len() as u64 - 2);
-    assert!(seen.in_sight, "{seen:?}");
-    assert!(seen.led > 0 && seen.led < seen.all, "{seen:?}");
-    assert_eq!(seen.all, run.records.len());
-    assert!(seen.listed.contains(HOSTILE), "{}", seen.listed);
-    assert!(!seen.harmed && seen.images == 0, "{seen:?}");
-    assert_eq!(seen.wrong, [format!("read {HOSTILE}")]);
-    assert_eq!(seen.deliveries, "x,,d,l");
-    assert_eq!(seen.found.len(), 1, "{:#?}", seen.found);
-    assert!(seen.found[0].contains("granted to session 6"), "{seen:?}");
+    assert_eq!(state.chosen, run.records.len() as u64 - 2);
+    assert!(state.in_sight, "{state:?}");
+    assert!(state.led > 0 && state.led < state.all, "{state:?}");
+    assert_eq!(state.all, run.records.len());
+    assert!(state.listed.contains(HOSTILE), "{}", state.listed);
+    assert!(!state.harmed && state.images == 0, "{state:?}");
+    assert_eq!(state.wrong, [format!("read {HOSTILE}")]);
+    assert_eq!(state.deliveries, "x,,d,l");
+    assert_eq!(state.found.len(), 1, "{:#?}", state.found);
+    assert!(state.found[0].contains("granted to session 6"), "{state:?}");
     // Both processes begin and one ends; a lock with a similar name does not match.
-    assert_eq!(seen.about, 3);
-    assert_eq!(seen.none, 0);
-    assert!(seen.help);
-    assert!(seen.other_end.contains("send event"), "{seen:?}");
+    assert_eq!(state.about, 3);
+    assert_eq!(state.none, 0);
+    assert!(state.help);
+    assert!(state.other_end.contains("send event"), "{state:?}");
 }
 
 #[test]
 fn a_page_that_would_be_too_long_leaves_out_traffic_far_from_the_failure() {
     let mut run = long(300);
-    let (is_traffic, all) = (|place: &usize| is_traffic(&run.records[*place]), 0..300);
+    let (is_traffic, all) = (
+        |position: &usize| is_traffic(&run.records[*position]),
+        0..300,
+    );
     let traffic = all.clone().filter(is_traffic).count();
     let chart = Chart::new(&run.plan, &run.records, &run.outcome);
-    let mut places: Vec<usize> = all.clone().collect();
-    let left_out = shorten(&mut places, 200, &run.records, &chart);
-    assert!(places.len() <= 200 && left_out + places.len() == 300);
+    let mut positions: Vec<usize> = all.clone().collect();
+    let left_out = omit_traffic(&mut positions, 200, &run.records, &chart);
+    assert!(positions.len() <= 200 && left_out + positions.len() == 300);
     assert_eq!(
-        places.iter().filter(|place| is_traffic(place)).count(),
+        positions
+            .iter()
+            .filter(|position| is_traffic(position))
+            .count(),
         traffic - left_out
     );
     // The failure is near the beginning, and so are the retained records.
-    assert!(places.iter().filter(|place| is_traffic(place)).max() < all.max().as_ref());
+    assert!(
+        positions
+            .iter()
+            .filter(|position| is_traffic(position))
+            .max()
+            < all.max().as_ref()
+    );
     run.records.truncate(50);
     let mut few: Vec<usize> = (0..50).collect();
-    assert_eq!(shorten(&mut few, 200, &run.records, &chart), 0);
+    assert_eq!(omit_traffic(&mut few, 200, &run.records, &chart), 0);
 }
 
 #[derive(Debug, Deserialize)]
@@ -173,13 +185,13 @@ fn a_page_of_50_000_events_opens_and_searches_within_two_seconds() {
     let page = page(&long(50_000));
     // Less than 40 bytes an event.
     assert!(page.len() < 2_000_000, "{} bytes", page.len());
-    for attempt in 1..=TRIES {
+    for attempt in 1..=ATTEMPTS {
         let Some(times) = browser::open::<Times>(&page, MEASURE, true) else {
             return;
         };
         assert!(times.events >= 50_000 && times.found > 100, "{times:?}");
         let is_fast = times.opened + times.searched < MILLISECONDS_MAX;
-        assert!(is_fast || attempt < TRIES, "{times:?}");
+        assert!(is_fast || attempt < ATTEMPTS, "{times:?}");
         if is_fast {
             break;
         }
