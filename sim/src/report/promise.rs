@@ -130,7 +130,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn promises_are_found_by_name() {
+    fn descriptions_are_sorted_and_found_by_name() {
         assert!(DESCRIPTIONS.is_sorted_by_key(|(name, _)| name));
         assert!(promise("untouched").unwrap().contains("keeps running"));
         assert_eq!(promise("no task outlives its owner"), None);

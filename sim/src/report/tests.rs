@@ -79,7 +79,7 @@ fn text(planned: &PlannedRun, capsule: Option<&str>) -> String {
 }
 
 #[test]
-fn a_violation_is_told_on_one_screen() {
+fn violation_report_fits_one_screen() {
     let planned = planned(violated("top/worker still runs"), 4, 3);
     insta::assert_snapshot!(text(&planned, Some("capsules/storm-17.json")), @r"
     storm seed 17: violated
@@ -104,7 +104,7 @@ fn a_violation_is_told_on_one_screen() {
 }
 
 #[test]
-fn a_lost_run_is_told_without_a_trace() {
+fn lost_run_is_reported_without_trace() {
     let outcome = Outcome::Stalled {
         bound: "wall clock".to_owned(),
         live: Vec::new(),
@@ -123,7 +123,7 @@ fn a_lost_run_is_told_without_a_trace() {
 }
 
 #[test]
-fn no_failure_takes_more_than_a_screen_and_each_ends_with_its_command() {
+fn oversized_report_is_truncated_and_ends_with_command() {
     let many = "x\n".repeat(500);
     let wide = "x".repeat(5_000);
     let outcomes = [
@@ -166,7 +166,7 @@ fn no_failure_takes_more_than_a_screen_and_each_ends_with_its_command() {
 }
 
 #[test]
-fn a_plan_is_told_by_what_differs() {
+fn plan_description_lists_only_non_default_settings() {
     let mut plan = Plan::new("storm", 17, 1);
     assert_eq!(describe_plan(&plan), "1 node");
     plan.scheduler_seed = 4;
@@ -189,7 +189,7 @@ fn a_plan_is_told_by_what_differs() {
 }
 
 #[test]
-fn an_episode_is_told_with_fault_target_start_and_length() {
+fn episode_description_has_fault_target_start_and_duration() {
     let link = Target::Link {
         from: NodeId(1),
         to: NodeId(2),

@@ -78,7 +78,7 @@ mod tests {
     }
 
     #[test]
-    fn exactly_what_is_needed_is_left() {
+    fn only_required_items_remain() {
         for len in 0..40 {
             for (one, other) in [(0, 0), (0, len / 2), (len / 3, len), (len, len)] {
                 let needed = |list: &[u32]| list.contains(&one) && list.contains(&other);
@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn a_list_without_need_goes_at_once() {
+    fn unneeded_list_is_deleted_in_one_attempt() {
         assert_eq!(reduce((0..50).collect(), |_| true), (Vec::new(), 1));
         assert_eq!(reduce(Vec::new(), |_| true), (Vec::new(), 0));
     }

@@ -143,7 +143,7 @@ mod tests {
     }
 
     #[test]
-    fn nodes_that_are_named_are_kept_and_numbered_anew() {
+    fn referenced_nodes_are_kept_and_renumbered() {
         let (two, four) = (NodeId(2), NodeId(4));
         let link = Target::Link {
             from: two,
@@ -164,7 +164,7 @@ mod tests {
     }
 
     #[test]
-    fn faults_of_nodes_that_are_gone_are_gone() {
+    fn faults_of_removed_nodes_are_dropped() {
         let partition = Target::Between {
             left: vec![NodeId(1)],
             right: vec![NodeId(2), NodeId(3)],

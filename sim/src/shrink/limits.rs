@@ -13,10 +13,10 @@ use std::time::Duration;
 /// use std::time::Duration;
 /// use steadfast_sim::shrink::ShrinkLimits;
 ///
-/// let patient = ShrinkLimits::default().time(Duration::from_secs(60));
+/// let thorough = ShrinkLimits::default().time(Duration::from_secs(60));
 /// // The same result every time, on every machine.
 /// let repeatable = ShrinkLimits::default().time(Duration::MAX).runs(200);
-/// # let _ = (patient, repeatable);
+/// # let _ = (thorough, repeatable);
 /// ```
 #[derive(Debug, Clone)]
 pub struct ShrinkLimits {

@@ -92,7 +92,7 @@ mod tests {
     }
 
     #[test]
-    fn errors_of_a_workload_are_the_same_if_their_words_are() {
+    fn workload_errors_are_equal_if_only_numbers_differ() {
         let lost = violated("workload", "n1 lost [3, 4, 5]\nat 2s");
         assert_eq!(lost, violated("workload", "n2 lost [7]"));
         assert_ne!(lost, violated("workload", "n1 is down"));
@@ -101,7 +101,7 @@ mod tests {
     }
 
     #[test]
-    fn a_run_that_stalls_elsewhere_is_another_failure() {
+    fn stalls_on_different_bounds_are_different_failures() {
         let stalled = |bound: &str| {
             failure(Outcome::Stalled {
                 bound: bound.to_owned(),

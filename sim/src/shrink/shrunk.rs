@@ -118,7 +118,7 @@ mod tests {
     }
 
     #[test]
-    fn sizes_are_told_in_one_line() {
+    fn sizes_are_displayed_on_one_line() {
         let line = "7 faults and 20 operations became 1 and 1 after 22 runs";
         assert_eq!(text([7, 20], [1, 1], 22), line);
         assert_eq!(text([7, 0], [1, 0], 1), "7 faults became 1 after 1 run");

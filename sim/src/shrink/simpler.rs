@@ -218,7 +218,7 @@ mod tests {
     }
 
     #[test]
-    fn times_lose_the_part_of_a_millisecond_at_last() {
+    fn durations_shrink_to_whole_milliseconds() {
         let time = Duration::from_nanos(20_433_738);
         let shorter: Vec<_> = durations(time).iter().map(Duration::as_millis).collect();
         assert_eq!(shorter, [1, 2, 10, 20]);
@@ -226,7 +226,7 @@ mod tests {
     }
 
     #[test]
-    fn simpler_faults_end_somewhere() {
+    fn fault_simplification_terminates() {
         let mut faults_seen = vec![
             Fault::Slow { factor: 3.7 },
             Fault::Drop { probability: 0.37 },
@@ -247,7 +247,7 @@ mod tests {
     }
 
     #[test]
-    fn a_partition_around_one_node_is_that_node() {
+    fn partition_of_one_node_simplifies_to_that_node() {
         let [one, two, three] = [1, 2, 3].map(NodeId);
         let alone = Target::Between {
             left: vec![two],

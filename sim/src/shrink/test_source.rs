@@ -65,7 +65,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn any_name_becomes_one_of_a_function() {
+    fn any_name_becomes_a_valid_identifier() {
         assert_eq!(identifier("Lock-free queue_7"), "lock_free_queue_7");
         assert_eq!(identifier("3 nodes_7"), "run_3_nodes_7");
     }

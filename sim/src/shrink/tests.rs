@@ -118,7 +118,7 @@ fn busy_plan() -> Plan {
 }
 
 #[test]
-fn what_a_failure_needs_is_left_and_made_simple() {
+fn required_faults_and_operations_are_kept_and_simplified() {
     let (plan, finished, runs) = reduced(busy_plan(), u64::MAX, |plan| {
         let on = |node| {
             let target = Target::Node(NodeId(node));
@@ -160,7 +160,7 @@ fn rate_shrinks_to_the_mildest_round_one_that_fails() {
 }
 
 #[test]
-fn a_stall_is_not_tried_with_fewer_nodes() {
+fn stall_is_not_tried_with_fewer_nodes() {
     let mut planned = failed(busy_plan());
     assert!(!with_fewer_nodes(&planned).is_empty());
     planned.run.report.outcome = Outcome::Stalled {
@@ -171,7 +171,7 @@ fn a_stall_is_not_tried_with_fewer_nodes() {
 }
 
 #[test]
-fn a_plan_that_does_not_fail_is_never_the_answer() {
+fn result_always_fails() {
     let fails = |plan: &Plan| {
         let sum: u64 = plan
             .operations
@@ -189,7 +189,7 @@ fn a_plan_that_does_not_fail_is_never_the_answer() {
 }
 
 #[test]
-fn a_failure_that_takes_luck_gets_some() {
+fn schedule_dependent_failure_is_tried_with_other_scheduler_seeds() {
     // The reduced plan fails for only one scheduler seed in ten, and only with a single
     // fault.
     let (plan, finished, _) = reduced(busy_plan(), u64::MAX, |plan| {
@@ -200,7 +200,7 @@ fn a_failure_that_takes_luck_gets_some() {
 }
 
 #[test]
-fn values_that_are_names_stay() {
+fn values_that_identify_operations_are_kept() {
     let mut named = busy_plan();
     for (operation, name) in named.operations.iter_mut().zip(1_000..) {
         operation.value = name;
@@ -213,7 +213,7 @@ fn values_that_are_names_stay() {
 }
 
 #[test]
-fn a_smaller_cluster_that_fails_by_itself_shows_nothing() {
+fn smaller_cluster_that_fails_without_faults_is_rejected() {
     let (plan, ..) = reduced(busy_plan(), u64::MAX, |plan| {
         plan.topology.nodes < 3
             || plan
@@ -259,7 +259,7 @@ fn shrunk(seed: u64, limits: ShrinkLimits) -> Shrunk {
 }
 
 #[test]
-fn a_run_becomes_small_and_fails_for_the_same_reason() {
+fn shrunk_run_fails_for_the_same_reason() {
     let shrunk = shrunk(3, runs(300));
     let PlannedRun { plan, run } = &shrunk.planned;
     let Outcome::Violated(violation) = &run.report.outcome else {
@@ -281,7 +281,7 @@ fn a_run_becomes_small_and_fails_for_the_same_reason() {
 }
 
 #[test]
-fn runs_alone_decide_if_time_does_not() {
+fn result_without_time_limit_is_independent_of_jobs() {
     let [one, other] = [1, 3].map(|jobs| shrunk(3, runs(25).jobs(jobs)));
     assert_eq!((&one.planned, one.runs), (&other.planned, other.runs));
     // One extra run explains the shrunk plan.
@@ -289,7 +289,7 @@ fn runs_alone_decide_if_time_does_not() {
 }
 
 #[test]
-fn a_run_that_passed_is_answered_as_it_is() {
+fn passing_run_is_returned_unchanged() {
     let shrunk = relay(|_| {
         let scenario = ScenarioBuilder::new("calm", "nothing happens").build();
         let passed = run_isolated(&*scenario, Source::Seed(1), Keep::Report, WATCHDOG).unwrap();

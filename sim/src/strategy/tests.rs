@@ -33,7 +33,7 @@ fn smallest<S: Strategy>(
 }
 
 #[test]
-fn a_property_of_a_test_shrinks_to_the_crash_that_matters() {
+fn failing_test_shrinks_to_the_relevant_crash() {
     let kinds = [FaultKind::Drop, FaultKind::Pause, FaultKind::Crash];
     let runs = Cell::new(0);
     let (smallest, text) = smallest(&episodes(&kinds, 3, SECOND * 5), |faults| {
@@ -61,8 +61,8 @@ fn a_property_of_a_test_shrinks_to_the_crash_that_matters() {
 }
 
 #[test]
-fn a_plan_of_a_scenario_shrinks_to_the_operation_that_matters() {
-    let scenario = ScenarioBuilder::new("writes", "nobody writes more than 7")
+fn failing_plan_shrinks_to_the_relevant_operation() {
+    let scenario = ScenarioBuilder::new("writes", "no value exceeds 7")
         .drive(|world| async move {
             match world.plan().operations.iter().find(|it| it.value > 7) {
                 Some(operation) => Err(format!("{} is too much", operation.action).into()),
@@ -86,7 +86,7 @@ fn a_plan_of_a_scenario_shrinks_to_the_operation_that_matters() {
 }
 
 #[test]
-fn whatever_is_drawn_can_be_run() {
+fn generated_plans_are_valid() {
     let kinds = [
         FaultKind::MESSAGES,
         FaultKind::NODES,
@@ -107,7 +107,7 @@ fn whatever_is_drawn_can_be_run() {
 }
 
 #[test]
-fn single_faults_and_operations_can_be_drawn() {
+fn single_faults_and_operations_shrink_to_their_simplest_form() {
     let drops = faults(&[FaultKind::Drop]);
     let (drop, _) = smallest(&drops, |_| Err(TestCaseError::fail("never")));
     assert_eq!(drop, Fault::Drop { probability: 1.0 });

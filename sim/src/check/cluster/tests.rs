@@ -1,16 +1,16 @@
-//! Claims about the checker of memberships.
+//! Tests of the checker of memberships.
 
 use steadfast::event::{Event, MembershipEvent};
 use steadfast::membership::Member;
 use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::check::Membership;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 use crate::trace::Phase;
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Membership::new().agreeing())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Membership::new().agreeing())
 }
 
 const fn member(node: u32, incarnation: u32) -> Member {
@@ -20,38 +20,38 @@ const fn member(node: u32, incarnation: u32) -> Member {
     }
 }
 
-impl History {
-    fn says(self, event: MembershipEvent) -> Self {
+impl Trace {
+    fn membership(self, event: MembershipEvent) -> Self {
         self.core(Event::Membership(event))
     }
 
     fn up(self, node: u32, incarnation: u32) -> Self {
         let member = member(node, incarnation);
-        self.says(MembershipEvent::MemberUp { member })
+        self.membership(MembershipEvent::MemberUp { member })
     }
 
     fn down(self, node: u32, incarnation: u32) -> Self {
         let member = member(node, incarnation);
-        self.says(MembershipEvent::MemberDown { member })
+        self.membership(MembershipEvent::MemberDown { member })
     }
 
     fn suspected(self, node: u32) -> Self {
         let member = member(node, 1);
-        self.says(MembershipEvent::MemberSuspected { member })
+        self.membership(MembershipEvent::MemberSuspected { member })
     }
 
     fn refuted(self, node: u32) -> Self {
         let member = member(node, 1);
-        self.says(MembershipEvent::MemberRefuted { member })
+        self.membership(MembershipEvent::MemberRefuted { member })
     }
 }
 
-/// Two nodes that have started; n1 speaks.
-fn two() -> History {
-    History::new().on(2, 1).started().on(1, 1).started()
+/// Two started nodes, with n1 as the current one.
+fn two() -> Trace {
+    Trace::new().on(2, 1).started().on(1, 1).started()
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     let member = member(2, 1);
     two()
         .up(2, 1)
@@ -60,7 +60,7 @@ fn good() -> History {
         .suspected(2)
         .down(2, 1)
         .up(2, 1)
-        .says(MembershipEvent::MemberLeft { member })
+        .membership(MembershipEvent::MemberLeft { member })
         .on(2, 2)
         .started()
         .up(1, 1)
@@ -71,64 +71,64 @@ fn good() -> History {
 }
 
 #[test]
-fn a_story_that_hangs_together_is_good() {
-    assert!(broken(good()).is_empty());
+fn consistent_membership_events_pass() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn a_member_that_comes_or_goes_twice_is_caught() {
+fn repeated_up_or_down_is_reported() {
     let alternate = ["up_and_gone_alternate"];
-    assert_eq!(broken(two().up(2, 1).up(2, 1)), alternate);
-    assert_eq!(broken(two().up(2, 1).down(2, 1).down(2, 1)), alternate);
-    assert_eq!(broken(two().down(2, 1)), alternate);
-    // Another incarnation than the one that was up goes.
-    assert_eq!(broken(two().up(2, 1).down(2, 2)), alternate);
+    assert_eq!(violated(two().up(2, 1).up(2, 1)), alternate);
+    assert_eq!(violated(two().up(2, 1).down(2, 1).down(2, 1)), alternate);
+    assert_eq!(violated(two().down(2, 1)), alternate);
+    // The incarnation that goes down is not the one that was up.
+    assert_eq!(violated(two().up(2, 1).down(2, 2)), alternate);
 }
 
 #[test]
-fn a_new_incarnation_of_the_observer_begins_anew() {
-    assert!(broken(two().up(2, 1).crashed().on(1, 2).started().up(2, 1)).is_empty());
+fn restart_or_departure_resets_the_view() {
+    assert!(violated(two().up(2, 1).crashed().on(1, 2).started().up(2, 1)).is_empty());
     let own = member(1, 1);
     let departed = two()
         .up(2, 1)
-        .says(MembershipEvent::Departed { member: own });
-    assert!(broken(departed.up(2, 1)).is_empty());
+        .membership(MembershipEvent::Departed { member: own });
+    assert!(violated(departed.up(2, 1)).is_empty());
 }
 
 #[test]
-fn an_older_incarnation_after_a_later_one_is_caught() {
+fn older_incarnation_after_newer_is_reported() {
     let restarted = || two().on(2, 2).started().on(1, 1);
     let older = restarted().up(2, 2).down(2, 2).up(2, 1);
-    assert_eq!(broken(older), ["a_member_is_no_older_than_before"]);
-    assert!(broken(restarted().up(2, 1).down(2, 1).up(2, 2)).is_empty());
+    assert_eq!(violated(older), ["a_member_is_no_older_than_before"]);
+    assert!(violated(restarted().up(2, 1).down(2, 1).up(2, 2)).is_empty());
 }
 
 #[test]
-fn suspicion_of_those_who_are_not_up_is_caught() {
+fn suspicion_in_wrong_state_is_reported() {
     let only = ["only_members_are_suspected"];
-    assert_eq!(broken(two().suspected(2)), only);
-    assert_eq!(broken(two().up(2, 1).suspected(2).suspected(2)), only);
-    assert_eq!(broken(two().up(2, 1).refuted(2)), only);
+    assert_eq!(violated(two().suspected(2)), only);
+    assert_eq!(violated(two().up(2, 1).suspected(2).suspected(2)), only);
+    assert_eq!(violated(two().up(2, 1).refuted(2)), only);
 }
 
 #[test]
-fn a_member_that_was_never_started_is_caught() {
-    assert_eq!(broken(two().up(2, 2)), ["no_member_is_invented"]);
-    assert_eq!(broken(two().up(3, 1)), ["no_member_is_invented"]);
+fn member_that_never_started_is_reported() {
+    assert_eq!(violated(two().up(2, 2)), ["no_member_is_invented"]);
+    assert_eq!(violated(two().up(3, 1)), ["no_member_is_invented"]);
 }
 
 #[test]
-fn a_core_that_does_not_agree_is_caught_if_it_should() {
-    let end = |history: History| history.core_healed(&[1, 2]).phase(Phase::Stop);
+fn disagreement_is_reported_only_if_enabled() {
+    let end = |trace: Trace| trace.core_healed(&[1, 2]).phase(Phase::Stop);
     let both = || two().up(2, 1).on(2, 1).up(1, 1);
-    assert!(broken(end(both())).is_empty());
+    assert!(violated(end(both())).is_empty());
     let disagreements = [
         two(),
         two().up(2, 1),
@@ -136,14 +136,14 @@ fn a_core_that_does_not_agree_is_caught_if_it_should() {
         both().on(2, 2).started().up(1, 1),
     ];
     for disagreement in disagreements {
-        assert_eq!(broken(end(disagreement)), ["the_core_agrees"]);
+        assert_eq!(violated(end(disagreement)), ["the_core_agrees"]);
     }
-    assert!(end(two()).broken(&mut Membership::new()).is_empty());
+    assert!(end(two()).violated(&mut Membership::new()).is_empty());
 }
 
 #[test]
-fn a_suspicion_without_a_cause_is_caught_if_asked_for() {
-    let punctual = |history: History| history.broken(&mut Membership::new().punctual());
+fn suspicion_without_fault_is_reported_only_if_enabled() {
+    let punctual = |trace: Trace| trace.violated(&mut Membership::new().punctual());
     let both = || two().up(2, 1).after(5_000);
     assert_eq!(
         punctual(both().suspected(2)),
@@ -151,14 +151,14 @@ fn a_suspicion_without_a_cause_is_caught_if_asked_for() {
     );
     let cut = both().fired(1, Fault::Cut { in_flight: true }, Target::Node(NodeId(2)));
     assert!(punctual(cut.after(5_000).suspected(2)).is_empty());
-    assert!(broken(both().suspected(2)).is_empty());
+    assert!(violated(both().suspected(2)).is_empty());
 }
 
 #[test]
-fn a_dead_member_that_nobody_notices_is_caught_if_asked_for() {
-    let punctual = |history: History| history.broken(&mut Membership::new().punctual());
+fn undetected_crash_is_reported_if_enabled() {
+    let punctual = |trace: Trace| trace.violated(&mut Membership::new().punctual());
     let dead = || two().up(2, 1).on(2, 1).crashed().on(1, 1);
-    let later = |history: History| history.after(5_000).phase(Phase::Liveness);
+    let later = |trace: Trace| trace.after(5_000).phase(Phase::Liveness);
     assert_eq!(punctual(later(dead())), ["the_dead_are_noticed"]);
     assert!(punctual(later(dead().after(1_000).down(2, 1))).is_empty());
 }

@@ -255,16 +255,16 @@ fn scaled(duration: Duration, factor: f64) -> u64 {
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::check::fixture::{History, MS};
+    use crate::check::fixture::{MS, Trace};
 
     const N1: NodeId = NodeId(1);
     const N2: NodeId = NodeId(2);
     const SECOND: Duration = Duration::from_secs(1);
     const LATE: u64 = 50 * MS + ROUNDING;
 
-    fn clocks(history: History) -> ClockTolerance {
+    fn clocks(trace: Trace) -> ClockTolerance {
         let mut clocks = ClockTolerance::new();
-        history
+        trace
             .into_records()
             .iter()
             .for_each(|record| clocks.observe(record));
@@ -272,8 +272,8 @@ mod tests {
     }
 
     #[test]
-    fn limits_are_exact_when_nothing_is_wrong() {
-        let clocks = clocks(History::new());
+    fn bounds_are_exact_without_faults() {
+        let clocks = clocks(Trace::new());
         assert_eq!(
             clocks.earliest(N1, 5, 9_000 * MS, SECOND),
             1_000 * MS + 5 - ROUNDING
@@ -287,10 +287,10 @@ mod tests {
     }
 
     #[test]
-    fn a_drift_widens_the_bounds_of_its_node_while_it_holds() {
+    fn drift_widens_bounds_of_its_node_until_healed() {
         let drift = Fault::ClockDrift { rate_ppm: -500_000 };
-        let history = History::new().at(100).fired(0, drift, Target::Node(N1));
-        let clocks = clocks(history.at(400).healed(0));
+        let trace = Trace::new().at(100).fired(0, drift, Target::Node(N1));
+        let clocks = clocks(trace.at(400).healed(0));
         assert_eq!(
             clocks.latest(N1, 0, 9_000 * MS, SECOND),
             2 * (1_050 * MS) + ROUNDING
@@ -308,9 +308,9 @@ mod tests {
     }
 
     #[test]
-    fn a_fast_clock_makes_limits_pass_early() {
+    fn fast_clock_makes_timeouts_expire_early() {
         let drift = Fault::ClockDrift { rate_ppm: 250_000 };
-        let clocks = clocks(History::new().fired(0, drift, Target::All));
+        let clocks = clocks(Trace::new().fired(0, drift, Target::All));
         assert_eq!(
             clocks.earliest(N1, 0, 9_000 * MS, SECOND),
             800 * MS - ROUNDING
@@ -320,9 +320,9 @@ mod tests {
     }
 
     #[test]
-    fn a_slow_node_is_late_but_never_early() {
+    fn slow_node_is_late_but_never_early() {
         let slow = Fault::Slow { factor: 3.0 };
-        let clocks = clocks(History::new().fired(0, slow, Target::Node(N1)));
+        let clocks = clocks(Trace::new().fired(0, slow, Target::Node(N1)));
         assert_eq!(
             clocks.latest(N1, 0, 9_000 * MS, SECOND),
             3 * 1_050 * MS + ROUNDING
@@ -334,9 +334,9 @@ mod tests {
     }
 
     #[test]
-    fn the_time_that_a_node_stands_still_is_added() {
-        let history = History::new().at(100).paused(1).at(300).resumed(1);
-        let clocks = clocks(history.at(600).paused(1));
+    fn paused_time_extends_the_deadline() {
+        let trace = Trace::new().at(100).paused(1).at(300).resumed(1);
+        let clocks = clocks(trace.at(600).paused(1));
         assert_eq!(clocks.latest(N1, 0, 500 * MS, SECOND), 1_200 * MS + LATE);
         assert_eq!(clocks.latest(N1, 0, 700 * MS, SECOND), 1_300 * MS + LATE);
         assert_eq!(
@@ -347,10 +347,10 @@ mod tests {
     }
 
     #[test]
-    fn the_healed_core_keeps_exact_time_again() {
+    fn healed_quorum_has_exact_bounds_again() {
         let slow = Fault::Slow { factor: 3.0 };
-        let history = History::new().fired(0, slow, Target::All);
-        let clocks = clocks(history.at(1_000).core_healed(&[1]));
+        let trace = Trace::new().fired(0, slow, Target::All);
+        let clocks = clocks(trace.at(1_000).core_healed(&[1]));
         let from = 2_000 * MS;
         assert_eq!(
             clocks.latest(N1, from, 9_000 * MS, SECOND),

@@ -30,7 +30,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn keys_are_overdue_after_their_time_and_not_at_it() {
+    fn key_is_overdue_only_after_its_deadline() {
         let mut deadlines = Deadlines::new();
         deadlines.set(20, 'b');
         deadlines.set(10, 'a');

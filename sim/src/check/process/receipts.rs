@@ -126,7 +126,7 @@ impl Receipts {
         }
     }
 
-    /// Discharges the escalated failures that an exit reason contains.
+    /// Resolves the escalated failures that an exit reason contains.
     fn discharge(&mut self, reason: &ExitReason) {
         if !self.escalated.is_empty() {
             let text = reason.to_string();
@@ -163,7 +163,7 @@ impl Receipts {
         let holder = settled.holder.and_then(|id| self.processes.get(&id));
         match settled.how {
             Settlement::Returned => {
-                // Any other process that returns a failure has the error in its hands.
+                // Any other process that returns a failure already holds the error.
                 let is_reply = settled.by == settled.holder
                     && holder.is_some_and(|holder| holder.failed_children.is_some());
                 if self.in_transit.remove(&failure) || is_reply {

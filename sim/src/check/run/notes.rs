@@ -56,7 +56,7 @@ impl Checker for Claims {
 ///     },
 ///     |count, findings| {
 ///         if *count == 0 {
-///             findings.violated("some leader", "nobody ever led");
+///             findings.violated("some leader", "no leader was elected");
 ///         }
 ///     },
 /// ));

@@ -10,7 +10,7 @@ fn read_as(text: &str) -> (Vec<String>, Format) {
 }
 
 #[test]
-fn lines_of_jepsens_log_are_read() {
+fn jepsen_log_is_parsed() {
     let text = "\
 INFO  jepsen.core - Worker 0 starting
 INFO  jepsen.util - 0\t:invoke\t:read\tnil
@@ -40,7 +40,7 @@ INFO  jepsen.util - 1\t:info\t:cas\t:timed-out
 }
 
 #[test]
-fn all_layouts_of_jepsens_log_are_read() {
+fn all_jepsen_log_layouts_are_parsed() {
     let text = "\
 INFO [2017-03-30 15:28:17,423] jepsen worker 0 - jepsen.util 0\t:invoke\t:read\tnil
 2021-02-26 23:39:01,300{GMT}\tINFO\t[jepsen worker 1] jepsen.util: 1\t:invoke\t:write\t3
@@ -56,7 +56,7 @@ INFO [2017-03-30 15:28:17,425] jepsen worker 0 - jepsen.util 0\t:ok\t:read\tnil
 }
 
 #[test]
-fn lines_of_edn_are_read() {
+fn edn_is_parsed() {
     let text = "\
 ; a comment
 {:process :nemesis, :type :info, :f :kill, :value {:n1 #{1 2}}}
@@ -77,7 +77,7 @@ fn lines_of_edn_are_read() {
 }
 
 #[test]
-fn lines_of_json_are_read() {
+fn json_is_parsed() {
     let text = "\u{feff}{\"history_version\":1}\r
 {\"process\":1,\"type\":\"invoke\",\"op\":\"write\",\"key\":7,\"value\":\"a\",\"time\":5}\r
 {\"process\":\"b\",\"type\":\"invoke\",\"op\":\"cas\",\"value\":[null,true]}
@@ -102,7 +102,7 @@ fn assert_errors(cases: &[(&str, &str)]) {
 }
 
 #[test]
-fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
+fn invalid_jepsen_line_is_rejected_with_its_cause() {
     let invoke = "0 :invoke :read nil\n";
     assert_errors(&[
         ("", "no operations in 0 lines"),
@@ -161,7 +161,7 @@ fn a_bad_line_of_jepsens_log_is_told_with_its_reason() {
 }
 
 #[test]
-fn a_bad_map_of_edn_is_told_with_its_reason() {
+fn invalid_edn_is_rejected_with_its_cause() {
     assert_errors(&[
         (
             "{:process 0, :type :invoke, :f :read",
@@ -186,7 +186,7 @@ fn a_bad_map_of_edn_is_told_with_its_reason() {
 }
 
 #[test]
-fn a_bad_line_of_json_is_told_with_its_reason() {
+fn invalid_json_is_rejected_with_its_cause() {
     assert_errors(&[
         ("{\"process\":0}", "line 1: type is missing"),
         ("{\"type\":\"ok\"}", "line 1: process is missing"),
@@ -229,7 +229,7 @@ fn a_bad_line_of_json_is_told_with_its_reason() {
 }
 
 #[test]
-fn a_store_wants_a_key() {
+fn kv_operation_requires_a_key() {
     let text = "0 :invoke :get nil";
     let error = read(text.as_bytes(), None, &Kv, HistoryLimits::default());
     assert_eq!(
@@ -239,7 +239,7 @@ fn a_store_wants_a_key() {
 }
 
 #[test]
-fn a_format_that_is_said_is_not_guessed() {
+fn explicit_format_disables_detection() {
     let text = "{\"process\":0,\"type\":\"invoke\",\"op\":\"read\"}";
     let as_edn = read(
         text.as_bytes(),
@@ -251,7 +251,7 @@ fn a_format_that_is_said_is_not_guessed() {
 }
 
 #[test]
-fn what_is_too_large_is_refused_at_its_line() {
+fn exceeded_limit_is_reported_with_its_line() {
     let limits = HistoryLimits {
         file_bytes: 60,
         line_bytes: 25,

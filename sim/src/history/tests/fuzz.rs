@@ -44,21 +44,21 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 500, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn any_bytes_are_read_or_refused(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
+    fn arbitrary_bytes_are_parsed_or_rejected(bytes in prop::collection::vec(any::<u8>(), 0..300)) {
         readable(&Register, &bytes);
         readable(&Kv, &bytes);
         readable(&Lock, &bytes);
     }
 
     #[test]
-    fn any_text_of_the_signs_of_the_formats_is_read_or_refused(
+    fn arbitrary_tokens_are_parsed_or_rejected(
         text in "([0-9:\\[\\]{}()\"\\\\#;, \\n\\tnaéIO\\-]|:invoke|:ok|:read|:process 1|:type|:f|\"op\":|nil){0,60}"
     ) {
         readable(&Register, text.as_bytes());
     }
 
     #[test]
-    fn any_change_of_a_history_is_read_or_refused(
+    fn mutated_history_is_parsed_or_rejected(
         sample in 0_usize..3,
         cut in any::<prop::sample::Index>(),
         changes in prop::collection::vec((any::<prop::sample::Index>(), any::<u8>()), 0..4),
@@ -75,7 +75,7 @@ proptest! {
 }
 
 #[test]
-fn a_backslash_at_the_end_of_a_line_is_refused_in_one_line() {
+fn backslash_at_end_of_line_gives_one_line_error() {
     readable(
         &Register,
         b"{:process 0, :type :invoke, :f :write, :value \"x\\\n y\"}\n",
@@ -83,7 +83,7 @@ fn a_backslash_at_the_end_of_a_line_is_refused_in_one_line() {
 }
 
 #[test]
-fn deep_nesting_is_refused() {
+fn deep_nesting_is_rejected() {
     for opening in ["[", "(", "#{", "{:a ", "#t ", "[{:a "] {
         for format in Format::ALL {
             let text = format!("0 :invoke :read {}", opening.repeat(100_000));

@@ -32,7 +32,7 @@ fn place(text: &str) -> &'static str {
 }
 
 #[test]
-fn maps_are_read_in_vectors_lists_and_over_lines() {
+fn edn_maps_may_be_enclosed_or_span_lines() {
     let one_line = CLEAN.replace('\n', " ");
     let pretty = CLEAN
         .replace(", :f", ",\n  :f")
@@ -75,7 +75,7 @@ fn json(op: &str) -> String {
 }
 
 #[test]
-fn objects_are_read_in_arrays_with_jepsens_names_and_with_more_fields() {
+fn json_objects_may_be_enclosed_or_have_jepsen_and_extra_fields() {
     let lines = json("op");
     let array = format!("[{}]", lines.replace('\n', ","));
     let pretty = format!(
@@ -108,7 +108,7 @@ fn objects_are_read_in_arrays_with_jepsens_names_and_with_more_fields() {
 }
 
 #[test]
-fn a_whole_log_is_read_with_the_further_lines_of_its_messages() {
+fn full_log_with_continuation_lines_is_parsed() {
     let text = "\
 Picked up JAVA_TOOL_OPTIONS: -Xmx1g
 2022-07-28 07:52:55,480{GMT}\tINFO\t[jepsen test runner] jepsen.core: Command line:
@@ -158,7 +158,7 @@ fn every_encoding_and_line_end_gives_the_same_history() {
 }
 
 #[test]
-fn times_may_be_late_or_missing_but_not_begin_anew() {
+fn timestamps_may_be_late_or_missing_but_must_not_restart() {
     let timed = |times: [i64; 4]| {
         let lines = CLEAN.lines().zip(times);
         let lines = lines.map(|(line, time)| line.replace('}', &format!(", :time {time}}}\n")));
@@ -186,7 +186,7 @@ fn times_may_be_late_or_missing_but_not_begin_anew() {
 }
 
 #[test]
-fn a_read_may_be_invoked_with_what_it_will_answer_and_with_nothing_else() {
+fn read_invocation_may_contain_only_its_result() {
     let read = |answer: &str| {
         format!(
             "{{:process 4, :type :invoke, :f :read, :value 4}}\n{{:process 4, :type :ok, :f :read, :value {answer}}}"
@@ -200,7 +200,7 @@ fn a_read_may_be_invoked_with_what_it_will_answer_and_with_nothing_else() {
 }
 
 #[test]
-fn what_was_cut_off_is_told_at_its_beginning() {
+fn truncated_input_is_reported_at_its_start() {
     let vector = format!("[{CLEAN}");
     assert!(error_of(&vector).starts_with("line 1: the file ends before the ']'"));
     // The next event is not parsed as part of the truncated one.
@@ -223,7 +223,7 @@ fn counter(text: &str) -> &'static str {
 }
 
 #[test]
-fn a_counter_of_jepsen_repeats_what_was_added_unless_it_answers_sums() {
+fn jepsen_add_results_are_echoes_unless_one_is_a_sum() {
     let adds = |name: &str, answers: [i64; 2], read: i64| {
         let mut text = String::new();
         for answer in answers {
@@ -263,7 +263,7 @@ fn a_counter_of_jepsen_repeats_what_was_added_unless_it_answers_sums() {
 }
 
 #[test]
-fn an_unpacked_size_is_bounded_like_any_other() {
+fn size_limit_applies_after_decompression() {
     let mut packed = flate2::write::GzEncoder::new(Vec::new(), flate2::Compression::fast());
     std::io::Write::write_all(&mut packed, CLEAN.repeat(3_000).as_bytes()).unwrap();
     let packed = packed.finish().unwrap();
@@ -284,7 +284,7 @@ fn an_unpacked_size_is_bounded_like_any_other() {
 }
 
 #[test]
-fn an_empty_text_stands_for_a_missing_one_only_in_a_store_without_another_word() {
+fn empty_string_means_missing_in_kv_but_not_in_exact_kv() {
     use crate::check::linearizability::ExactKv;
     let text = "0 :invoke :put [k a]|0 :ok :put [k a]|0 :invoke :delete [k nil]|0 :ok :delete [k \
         nil]|0 :invoke :get [k nil]|0 :ok :get [k \"\"]";

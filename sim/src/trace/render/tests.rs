@@ -70,7 +70,7 @@ fn a_restart() -> Vec<Record> {
 }
 
 #[test]
-fn a_full_rendering_shows_times_ids_and_places() {
+fn full_rendering_shows_times_ids_and_source_locations() {
     insta::assert_snapshot!(render(&a_restart(), Options::FULL), @r"
     +0.000000000s world run phase boot
     +0.001500000s n1.1 node started, incarnation 1
@@ -88,7 +88,7 @@ fn a_full_rendering_shows_times_ids_and_places() {
 }
 
 #[test]
-fn a_story_without_times_names_processes_by_path_and_turn() {
+fn rendering_without_ids_numbers_processes_by_path() {
     insta::assert_snapshot!(render(&a_restart(), Options::STORY.without_times()), @r"
     world run phase boot
     n1.1 node started, incarnation 1
@@ -105,7 +105,7 @@ fn a_story_without_times_names_processes_by_path_and_turn() {
 }
 
 #[test]
-fn every_event_is_one_line_and_lines_of_different_events_differ() {
+fn every_event_renders_as_one_distinct_line() {
     let records = every_event();
     let text = render(&records, Options::FULL.without_times());
     let lines: Vec<&str> = text.lines().collect();
@@ -116,7 +116,7 @@ fn every_event_is_one_line_and_lines_of_different_events_differ() {
 }
 
 #[test]
-fn a_filter_keeps_its_domains_and_the_names_of_the_others() {
+fn filter_keeps_its_domains_and_resolves_names_from_others() {
     let only = Domains::NONE.with(Domain::Supervision);
     let text = render(&a_restart(), Options::FULL.only(only));
     assert_eq!(text.lines().count(), 5);
@@ -128,7 +128,7 @@ fn a_filter_keeps_its_domains_and_the_names_of_the_others() {
 }
 
 #[test]
-fn names_can_be_quoted_and_are_the_same_otherwise() {
+fn quoting_changes_only_names_and_sessions() {
     let records = trace(vec![
         spawned(1, None, "top/\"a\"\n"),
         supervision(SupervisionEvent::ChildRemoved {

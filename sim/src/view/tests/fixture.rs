@@ -130,7 +130,7 @@ fn process(node: u32, local: u64) -> ProcessId {
 fn line(fields: &[(&str, &str)]) -> String {
     let fields = fields.iter().map(|(name, value)| (*name, *value));
     let fields: std::collections::BTreeMap<&str, &str> = fields.collect();
-    let json = serde_json::to_string(&fields).expect("texts can be written");
+    let json = serde_json::to_string(&fields).expect("strings always serialize");
     format!("history registers {json}")
 }
 

@@ -123,7 +123,7 @@ fn a_failed_run_opens_at_its_failure_and_can_be_searched() {
 }
 
 #[test]
-fn a_page_that_would_be_too_long_leaves_out_traffic_far_from_the_failure() {
+fn oversized_page_omits_traffic_far_from_the_failure() {
     let mut run = long(300);
     let (is_traffic, all) = (
         |position: &usize| is_traffic(&run.records[*position]),

@@ -1,4 +1,4 @@
-//! Claims about the checker of agreements.
+//! Tests of the checker of consensus.
 
 use std::time::Duration;
 
@@ -6,9 +6,9 @@ use steadfast::event::{ConsensusEvent, CoordinationEvent, Event};
 use steadfast::store::Revision;
 
 use crate::check::Decisions;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 
-impl History {
+impl Trace {
     fn consensus(self, event: ConsensusEvent) -> Self {
         self.core(Event::Coordination(CoordinationEvent::Consensus(event)))
     }
@@ -39,7 +39,7 @@ impl History {
         })
     }
 
-    fn waits_no_more(self, value: &str, pending: bool) -> Self {
+    fn times_out(self, value: &str, pending: bool) -> Self {
         self.consensus(ConsensusEvent::TimedOut {
             instance: "plan".into(),
             value: value.into(),
@@ -49,56 +49,56 @@ impl History {
     }
 }
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Decisions::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Decisions::new())
 }
 
 const NONE: [&str; 0] = [];
 
 #[test]
-fn one_value_for_all_who_learn_is_right() {
-    let both = History::new().proposes("a").on(2, 1).proposes("b");
+fn single_decided_value_passes() {
+    let both = Trace::new().proposes("a").on(2, 1).proposes("b");
     let both = both.learns("a", 5).on(1, 1).learns("a", 5).crashed();
-    assert_eq!(broken(both.on(1, 2).proposes("c").learns("a", 5)), NONE);
-    // The proposer waited in vain, and its value was chosen all the same.
-    let late = History::new().proposes("a").waits_no_more("a", true);
-    assert_eq!(broken(late.on(2, 1).learns("a", 5)), NONE);
+    assert_eq!(violated(both.on(1, 2).proposes("c").learns("a", 5)), NONE);
+    // The proposal timed out, but its value was chosen.
+    let late = Trace::new().proposes("a").times_out("a", true);
+    assert_eq!(violated(late.on(2, 1).learns("a", 5)), NONE);
     // Of two proposals of one value the other one was chosen.
-    let twice = History::new().proposes("a").proposes("a").aborts("a");
-    assert_eq!(broken(twice.learns("a", 5)), NONE);
+    let twice = Trace::new().proposes("a").proposes("a").aborts("a");
+    assert_eq!(violated(twice.learns("a", 5)), NONE);
 }
 
 #[test]
-fn another_value_and_another_index_are_found() {
-    let two = History::new().proposes("a").on(2, 1).proposes("b");
+fn different_value_or_index_is_reported() {
+    let two = Trace::new().proposes("a").on(2, 1).proposes("b");
     let other = two.clone().learns("a", 5).on(1, 1).learns("b", 6);
-    assert_eq!(broken(other), ["one_value_is_decided"]);
+    assert_eq!(violated(other), ["one_value_is_decided"]);
     let again = two.learns("a", 5).on(1, 1).learns("a", 6);
-    assert_eq!(broken(again), ["one_value_is_decided"]);
+    assert_eq!(violated(again), ["one_value_is_decided"]);
 }
 
 #[test]
-fn what_nobody_proposed_is_found() {
-    let other = History::new().proposes("a").learns("b", 5);
-    assert_eq!(broken(other), ["what_is_decided_was_proposed"]);
+fn unproposed_value_is_reported() {
+    let other = Trace::new().proposes("a").learns("b", 5);
+    assert_eq!(violated(other), ["what_is_decided_was_proposed"]);
 }
 
 #[test]
-fn what_was_said_to_come_to_nothing_and_is_decided_is_found() {
+fn decided_value_of_failed_proposal_is_reported() {
     let nothing = ["what_came_to_nothing_is_not_decided"];
-    let before = History::new().proposes("a").aborts("a").learns("a", 5);
-    assert_eq!(broken(before), nothing);
-    let after = History::new().proposes("a").on(2, 1).learns("a", 5);
-    assert_eq!(broken(after.waits_no_more("a", false)), nothing);
+    let before = Trace::new().proposes("a").aborts("a").learns("a", 5);
+    assert_eq!(violated(before), nothing);
+    let after = Trace::new().proposes("a").on(2, 1).learns("a", 5);
+    assert_eq!(violated(after.times_out("a", false)), nothing);
 }
 
 #[test]
-fn two_instances_at_one_index_are_found() {
-    let both = History::new().proposes("a").learns("a", 5);
+fn two_instances_at_one_index_are_reported() {
+    let both = Trace::new().proposes("a").learns("a", 5);
     let other = ConsensusEvent::Proposed {
         instance: "other".into(),
         value: "a".into(),
     };
     let both = both.consensus(other).learns_of("other", "a", 5);
-    assert_eq!(broken(both), ["instances_differ"]);
+    assert_eq!(violated(both), ["instances_differ"]);
 }

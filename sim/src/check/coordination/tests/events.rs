@@ -1,4 +1,4 @@
-//! Claims about what is announced of requests, counters and proposals.
+//! Tests of the checkers that compare requests, counters and proposals with their events.
 
 use std::time::Duration;
 
@@ -10,19 +10,19 @@ use steadfast::process::ProcessId;
 use steadfast::runtime::{Incarnation, NodeId};
 use steadfast::store::{LeaseId, Revision};
 
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::check::{CounterFacts, Decisions, RequestLifecycle};
 
 const SESSION: LeaseId = LeaseId(7);
 const TOKEN: FencingToken = FencingToken(Revision(3));
 const NONE: [&str; 0] = [];
 
-fn lock(history: History, event: LockEvent) -> History {
-    history.core(Event::Coordination(CoordinationEvent::Lock(event)))
+fn lock(trace: Trace, event: LockEvent) -> Trace {
+    trace.core(Event::Coordination(CoordinationEvent::Lock(event)))
 }
 
-fn session(history: History, event: SessionEvent) -> History {
-    history.core(Event::Coordination(CoordinationEvent::Session(event)))
+fn session(trace: Trace, event: SessionEvent) -> Trace {
+    trace.core(Event::Coordination(CoordinationEvent::Session(event)))
 }
 
 fn opened() -> SessionEvent {
@@ -38,23 +38,24 @@ fn opened() -> SessionEvent {
     }
 }
 
-/// One word a fact: a session is opened, a lock is asked for, waits, is granted after 20 ms,
-/// is released after 50 ms and removed, and the session ends.
-fn story(words: &str) -> Vec<String> {
+/// Checks a script with one word per event. A number advances the time by that many
+/// milliseconds, and any other word is the noted result of a call. A grant reports a wait of
+/// 20 ms, and a release a hold of 50 ms.
+fn lifecycle(words: &str) -> Vec<String> {
     let (kind, name) = (LockKind::Mutex, || "a".into());
-    let told = words
+    let reported = words
         .split(' ')
-        .fold(History::new(), |history, word| match word {
-            "open" => session(history, opened()),
+        .fold(Trace::new(), |trace, word| match word {
+            "open" => session(trace, opened()),
             "end" => session(
-                history,
+                trace,
                 SessionEvent::Ended {
                     session: SESSION,
                     end: SessionEnd::Closed,
                 },
             ),
             "ask" => lock(
-                history,
+                trace,
                 LockEvent::Requested {
                     lock: name(),
                     kind,
@@ -62,7 +63,7 @@ fn story(words: &str) -> Vec<String> {
                 },
             ),
             "wait" => lock(
-                history,
+                trace,
                 LockEvent::Queued {
                     lock: name(),
                     kind,
@@ -72,7 +73,7 @@ fn story(words: &str) -> Vec<String> {
                 },
             ),
             "grant" => lock(
-                history,
+                trace,
                 LockEvent::Granted {
                     lock: name(),
                     kind,
@@ -83,7 +84,7 @@ fn story(words: &str) -> Vec<String> {
                 },
             ),
             "release" => lock(
-                history,
+                trace,
                 LockEvent::Released {
                     lock: name(),
                     kind,
@@ -93,54 +94,57 @@ fn story(words: &str) -> Vec<String> {
                 },
             ),
             "remove" => lock(
-                history,
+                trace,
                 LockEvent::Removed {
                     lock: name(),
                     session: SESSION,
                     token: Some(TOKEN),
                 },
             ),
-            ms if ms.parse::<u64>().is_ok() => history.after(ms.parse().expect("a number")),
-            answer => history.note(&format!("answer a as 7: {answer}")),
+            ms if ms.parse::<u64>().is_ok() => trace.after(ms.parse().expect("a number")),
+            answer => trace.note(&format!("answer a as 7: {answer}")),
         });
-    told.broken(&mut RequestLifecycle::new())
+    reported.violated(&mut RequestLifecycle::new())
 }
 
 #[test]
-fn a_request_that_is_announced_as_it_went_is_right() {
+fn complete_request_lifecycle_passes() {
     let all = "open ask wait 20 grant granted 50 release remove removed end";
-    assert_eq!(story(all), NONE);
+    assert_eq!(lifecycle(all), NONE);
 }
 
 #[test]
-fn a_place_that_skips_a_step_is_found() {
-    let broken = ["a_place_has_one_story"];
-    assert_eq!(story("open ask 20 grant"), broken);
-    assert_eq!(story("open ask wait release"), broken);
-    assert_eq!(story("open ask wait 20 grant remove"), broken);
+fn skipped_or_repeated_step_is_reported() {
+    let violated = ["a_place_has_one_story"];
+    assert_eq!(lifecycle("open ask 20 grant"), violated);
+    assert_eq!(lifecycle("open ask wait release"), violated);
+    assert_eq!(lifecycle("open ask wait 20 grant remove"), violated);
     assert_eq!(
-        story("open ask wait 20 grant 50 release remove remove"),
-        broken
+        lifecycle("open ask wait 20 grant 50 release remove remove"),
+        violated
     );
 }
 
 #[test]
-fn a_session_that_is_used_after_its_end_is_found() {
-    let broken = ["a_session_has_one_life"];
-    assert_eq!(story("ask"), broken);
-    assert_eq!(story("open end ask"), broken);
-    assert_eq!(story("open end end"), broken);
+fn use_of_session_that_is_not_open_is_reported() {
+    let violated = ["a_session_has_one_life"];
+    assert_eq!(lifecycle("ask"), violated);
+    assert_eq!(lifecycle("open end ask"), violated);
+    assert_eq!(lifecycle("open end end"), violated);
 }
 
 #[test]
-fn a_wrong_time_or_an_answer_that_nobody_announced_is_found() {
-    assert_eq!(story("open ask wait 40 grant"), ["times_are_right"]);
-    assert_eq!(story("open ask wait granted"), ["answers_are_announced"]);
+fn wrong_duration_or_result_without_event_is_reported() {
+    assert_eq!(lifecycle("open ask wait 40 grant"), ["times_are_right"]);
+    assert_eq!(
+        lifecycle("open ask wait granted"),
+        ["answers_are_announced"]
+    );
     let left = "open ask wait 20 grant 50 release removed";
-    assert_eq!(story(left), ["answers_are_announced"]);
+    assert_eq!(lifecycle(left), ["answers_are_announced"]);
 }
 
-fn counted(value: i64, told: i64) -> Vec<String> {
+fn counted(value: i64, reported: i64) -> Vec<String> {
     let added = CounterEvent::Added {
         counter: "hits".into(),
         by: 2,
@@ -148,20 +152,22 @@ fn counted(value: i64, told: i64) -> Vec<String> {
         revision: Revision(5),
     };
     let asks = r#"history hits {"process":"a","type":"invoke","op":"add","key":"hits","value":2}"#;
-    let ok = format!(r#"history hits {{"process":"a","type":"ok","value":{told}}}"#);
-    let history = History::new().noted(asks);
-    let history = history.core(Event::Coordination(CoordinationEvent::Counter(added)));
-    history.noted(&ok).broken(&mut CounterFacts::new("hits"))
+    let ok = format!(r#"history hits {{"process":"a","type":"ok","value":{reported}}}"#);
+    let trace = Trace::new().node_note(asks);
+    let trace = trace.core(Event::Coordination(CoordinationEvent::Counter(added)));
+    trace
+        .node_note(&ok)
+        .violated(&mut CounterFacts::new("hits"))
 }
 
 #[test]
-fn a_counter_announces_what_it_answers() {
+fn counter_result_must_match_event() {
     assert_eq!(counted(2, 2), NONE);
     assert_eq!(counted(3, 2), ["an_answer_is_announced"]);
 }
 
 #[test]
-fn a_proposer_is_told_what_is_announced() {
+fn proposal_result_must_match_event() {
     let decided = ConsensusEvent::Committed {
         instance: "plan".into(),
         value: "a".into(),
@@ -172,13 +178,13 @@ fn a_proposer_is_told_what_is_announced() {
         instance: "plan".into(),
         value: "a".into(),
     };
-    let told = |word: &str| {
+    let reported = |word: &str| {
         let consensus = |event| Event::Coordination(CoordinationEvent::Consensus(event));
-        let history = History::new().core(consensus(proposed.clone()));
-        let history = history.core(consensus(decided.clone()));
+        let trace = Trace::new().core(consensus(proposed.clone()));
+        let trace = trace.core(consensus(decided.clone()));
         let note = format!("proposal in plan: {word}");
-        history.noted(&note).broken(&mut Decisions::new())
+        trace.node_note(&note).violated(&mut Decisions::new())
     };
-    assert_eq!(told("decided"), NONE);
-    assert_eq!(told("open"), ["answers_are_announced"]);
+    assert_eq!(reported("decided"), NONE);
+    assert_eq!(reported("open"), ["answers_are_announced"]);
 }

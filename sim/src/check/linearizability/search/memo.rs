@@ -211,7 +211,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_configuration_that_has_spent_more_is_not_new() {
+    fn configuration_that_spent_a_superset_is_not_new() {
         let mut memo = Memo::new(1 << 20);
         let mut insert = |key: &[u32], spent: &[u32]| memo.insert(key, spent, 0).unwrap();
         assert!(insert(&[1, 2], &[0, 5, 9]));
@@ -225,7 +225,7 @@ mod tests {
     }
 
     #[test]
-    fn a_lower_count_has_spent_less() {
+    fn subset_test_includes_the_expired_count() {
         assert!(is_subset(&[1, 4], &[2, 4]));
         assert!(!is_subset(&[2, 4], &[1, 4]));
         assert!(is_subset(&[1], &[1, 4]));
@@ -233,7 +233,7 @@ mod tests {
     }
 
     #[test]
-    fn many_keys_are_found_again_and_the_bound_holds() {
+    fn inserted_keys_are_found_and_memory_limit_holds() {
         let mut memo = Memo::new(4 << 20);
         let mut inserted = 0_u32;
         let full = loop {
@@ -252,7 +252,7 @@ mod tests {
     }
 
     #[test]
-    fn a_key_longer_than_a_chunk_is_taken() {
+    fn key_longer_than_a_chunk_is_stored() {
         let mut memo = Memo::new(4 << 20);
         let long = vec![7; CHUNK_WORDS + 5];
         assert_eq!(memo.insert(&long, &[0], 0), Ok(true));

@@ -112,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn what_is_lifted_can_be_put_back() {
+    fn relinking_restores_the_list() {
         let mut pending = Pending::new(&[(1, 4), (2, 3), (5, 9)]);
         assert_eq!(events(&pending), [1, 2, 3, 4, 5, 9]);
         assert_eq!(pending.frontier(), Some(3));

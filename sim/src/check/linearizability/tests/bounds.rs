@@ -29,7 +29,7 @@ fn within(bounds: Bounds) -> CheckResult {
 }
 
 #[test]
-fn a_pathological_history_ends_as_unknown_within_its_memory() {
+fn pathological_history_is_unknown_at_memory_limit() {
     let memory_bytes = 1 << 20;
     let result = within(Bounds {
         memory_bytes,
@@ -49,7 +49,7 @@ fn a_pathological_history_ends_as_unknown_within_its_memory() {
 }
 
 #[test]
-fn a_pathological_history_ends_as_unknown_within_its_steps() {
+fn pathological_history_is_unknown_at_step_limit() {
     let result = within(Bounds {
         steps: 5_000,
         ..Bounds::default()
@@ -67,7 +67,7 @@ fn a_pathological_history_ends_as_unknown_within_its_steps() {
 }
 
 #[test]
-fn no_order_of_one_key_outweighs_that_another_is_not_known() {
+fn illegal_key_takes_precedence_over_unknown_key() {
     let mut text = pathological(20);
     // The undecidable key comes first.
     text += "|1000 :invoke :get [z nil]|1000 :ok :get [z wrong]";
@@ -85,7 +85,7 @@ fn no_order_of_one_key_outweighs_that_another_is_not_known() {
 /// A subset of many indeterminate writes with few values explains the interleaved reads.
 /// Without reductions, the number of subsets is exponential.
 #[test]
-fn many_operations_of_unknown_outcome_are_no_trouble() {
+fn many_indeterminate_writes_take_few_steps() {
     let mut lines = Vec::new();
     for round in 0..200 {
         let value = round % 5;
@@ -112,7 +112,7 @@ fn many_operations_of_unknown_outcome_are_no_trouble() {
 }
 
 #[test]
-fn the_memory_of_states_counts() {
+fn states_count_towards_memory_limit() {
     let long = "x".repeat(1_000);
     let lines: Vec<String> = (0..1_000)
         .map(|_| format!("1 :invoke :append [k {long}]|1 :ok :append [k {long}]"))

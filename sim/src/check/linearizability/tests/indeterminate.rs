@@ -18,7 +18,7 @@ fn many_unknown_outcomes_among_many_values_are_decided_in_few_steps() {
 
 /// One of the last reads returns a value that was overwritten long before it began.
 #[test]
-fn a_stale_read_among_many_unknown_outcomes_is_found_with_the_fewest_facts() {
+fn stale_read_among_unknown_outcomes_has_minimal_witness() {
     let mut history = registers(10_000, 10, 1_000_000, 50);
     let reads: Vec<Value> = history
         .operations()

@@ -111,7 +111,7 @@ fn ten_thousand_operations_of_ten_clients_take_few_steps() {
 }
 
 #[test]
-fn the_last_of_many_operations_is_found_wrong() {
+fn wrong_read_at_end_of_long_history_is_found() {
     // This value was never written.
     let history = with_a_wrong_read(registers(2_000, 10, 5, 5), 1_000_000, Value::Int(-1));
     let result = check(&Register, &history, Bounds::default());

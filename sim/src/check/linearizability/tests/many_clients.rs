@@ -72,7 +72,7 @@ fn witness(result: CheckResult) -> Witness {
 }
 
 #[test]
-fn answers_with_one_cause_each_tell_the_order_for_any_number_of_clients() {
+fn unique_writes_are_linearized_for_any_number_of_clients() {
     for unknown in [0, 20] {
         let history = registers(5_000, 50, 1_000_000, unknown);
         let result = check(&Register, &history, Bounds::default());
@@ -86,7 +86,7 @@ fn answers_with_one_cause_each_tell_the_order_for_any_number_of_clients() {
 
 /// The last of thousands of responses reports no value, which any earlier put contradicts.
 #[test]
-fn a_wrong_answer_after_thousands_of_operations_has_a_witness_of_two() {
+fn wrong_read_after_thousands_of_operations_has_minimal_witness() {
     for clients in [3, 50] {
         let mut history = texts(5_000, clients);
         let reader = Label::from("reader");
@@ -108,7 +108,7 @@ fn a_wrong_answer_after_thousands_of_operations_has_a_witness_of_two() {
 }
 
 #[test]
-fn what_cannot_be_decided_ends_as_unknown_within_its_steps() {
+fn undecidable_history_respects_step_limit() {
     let history = registers(20_000, 50, 5, 0);
     let steps = 100_000;
     let bounds = Bounds {

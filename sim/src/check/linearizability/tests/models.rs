@@ -7,7 +7,7 @@ const YES: &str = "linearizable";
 const NO: &str = "not linearizable";
 
 #[test]
-fn a_read_sees_the_last_write() {
+fn read_returns_last_write() {
     let read = |value: &str| {
         verdict(
             &Register,
@@ -20,7 +20,7 @@ fn a_read_sees_the_last_write() {
 }
 
 #[test]
-fn a_read_beside_a_write_sees_either() {
+fn read_concurrent_with_write_returns_either_value() {
     let read = |value: &str| {
         verdict(
             &Register,
@@ -31,7 +31,7 @@ fn a_read_beside_a_write_sees_either() {
 }
 
 #[test]
-fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
+fn indeterminate_write_takes_effect_at_most_once() {
     let begin = "1 :invoke :write 1|1 :info :write :timed-out|2 :invoke :write 2|2 :ok :write 2";
     let reads = |values: &[u8]| {
         let mut text = begin.to_owned();
@@ -50,14 +50,14 @@ fn a_write_of_unknown_outcome_may_happen_late_or_never_but_once() {
 }
 
 #[test]
-fn what_failed_did_not_happen() {
+fn failed_write_has_no_effect() {
     let text = "1 :invoke :write 1|1 :fail :write 1|2 :invoke :read nil|2 :ok :read";
     assert_eq!(verdict(&Register, &format!("{text} 1")), NO);
     assert_eq!(verdict(&Register, &format!("{text} nil")), YES);
 }
 
 #[test]
-fn a_cas_swaps_what_it_names_or_has_seen_another() {
+fn cas_succeeds_only_if_value_matches() {
     let cas = |old: u8, answer: &str| {
         verdict(
             &Register,
@@ -72,7 +72,7 @@ fn a_cas_swaps_what_it_names_or_has_seen_another() {
 }
 
 #[test]
-fn keys_are_objects_of_their_own() {
+fn keys_are_independent() {
     let text = "1 :invoke :write [x 1]|1 :ok :write [x 1]|1 :invoke :read [y nil]|1 :ok :read";
     let result = checked(&Register, &format!("{text} [y nil]"));
     assert_eq!((result.verdict.word(), result.keys), (YES, 2));
@@ -80,7 +80,7 @@ fn keys_are_objects_of_their_own() {
 }
 
 #[test]
-fn appends_add_up_and_missing_is_not_empty() {
+fn appends_concatenate_and_empty_string_is_not_missing() {
     let text = "1 :invoke :append [k a]|1 :ok :append [k a]|1 :invoke :append [k b]|1 :ok :append [k b]|1 :invoke :get [k nil]|1 :ok :get";
     // The response has the same key as the call.
     assert_eq!(verdict(&Kv, &format!("{text} [k ab]")), YES);
@@ -100,7 +100,7 @@ fn appends_add_up_and_missing_is_not_empty() {
 }
 
 #[test]
-fn a_lock_has_one_holder() {
+fn lock_has_one_holder() {
     let acquire =
         |process: u8| format!("{process} :invoke :acquire nil|{process} :ok :acquire nil");
     let release =
@@ -116,7 +116,7 @@ fn a_lock_has_one_holder() {
 }
 
 #[test]
-fn a_lease_that_may_have_ended_lets_another_in_and_its_holder_not_back() {
+fn indeterminate_release_admits_holder_with_higher_token() {
     let text = "1 :invoke :acquire nil|1 :ok :acquire 7|1 :invoke :release nil|1 :info :release nil|2 :invoke :acquire nil|2 :ok :acquire";
     assert_eq!(verdict(&Lock, &format!("{text} 8")), YES);
     assert_eq!(
@@ -128,7 +128,7 @@ fn a_lease_that_may_have_ended_lets_another_in_and_its_holder_not_back() {
 }
 
 #[test]
-fn a_counter_counts_each_addition_once() {
+fn counter_includes_each_addition_once() {
     let read = |value: &str| {
         let text = "1 :invoke :add 2|1 :ok :add 2|2 :invoke :add 3|2 :info :add :timed-out";
         let read = "3 :invoke :read nil|3 :ok :read";
@@ -141,7 +141,7 @@ fn a_counter_counts_each_addition_once() {
 }
 
 #[test]
-fn a_counter_begins_at_zero_and_answers_the_sum() {
+fn counter_starts_at_zero_and_add_returns_sum() {
     let add = |answer: &str| {
         let text = "1 :invoke :cas [0 4]|1 :ok :cas [0 4]|1 :invoke :add -1|1 :ok :add";
         verdict(&Counter, &format!("{text} {answer}"))

@@ -2,23 +2,21 @@
 
 use steadfast::runtime::NodeId;
 
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::check::linearizability::{Bounds, Linearizable, Lock, Register};
 use crate::history::HistoryRecorder;
 use crate::isolation::Ending;
 use crate::outcome::Violation;
 use crate::world::World;
 
-fn noted(lines: &[&str]) -> History {
-    lines
-        .iter()
-        .fold(History::new().started(), |history, line| {
-            history.after(1).note(&format!("history registers {line}"))
-        })
+fn recorded_trace(lines: &[&str]) -> Trace {
+    lines.iter().fold(Trace::new().started(), |trace, line| {
+        trace.after(1).note(&format!("history registers {line}"))
+    })
 }
 
-fn broken(history: History) -> Vec<Violation> {
-    history.violations(&mut Linearizable::new("registers", Register))
+fn violations(trace: Trace) -> Vec<Violation> {
+    trace.violations(&mut Linearizable::new("registers", Register))
 }
 
 const WRITTEN: [&str; 2] = [
@@ -27,25 +25,29 @@ const WRITTEN: [&str; 2] = [
 ];
 
 #[test]
-fn a_history_with_an_order_passes() {
+fn linearizable_history_passes() {
     let lines = [
         WRITTEN[0],
         WRITTEN[1],
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":1}"#,
     ];
-    assert!(broken(noted(&lines)).is_empty());
+    assert!(violations(recorded_trace(&lines)).is_empty());
 }
 
 #[test]
-fn a_history_without_one_is_violated_with_its_witness() {
+fn illegal_history_is_reported_with_witness() {
     let lines = [
         WRITTEN[0],
         WRITTEN[1],
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":2}"#,
     ];
-    let violations = broken(noted(&lines).note("another").note("history other {}"));
+    let violations = violations(
+        recorded_trace(&lines)
+            .note("another")
+            .note("history other {}"),
+    );
     let [violation] = violations.as_slice() else {
         panic!("{violations:?}");
     };
@@ -66,7 +68,7 @@ fn a_history_without_one_is_violated_with_its_witness() {
 }
 
 #[test]
-fn a_client_that_asks_again_has_given_up() {
+fn second_invocation_abandons_the_first() {
     let lines = [
         WRITTEN[0],
         r#"{"process":"a","type":"invoke","op":"read","key":"x"}"#,
@@ -74,11 +76,11 @@ fn a_client_that_asks_again_has_given_up() {
         r#"{"process":"a","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"a","type":"ok","value":1}"#,
     ];
-    assert!(broken(noted(&lines)).is_empty());
+    assert!(violations(recorded_trace(&lines)).is_empty());
 }
 
 #[test]
-fn what_is_not_known_never_passes() {
+fn unknown_verdict_is_a_violation() {
     let mut checker = Linearizable::new("registers", Register).bounds(Bounds {
         steps: 1,
         ..Bounds::default()
@@ -92,7 +94,7 @@ fn what_is_not_known_never_passes() {
         r#"{"process":"b","type":"invoke","op":"read","key":"x"}"#,
         r#"{"process":"b","type":"ok","value":1}"#,
     ];
-    let violations = noted(&lines).violations(&mut checker);
+    let violations = recorded_trace(&lines).violations(&mut checker);
     let [violation] = violations.as_slice() else {
         panic!("{violations:?}");
     };
@@ -104,9 +106,9 @@ fn what_is_not_known_never_passes() {
 }
 
 #[test]
-fn what_cannot_be_read_or_is_not_there_never_passes() {
+fn malformed_or_empty_history_is_a_violation() {
     let invariants = |lines: &[&str]| -> Vec<String> {
-        let violations = broken(noted(lines));
+        let violations = violations(recorded_trace(lines));
         violations
             .into_iter()
             .map(|violation| violation.invariant)
@@ -168,7 +170,7 @@ impl crate::Scenario for Recording {
     }
 
     fn story(&self) -> &'static str {
-        "clients record what they ask"
+        "clients record their operations"
     }
 
     fn plan(&self, seed: u64) -> crate::Plan {
@@ -197,10 +199,10 @@ impl crate::Scenario for Recording {
 }
 
 #[test]
-fn a_run_is_judged_by_what_its_clients_recorded() {
+fn run_is_checked_against_recorded_history() {
     assert_eq!(locks(false).report.outcome, crate::Outcome::Passed);
     let crate::Outcome::Violated(violation) = locks(true).report.outcome else {
-        panic!("two holders pass");
+        panic!("two holders passed the check");
     };
     assert_eq!(violation.invariant, "linearizable");
     assert!(
@@ -211,7 +213,7 @@ fn a_run_is_judged_by_what_its_clients_recorded() {
 }
 
 #[test]
-fn the_dead_record_nothing() {
+fn crashed_node_records_nothing() {
     let run = recorded(|world: World| async move {
         let node = world.node(NodeId(1)).ok_or("n1 is down")?;
         let recorder = HistoryRecorder::of_node(node.runtime(), "locks");

@@ -161,7 +161,7 @@ fn agrees<M: Model>(model: &M, small: &Small<M>) {
         } else {
             SearchResult::Illegal
         };
-        assert_eq!(found, expected, "what is of no use makes no difference");
+        assert_eq!(found, expected, "pruning must not change the verdict");
     }
     let order = has_order(model, &all_items(model, &operations));
     let last = operations
@@ -231,27 +231,27 @@ proptest! {
     #![proptest_config(ProptestConfig { cases: 600, failure_persistence: None, ..ProptestConfig::default() })]
 
     #[test]
-    fn registers_are_judged_as_by_the_definition(small in small::<Register>(register())) {
+    fn register_verdicts_match_reference(small in small::<Register>(register())) {
         agrees(&Register, &small);
     }
 
     #[test]
-    fn counters_are_judged_as_by_the_definition(small in small::<Counter>(counter())) {
+    fn counter_verdicts_match_reference(small in small::<Counter>(counter())) {
         agrees(&Counter, &small);
     }
 
     #[test]
-    fn stores_are_judged_as_by_the_definition(small in small::<Kv>(kv())) {
+    fn kv_verdicts_match_reference(small in small::<Kv>(kv())) {
         agrees(&Kv, &small);
     }
 
     #[test]
-    fn locks_are_judged_as_by_the_definition(small in small::<Lock>(lock())) {
+    fn lock_verdicts_match_reference(small in small::<Lock>(lock())) {
         agrees(&Lock, &small);
     }
 
     #[test]
-    fn to_know_less_rules_out_nothing_more(
+    fn weakening_preserves_linearizability(
         register in small::<Register>(register()),
         counter in small::<Counter>(counter()),
         kv in small::<Kv>(kv()),
@@ -266,7 +266,7 @@ proptest! {
     }
 
     #[test]
-    fn what_only_observes_changes_nothing(
+    fn read_only_operations_leave_state_unchanged(
         (call, answer) in register(),
         (count_call, count_answer) in counter(),
         (kv_call, kv_answer) in kv(),
@@ -300,7 +300,7 @@ fn observes<M: Model>(model: &M, state: &M::State, call: &M::Call, answer: &M::A
 }
 
 #[test]
-fn small_histories_are_of_both_kinds() {
+fn generator_yields_legal_and_illegal_histories() {
     let mut runner = TestRunner::deterministic();
     let strategy = small::<Register>(register());
     let (mut with, mut without) = (0, 0);

@@ -27,7 +27,7 @@ const STALE: &str = "\
 2 :ok :read 7";
 
 #[test]
-fn a_stale_read_is_shown_with_the_write_that_it_missed() {
+fn stale_read_is_shown_with_the_missed_write() {
     let witness = witness(STALE);
     // The read of 7 is wrong, too, but later.
     assert_eq!(
@@ -55,7 +55,7 @@ fn a_stale_read_is_shown_with_the_write_that_it_missed() {
 }
 
 #[test]
-fn a_witness_is_at_most_forty_short_lines() {
+fn witness_has_at_most_forty_short_lines() {
     // Twenty reads of one write, twenty of another, in turns, all needed or not.
     let mut lines = vec!["0 :invoke :write 0|0 :ok :write 0".to_owned()];
     for writer in 1..12 {
@@ -77,7 +77,7 @@ fn a_witness_is_at_most_forty_short_lines() {
 }
 
 #[test]
-fn long_texts_are_shown_by_their_ends() {
+fn long_values_are_truncated_in_the_middle() {
     let long = format!("begin{}end", "x".repeat(5_000));
     let text = format!(
         "1 :invoke :put [k {long}]|1 :ok :put [k {long}]|1 :invoke :get [k nil]|1 :ok :get [k no]"

@@ -1,17 +1,17 @@
-//! Claims about the checker of failures.
+//! Tests of error accounting.
 
 use steadfast::failure::{Settlement, Severity};
 
 use crate::check::ErrorAccounting;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::trace::Phase;
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut ErrorAccounting::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut ErrorAccounting::new())
 }
 
-fn good() -> History {
-    History::new()
+fn valid() -> Trace {
+    Trace::new()
         .started()
         .delivered(1, 4)
         .delivered(2, 0)
@@ -28,21 +28,21 @@ fn good() -> History {
 }
 
 #[test]
-fn settled_failures_and_those_of_the_dead_balance() {
-    assert!(broken(good()).is_empty());
+fn settled_failures_and_failures_of_crashed_nodes_pass() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn a_dropped_failure_is_caught_and_says_what_it_was() {
-    let history = History::new().started().delivered(7, 4).dropped(7);
-    let violations = history.violations(&mut ErrorAccounting::new());
+fn dropped_failure_is_reported_with_its_message() {
+    let trace = Trace::new().started().delivered(7, 4).dropped(7);
+    let violations = trace.violations(&mut ErrorAccounting::new());
     assert_eq!(violations.len(), 1);
     assert_eq!(violations[0].invariant, "every_failure_is_settled");
     let detail = &violations[0].detail;
@@ -50,46 +50,46 @@ fn a_dropped_failure_is_caught_and_says_what_it_was() {
 }
 
 #[test]
-fn a_failure_that_is_open_at_the_end_is_caught() {
-    let open = || History::new().started().delivered(1, 4);
-    assert_eq!(broken(open().stopped(true)), ["every_failure_is_settled"]);
+fn failure_still_open_at_stop_is_reported() {
+    let open = || Trace::new().started().delivered(1, 4);
+    assert_eq!(violated(open().stopped(true)), ["every_failure_is_settled"]);
     assert_eq!(
-        broken(open().phase(Phase::Stop)),
+        violated(open().phase(Phase::Stop)),
         ["every_failure_is_settled"]
     );
-    // A run that is cut off before its end says nothing about what is open.
-    assert!(broken(open()).is_empty());
+    // A run that is cut short may leave failures open.
+    assert!(violated(open()).is_empty());
     let other_node = open().settled(1).on(2, 1).delivered(1, 0).on(1, 1);
-    assert!(broken(other_node.stopped(true)).is_empty());
+    assert!(violated(other_node.stopped(true)).is_empty());
 }
 
 #[test]
-fn settling_twice_or_out_of_the_blue_is_caught() {
-    let twice = History::new().delivered(1, 0).settled(1).settled(1);
-    assert_eq!(broken(twice), ["a_failure_is_settled_once"]);
-    let dropped = History::new().delivered(1, 0).settled(1).dropped(1);
+fn repeated_or_undelivered_settlement_is_reported() {
+    let twice = Trace::new().delivered(1, 0).settled(1).settled(1);
+    assert_eq!(violated(twice), ["a_failure_is_settled_once"]);
+    let dropped = Trace::new().delivered(1, 0).settled(1).dropped(1);
     let both = ["a_failure_is_settled_once", "every_failure_is_settled"];
-    assert_eq!(broken(dropped), both);
-    let never = History::new().delivered(1, 0).settled(1).settled(2);
-    assert_eq!(broken(never), ["only_delivered_failures_are_settled"]);
+    assert_eq!(violated(dropped), both);
+    let never = Trace::new().delivered(1, 0).settled(1).settled(2);
+    assert_eq!(violated(never), ["only_delivered_failures_are_settled"]);
 }
 
 #[test]
-fn an_identity_used_twice_is_caught_whatever_the_order() {
-    let twice = History::new().delivered(1, 0).settled(1).delivered(1, 0);
-    assert_eq!(broken(twice.settled(1)), ["a_failure_is_delivered_once"]);
-    let late = History::new().delivered(2, 0).delivered(1, 0).settled(1);
-    assert!(broken(late.settled(2)).is_empty());
+fn duplicate_failure_id_is_reported_but_reordered_ids_pass() {
+    let twice = Trace::new().delivered(1, 0).settled(1).delivered(1, 0);
+    assert_eq!(violated(twice.settled(1)), ["a_failure_is_delivered_once"]);
+    let late = Trace::new().delivered(2, 0).delivered(1, 0).settled(1);
+    assert!(violated(late.settled(2)).is_empty());
 }
 
 #[test]
-fn a_report_without_an_incident_is_caught_and_so_is_an_incident_without_a_report() {
-    let open = || History::new().delivered(1, 0);
+fn reported_settlement_and_incident_must_occur_together() {
+    let open = || Trace::new().delivered(1, 0);
     let silent = open().settled_as(1, Settlement::Reported);
-    assert_eq!(broken(silent), ["what_is_reported_is_an_incident"]);
+    assert_eq!(violated(silent), ["what_is_reported_is_an_incident"]);
     let returned = open().settled_as(1, Settlement::Returned);
-    assert!(broken(returned).is_empty());
+    assert!(violated(returned).is_empty());
     let both = open().incident(1, Severity::Error);
     let both = both.settled_as(1, Settlement::Returned);
-    assert_eq!(broken(both), ["what_is_reported_is_an_incident"]);
+    assert_eq!(violated(both), ["what_is_reported_is_an_incident"]);
 }

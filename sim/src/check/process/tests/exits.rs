@@ -1,23 +1,23 @@
-//! Claims about the checker of exits.
+//! Tests of the checker of exits.
 
 use steadfast::process::ExitReason;
 use steadfast::supervision::Strategy;
 
 use crate::check::Exits;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::fault::{Fault, Target};
 
 const NORMAL: ExitReason = ExitReason::Normal;
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Exits::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Exits::new())
 }
 
-fn tree() -> History {
-    History::tree(Strategy::OneForOne, &["a", "b"])
+fn tree() -> Trace {
+    Trace::tree(Strategy::OneForOne, &["a", "b"])
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     tree()
         .fail_child(1, "a", 2)
         .start_child(1, "a", 4)
@@ -32,103 +32,103 @@ fn good() -> History {
 }
 
 #[test]
-fn exits_that_are_seen_once_are_fine() {
-    assert!(broken(good()).is_empty());
+fn exits_observed_once_pass() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn an_exit_that_is_seen_again_is_caught() {
+fn exit_observed_twice_is_reported() {
     let again = tree()
         .fail_child(1, "a", 2)
         .child_exited(1, "a", 2, NORMAL, false);
-    assert_eq!(broken(again), ["an_exit_is_seen_once"]);
+    assert_eq!(violated(again), ["an_exit_is_seen_once"]);
 }
 
 #[test]
-fn an_exit_that_is_never_seen_is_caught() {
+fn unobserved_exit_is_reported() {
     let missed = || tree().exited(2, NORMAL);
     assert_eq!(
-        broken(missed().after(1_051).note("")),
+        violated(missed().after(1_051).note("")),
         ["an_exit_is_seen_once"]
     );
     let late = missed().after(1_000).child_exited(1, "a", 2, NORMAL, false);
-    assert!(broken(late).is_empty());
+    assert!(violated(late).is_empty());
     let stopped = missed().supervisor_stopping(1).supervisor_stopped(1);
-    assert_eq!(broken(stopped), ["an_exit_is_seen_once"]);
+    assert_eq!(violated(stopped), ["an_exit_is_seen_once"]);
 }
 
 #[test]
-fn a_supervisor_that_is_gone_owes_nothing() {
+fn killed_or_crashed_supervisor_is_exempt() {
     let killed = tree()
         .exited(2, ExitReason::Killed)
         .exited(3, ExitReason::Killed)
         .exited(1, ExitReason::Killed);
-    assert!(broken(killed.after(9_000).note("")).is_empty());
+    assert!(violated(killed.after(9_000).note("")).is_empty());
     let crashed = tree().exited(2, NORMAL).crashed().after(9_000);
-    assert!(broken(crashed.note("")).is_empty());
+    assert!(violated(crashed.note("")).is_empty());
 }
 
 #[test]
-fn a_node_that_stands_still_or_is_slow_sees_exits_later() {
+fn paused_or_slow_node_may_observe_exits_late() {
     let paused = tree().exited(2, NORMAL).paused(1).after(5_000).resumed(1);
     let paused = paused.after(100).child_exited(1, "a", 2, NORMAL, false);
-    assert!(broken(paused).is_empty());
+    assert!(violated(paused).is_empty());
     let slow = Fault::Slow { factor: 4.0 };
     let slow = tree().fired(0, slow, Target::All).exited(2, NORMAL);
-    assert!(broken(slow.after(4_000).note("")).is_empty());
+    assert!(violated(slow.after(4_000).note("")).is_empty());
 }
 
 #[test]
-fn an_exit_that_is_seen_before_it_happens_is_caught() {
+fn exit_observed_too_early_is_reported() {
     let early = tree().child_exited(1, "a", 2, NORMAL, false);
-    assert_eq!(broken(early), ["an_exit_is_not_seen_early"]);
+    assert_eq!(violated(early), ["an_exit_is_not_seen_early"]);
     let unknown = tree().child_exited(1, "a", 77, NORMAL, false);
-    assert_eq!(broken(unknown), ["an_exit_is_not_seen_early"]);
+    assert_eq!(violated(unknown), ["an_exit_is_not_seen_early"]);
 }
 
 #[test]
-fn an_exit_with_another_reason_is_caught() {
+fn exit_observed_with_different_reason_is_reported() {
     let changed = tree()
         .exited(2, ExitReason::Panic("boom".into()))
         .child_exited(1, "a", 2, NORMAL, false);
-    assert_eq!(broken(changed), ["an_exit_keeps_its_reason"]);
+    assert_eq!(violated(changed), ["an_exit_keeps_its_reason"]);
 }
 
 #[test]
-fn an_exit_that_a_stranger_sees_is_caught() {
-    let stranger = tree()
+fn exit_observed_by_other_supervisor_is_reported() {
+    let unrelated = tree()
         .spawned(9, 0, "other")
         .supervisor(9, Strategy::OneForOne, 1, 1_000)
         .exited(2, NORMAL)
         .child_exited(9, "a", 2, NORMAL, false)
         .child_exited(1, "a", 2, NORMAL, false);
-    assert_eq!(broken(stranger), ["an_exit_is_seen_by_the_parent"]);
+    assert_eq!(violated(unrelated), ["an_exit_is_seen_by_the_parent"]);
 }
 
 #[test]
-fn processes_start_and_exit_once() {
+fn repeated_spawn_or_exit_is_reported() {
     let again = tree().fail_child(1, "a", 2).process_exited(2, NORMAL);
-    assert_eq!(broken(again), ["a_process_exits_once"]);
+    assert_eq!(violated(again), ["a_process_exits_once"]);
     assert_eq!(
-        broken(tree().process_exited(9, NORMAL)),
+        violated(tree().process_exited(9, NORMAL)),
         ["a_process_exits_once"]
     );
     let reused = tree().fail_child(1, "a", 2).start_child(1, "a", 2);
-    assert_eq!(broken(reused), ["a_process_starts_once"]);
+    assert_eq!(violated(reused), ["a_process_starts_once"]);
 }
 
 #[test]
-fn the_dead_do_nothing() {
+fn activity_after_exit_is_reported() {
     let gone = || tree().fail_child(1, "a", 2).fail_child(1, "b", 3);
     let gone = || gone().exited(1, NORMAL);
-    assert!(broken(gone()).is_empty());
-    assert_eq!(broken(gone().ignored(1, "a")), ["the_dead_are_silent"]);
-    assert_eq!(broken(gone().delivered(1, 2)), ["the_dead_are_silent"]);
+    assert!(violated(gone()).is_empty());
+    assert_eq!(violated(gone().ignored(1, "a")), ["the_dead_are_silent"]);
+    assert_eq!(violated(gone().delivered(1, 2)), ["the_dead_are_silent"]);
 }

@@ -6,10 +6,10 @@ use steadfast::process::ExitReason;
 use steadfast::runtime::audit::{Evidence, FailureEvidence};
 
 use crate::check::ErrorAccounting;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut ErrorAccounting::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut ErrorAccounting::new())
 }
 
 /// An exit reason that contains the message of failure 1.
@@ -18,15 +18,15 @@ fn reason() -> ExitReason {
 }
 
 /// Process 1 and its children 2 and 3.
-fn parent_and_children() -> History {
-    let top = History::new().started().spawned(1, 0, "top");
+fn parent_and_children() -> Trace {
+    let top = Trace::new().started().spawned(1, 0, "top");
     top.spawned(2, 1, "top/a").spawned(3, 1, "top/b")
 }
 
-impl History {
+impl Trace {
     fn evidence(self, evidence: impl FnOnce(&Self) -> FailureEvidence) -> Self {
         let evidence = evidence(&self);
-        self.attested(Evidence::Failure(evidence))
+        self.audited(Evidence::Failure(evidence))
     }
 
     fn settled_by(self, process: u64, how: Settlement) -> Self {
@@ -64,23 +64,23 @@ fn escalated_failure_must_be_in_an_exit_reason_or_a_signal() {
             .delivered(1, 2)
             .settled_by(2, Settlement::Escalated)
     };
-    let exits = |history: History| broken(history.exited(2, ExitReason::Normal));
+    let exits = |trace: Trace| violated(trace.exited(2, ExitReason::Normal));
     assert_eq!(exits(escalated()), ["an_escalated_failure_is_received"]);
-    assert!(broken(escalated().exited(2, reason())).is_empty());
+    assert!(violated(escalated().exited(2, reason())).is_empty());
     assert!(exits(escalated().signalled(2, 3)).is_empty());
     assert!(exits(escalated().interrupted(2)).is_empty());
-    let value = |it: &History| FailureEvidence::ValueReturned(it.process(2));
+    let value = |it: &Trace| FailureEvidence::ValueReturned(it.process(2));
     assert!(exits(escalated().evidence(value)).is_empty());
 }
 
 #[test]
 fn escalation_through_a_link_needs_a_live_receiver() {
-    let escalates = |history: History| {
-        let (failure, from) = (history.failure(1), history.process(2));
-        let linked = history
+    let escalates = |trace: Trace| {
+        let (failure, from) = (trace.failure(1), trace.process(2));
+        let linked = trace
             .delivered(1, 1)
             .evidence(|_| FailureEvidence::Linked { failure, from });
-        broken(linked.settled_by(1, Settlement::Escalated))
+        violated(linked.settled_by(1, Settlement::Escalated))
     };
     assert!(escalates(parent_and_children().signalled(2, 3)).is_empty());
     for unreceived in [
@@ -99,7 +99,7 @@ fn error_in_a_reply_must_be_read_or_reported() {
             .delivered(1, 1)
             .settled_by(1, Settlement::Returned)
     };
-    let stops = |history: History| broken(history.stopped(true));
+    let stops = |trace: Trace| violated(trace.stopped(true));
     assert_eq!(stops(sent()), ["a_returned_failure_is_received"]);
     assert!(stops(sent().evidence(|it| FailureEvidence::Received(it.failure(1)))).is_empty());
     assert!(stops(sent().incident(1, Severity::Error)).is_empty());
@@ -108,9 +108,9 @@ fn error_in_a_reply_must_be_read_or_reported() {
 
 #[test]
 fn failure_ends_with_its_holder_only_if_that_is_terminated() {
-    let ends = |history: History| {
-        broken(
-            history
+    let ends = |trace: Trace| {
+        violated(
+            trace
                 .delivered(1, 2)
                 .settled_by(2, Settlement::EndedWithHolder),
         )
@@ -124,8 +124,8 @@ fn failure_ends_with_its_holder_only_if_that_is_terminated() {
 
 #[test]
 fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
-    let fails = |history: History| history.body_ended(2).exited(2, reason()).signalled(2, 1);
-    let exits = |history: History| broken(history.exited(1, ExitReason::SHUTDOWN));
+    let fails = |trace: Trace| trace.body_ended(2).exited(2, reason()).signalled(2, 1);
+    let exits = |trace: Trace| violated(trace.exited(1, ExitReason::SHUTDOWN));
     assert!(exits(fails(parent_and_children())).is_empty());
     let late = fails(parent_and_children().body_ended(1));
     assert_eq!(exits(late), ["a_failed_child_reaches_its_parent"]);
@@ -138,17 +138,17 @@ fn failed_child_must_reach_a_live_parent_and_a_supervisor_must_settle_it() {
 }
 
 #[test]
-fn failed_children_are_told_apart_if_one_reason_is_a_prefix_of_the_other() {
-    let longer = |it: &History| FailureEvidence::Signalled {
+fn failed_children_are_distinguished_if_one_reason_is_a_prefix_of_the_other() {
+    let longer = |it: &Trace| FailureEvidence::Signalled {
         to: it.process(1),
         from: Some(it.process(3)),
         is_child_exit: true,
         reason: ExitReason::failed("failure 12"),
     };
-    let delivered = |history: History, ordinal| {
-        let (failure, process) = (history.failure(ordinal), Some(history.process(1)));
+    let delivered = |trace: Trace, ordinal| {
+        let (failure, process) = (trace.failure(ordinal), Some(trace.process(1)));
         let what = format!("error: failure {ordinal}").into();
-        history.core(Event::Failure(FailureEvent::Delivered {
+        trace.core(Event::Failure(FailureEvent::Delivered {
             failure,
             process,
             what,
@@ -159,5 +159,5 @@ fn failed_children_are_told_apart_if_one_reason_is_a_prefix_of_the_other() {
         .signalled(2, 1)
         .evidence(longer);
     let settled = delivered(delivered(both, 12), 1);
-    assert!(broken(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
+    assert!(violated(settled.exited(1, ExitReason::SHUTDOWN)).is_empty());
 }

@@ -1,41 +1,41 @@
-//! Claims about the checker of links, monitors and requests to exit.
+//! Tests of the checker of links, monitors and requests to exit.
 
 use steadfast::process::{ExitReason, ProcessId};
 
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::check::{SignalNote, Signals, ToldSignal};
 use crate::trace::Phase;
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Signals::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Signals::new())
 }
 
-fn says(history: History, note: &SignalNote) -> History {
-    history.note(&note.to_string())
+fn with_note(trace: Trace, note: &SignalNote) -> Trace {
+    trace.note(&note.to_string())
 }
 
 /// Processes 2 and 3, of which 2 traps exits and 3 does not, linked to each other.
-fn linked() -> (History, ProcessId, ProcessId) {
-    let mut history = History::new().started().spawned(1, 0, "top");
+fn linked() -> (Trace, ProcessId, ProcessId) {
+    let mut trace = Trace::new().started().spawned(1, 0, "top");
     for process in [2, 3] {
-        let id = history.process(process);
-        history = history.spawned(process, 1, "top/it");
+        let id = trace.process(process);
+        trace = trace.spawned(process, 1, "top/it");
         let begins = SignalNote::Begins {
             process: id,
             traps: process == 2,
         };
-        history = says(history, &begins);
+        trace = with_note(trace, &begins);
     }
-    let (process, other) = (history.process(2), history.process(3));
+    let (process, other) = (trace.process(2), trace.process(3));
     let links = SignalNote::Links { process, other };
-    (says(history, &links), process, other)
+    (with_note(trace, &links), process, other)
 }
 
 fn boom() -> ExitReason {
     ExitReason::failed("boom")
 }
 
-fn told(process: ProcessId, from: ProcessId, reason: ExitReason) -> SignalNote {
+fn received(process: ProcessId, from: ProcessId, reason: ExitReason) -> SignalNote {
     SignalNote::Told {
         process,
         signal: ToldSignal::Exit {
@@ -55,42 +55,42 @@ fn ends(process: ProcessId) -> SignalNote {
 }
 
 #[test]
-fn a_linked_process_is_told_once_and_with_the_reason() {
-    let (history, two, three) = linked();
-    let ended = says(history, &ends(three)).exited(3, boom());
-    let fine = says(ended.clone(), &told(two, three, boom()));
-    assert!(broken(fine.clone()).is_empty());
-    let twice = says(fine, &told(two, three, boom()));
-    assert_eq!(broken(twice), ["a_signal_has_a_cause"]);
-    let wrong = says(ended.clone(), &told(two, three, ExitReason::Killed));
-    assert_eq!(broken(wrong), ["a_signal_has_a_cause"]);
-    let late = says(ended.after(1_200), &told(two, three, boom()));
-    assert_eq!(broken(late), ["a_signal_comes_soon"]);
+fn linked_process_must_receive_one_timely_signal_with_the_reason() {
+    let (trace, two, three) = linked();
+    let ended = with_note(trace, &ends(three)).exited(3, boom());
+    let delivered = with_note(ended.clone(), &received(two, three, boom()));
+    assert!(violated(delivered.clone()).is_empty());
+    let twice = with_note(delivered, &received(two, three, boom()));
+    assert_eq!(violated(twice), ["a_signal_has_a_cause"]);
+    let wrong = with_note(ended.clone(), &received(two, three, ExitReason::Killed));
+    assert_eq!(violated(wrong), ["a_signal_has_a_cause"]);
+    let late = with_note(ended.after(1_200), &received(two, three, boom()));
+    assert_eq!(violated(late), ["a_signal_comes_soon"]);
 }
 
 #[test]
-fn a_signal_that_never_comes_is_caught_at_rest() {
-    let (history, _, three) = linked();
-    let ended = says(history, &ends(three)).exited(3, boom());
-    let rest = ended.core_healed(&[1]).after(2_000).phase(Phase::Stop);
-    assert_eq!(broken(rest), ["a_signal_comes_soon"]);
+fn undelivered_signal_is_reported_at_stop() {
+    let (trace, _, three) = linked();
+    let ended = with_note(trace, &ends(three)).exited(3, boom());
+    let stopped = ended.core_healed(&[1]).after(2_000).phase(Phase::Stop);
+    assert_eq!(violated(stopped), ["a_signal_comes_soon"]);
 }
 
 #[test]
-fn who_traps_no_exits_ends_with_a_linked_process() {
-    let (history, two, _) = linked();
-    let ended = says(history, &ends(two)).exited(2, boom());
-    assert!(broken(ended.clone().exited(3, boom())).is_empty());
+fn process_that_does_not_trap_exits_must_exit_with_its_link() {
+    let (trace, two, _) = linked();
+    let ended = with_note(trace, &ends(two)).exited(2, boom());
+    assert!(violated(ended.clone().exited(3, boom())).is_empty());
     let other = ended.clone().exited(3, ExitReason::Normal);
-    assert_eq!(broken(other), ["an_end_has_its_reason"]);
+    assert_eq!(violated(other), ["an_end_has_its_reason"]);
     let late = ended.after(1_200).exited(3, boom());
-    assert_eq!(broken(late), ["who_must_end_does"]);
+    assert_eq!(violated(late), ["who_must_end_does"]);
 }
 
 #[test]
-fn signals_are_told_in_order_but_for_requests() {
-    let (history, two, three) = linked();
-    let asked = SignalNote::Asked {
+fn only_exit_requests_may_overtake_other_signals() {
+    let (trace, two, three) = linked();
+    let exit_request = SignalNote::Asked {
         from: None,
         process: two,
         reason: boom(),
@@ -104,11 +104,11 @@ fn signals_are_told_in_order_but_for_requests() {
         },
         urgent_first,
     };
-    let ended = says(history, &ends(three)).exited(3, boom());
-    let both = says(ended, &asked);
-    assert!(broken(says(both.clone(), &request(true))).is_empty());
+    let ended = with_note(trace, &ends(three)).exited(3, boom());
+    let both = with_note(ended, &exit_request);
+    assert!(violated(with_note(both.clone(), &request(true))).is_empty());
     assert_eq!(
-        broken(says(both, &request(false))),
+        violated(with_note(both, &request(false))),
         ["signals_come_in_order"]
     );
 }

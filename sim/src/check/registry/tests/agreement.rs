@@ -1,22 +1,22 @@
-//! Claims about the checker of agreement.
+//! Tests of the checker of agreement.
 
 use steadfast::process::ExitReason;
 use steadfast::registry::Metadata;
 
-use super::fixture::{NAMES, of};
+use super::fixture::{NAMES, pid};
 use crate::check::Agreement;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::trace::Phase;
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Agreement::of(NAMES))
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Agreement::of(NAMES))
 }
 
 /// Three nodes with a process each; the first two are healed.
-fn cluster() -> History {
+fn cluster() -> Trace {
     (1..=3)
-        .fold(History::new(), |history, node| {
-            history
+        .fold(Trace::new(), |trace, node| {
+            trace
                 .on(node, 1)
                 .started()
                 .serves("replicated")
@@ -26,79 +26,79 @@ fn cluster() -> History {
 }
 
 /// The first two nodes see the process of the first one.
-fn seen() -> History {
-    let history = cluster().on(1, 1).registered("a", of(1, 1), 1);
-    history.on(2, 1).registered("a", of(1, 1), 1)
+fn seen() -> Trace {
+    let trace = cluster().on(1, 1).registered("a", pid(1, 1), 1);
+    trace.on(2, 1).registered("a", pid(1, 1), 1)
 }
 
-fn good() -> History {
-    // What the third node does is its own affair.
+fn valid() -> Trace {
+    // The third node is not healed, so its registrations are ignored.
     seen()
         .on(3, 1)
-        .registered("c", of(3, 1), 1)
+        .registered("c", pid(3, 1), 1)
         .on(1, 1)
-        .registered("c", of(3, 1), 2)
+        .registered("c", pid(3, 1), 2)
         .phase(Phase::Stop)
 }
 
 #[test]
-fn a_core_that_agrees_is_fine() {
-    assert!(broken(good()).is_empty());
+fn converged_quorum_passes() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn views_that_differ_are_caught() {
+fn different_views_are_reported() {
     let same = ["the_core_sees_the_same"];
-    let missing = cluster().on(1, 1).registered("a", of(1, 1), 1);
-    assert_eq!(broken(missing.phase(Phase::Stop)), same);
+    let missing = cluster().on(1, 1).registered("a", pid(1, 1), 1);
+    assert_eq!(violated(missing.phase(Phase::Stop)), same);
     let stale = seen().on(1, 1);
-    let stale = stale.updated("a", of(1, 1), Metadata::new().with("tier", 1), 2);
-    assert_eq!(broken(stale.phase(Phase::Stop)), same);
-    let joins = cluster().on(1, 1).joined("g", of(1, 1), 1);
-    let joins = joins.joined("g", of(1, 1), 2).on(2, 1);
-    let joins = joins.joined("g", of(1, 1), 1);
-    assert_eq!(broken(joins.phase(Phase::Stop)), same);
+    let stale = stale.updated("a", pid(1, 1), Metadata::new().with("tier", 1), 2);
+    assert_eq!(violated(stale.phase(Phase::Stop)), same);
+    let joins = cluster().on(1, 1).joined("g", pid(1, 1), 1);
+    let joins = joins.joined("g", pid(1, 1), 2).on(2, 1);
+    let joins = joins.joined("g", pid(1, 1), 1);
+    assert_eq!(violated(joins.phase(Phase::Stop)), same);
 }
 
 #[test]
-fn a_name_that_a_broken_node_competes_for_is_left_alone() {
+fn name_disputed_by_unhealed_node_is_ignored() {
     let disputed = cluster()
         .on(3, 1)
-        .registered("a", of(3, 1), 1)
+        .registered("a", pid(3, 1), 1)
         .on(1, 1)
-        .registered("a", of(1, 1), 1)
+        .registered("a", pid(1, 1), 1)
         .on(2, 1)
-        .registered("a", of(3, 1), 1);
-    assert!(broken(disputed.phase(Phase::Stop)).is_empty());
+        .registered("a", pid(3, 1), 1);
+    assert!(violated(disputed.phase(Phase::Stop)).is_empty());
 }
 
 #[test]
-fn rows_of_what_is_gone_are_caught() {
+fn registration_of_exited_or_crashed_holder_is_reported() {
     let gone = ["the_dead_are_forgotten"];
-    let ended = seen().on(1, 1).left("a", of(1, 1), 1);
+    let ended = seen().on(1, 1).left("a", pid(1, 1), 1);
     let ended = ended.exited(1, ExitReason::Normal).phase(Phase::Stop);
-    assert_eq!(broken(ended)[0], gone[0]);
-    let crashed = cluster().registered("a", of(3, 1), 1).on(1, 1);
-    let crashed = crashed.registered("a", of(3, 1), 1).on(2, 1);
-    let crashed = crashed.registered("a", of(3, 1), 1).on(3, 1).crashed();
-    assert_eq!(broken(crashed.phase(Phase::Stop)), gone);
+    assert_eq!(violated(ended)[0], gone[0]);
+    let crashed = cluster().registered("a", pid(3, 1), 1).on(1, 1);
+    let crashed = crashed.registered("a", pid(3, 1), 1).on(2, 1);
+    let crashed = crashed.registered("a", pid(3, 1), 1).on(3, 1).crashed();
+    assert_eq!(violated(crashed.phase(Phase::Stop)), gone);
 }
 
 #[test]
-fn a_row_that_its_own_node_does_not_have_is_caught() {
-    let zombie = seen().on(1, 1).left("a", of(1, 1), 1);
-    assert_eq!(broken(zombie.phase(Phase::Stop))[0], "no_row_is_a_zombie");
+fn registration_missing_on_its_own_node_is_reported() {
+    let zombie = seen().on(1, 1).left("a", pid(1, 1), 1);
+    assert_eq!(violated(zombie.phase(Phase::Stop))[0], "no_row_is_a_zombie");
 }
 
 #[test]
-fn a_node_without_a_registry_is_caught() {
+fn node_without_registry_is_reported() {
     let bare = cluster().on(1, 1).crashed().on(1, 2).started();
-    assert_eq!(broken(bare.phase(Phase::Stop)), ["the_core_serves"]);
+    assert_eq!(violated(bare.phase(Phase::Stop)), ["the_core_serves"]);
 }

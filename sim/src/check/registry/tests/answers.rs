@@ -1,13 +1,13 @@
-//! Claims about the checker of answers.
+//! Tests of the checker of query results.
 
 use steadfast::registry::{Condition, Metadata, RegistryKey};
 
-use super::fixture::{NAMES, key, of};
-use crate::check::fixture::History;
+use super::fixture::{NAMES, key, pid};
+use crate::check::fixture::Trace;
 use crate::check::{Answers, Asked, Reading, Row};
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Answers::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Answers::new())
 }
 
 fn tier(tier: i64) -> Metadata {
@@ -17,22 +17,22 @@ fn tier(tier: i64) -> Metadata {
 fn row(name: &str, local: u64, metadata: Metadata) -> Row {
     Row {
         name: name.into(),
-        process: of(1, local),
+        process: pid(1, local),
         metadata,
     }
 }
 
-fn serving() -> History {
-    History::new()
+fn serving() -> Trace {
+    Trace::new()
         .started()
         .serves("memory")
-        .registered_key(key("w/2"), of(1, 1), tier(1), 1)
-        .registered_key(key("w/1"), of(1, 2), tier(2), 2)
-        .registered_key(key("x"), of(1, 1), tier(2), 3)
-        .registered_key(RegistryKey::new("t", "w/3"), of(1, 1), tier(2), 4)
-        .joined("g", of(1, 2), 5)
-        .joined("g", of(1, 1), 6)
-        .joined("g", of(1, 1), 7)
+        .registered_key(key("w/2"), pid(1, 1), tier(1), 1)
+        .registered_key(key("w/1"), pid(1, 2), tier(2), 2)
+        .registered_key(key("x"), pid(1, 1), tier(2), 3)
+        .registered_key(RegistryKey::new("t", "w/3"), pid(1, 1), tier(2), 4)
+        .joined("g", pid(1, 2), 5)
+        .joined("g", pid(1, 1), 6)
+        .joined("g", pid(1, 1), 7)
 }
 
 fn rows(asked: Asked, rows: Vec<Row>) -> Reading {
@@ -58,7 +58,7 @@ fn second_tier() -> Asked {
     }
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     let group = Reading::Rows {
         registry: NAMES.into(),
         scope: "groups".into(),
@@ -75,7 +75,7 @@ fn good() -> History {
     };
     let keys = Reading::Keys {
         registry: NAMES.into(),
-        process: of(1, 1),
+        process: pid(1, 1),
         keys: vec![
             RegistryKey::new("groups", "g"),
             key("w/2"),
@@ -113,33 +113,33 @@ fn good() -> History {
 }
 
 #[test]
-fn answers_that_a_scan_finds_are_fine() {
-    assert!(broken(good()).is_empty());
+fn results_that_match_a_scan_pass() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn an_answer_that_differs_is_caught() {
+fn wrong_rows_are_reported() {
     let wrong = ["an_answer_is_what_a_scan_finds"];
     let answers = |rows_seen| serving().reads(1, &rows(prefix("w/"), rows_seen));
     let (first, second) = (row("w/1", 2, tier(2)), row("w/2", 1, tier(1)));
-    assert_eq!(broken(answers(vec![first.clone()])), wrong);
+    assert_eq!(violated(answers(vec![first.clone()])), wrong);
     let stale = row("w/2", 1, tier(9));
-    assert_eq!(broken(answers(vec![first.clone(), stale])), wrong);
+    assert_eq!(violated(answers(vec![first.clone(), stale])), wrong);
     let swapped = vec![second.clone(), first.clone()];
-    assert_eq!(broken(answers(swapped)), wrong);
+    assert_eq!(violated(answers(swapped)), wrong);
     let gone = row("w/3", 7, tier(1));
-    assert_eq!(broken(answers(vec![first, second, gone])), wrong);
+    assert_eq!(violated(answers(vec![first, second, gone])), wrong);
 }
 
 #[test]
-fn a_count_and_a_list_of_keys_that_differ_are_caught() {
+fn wrong_count_or_keys_are_reported() {
     let count = Reading::Count {
         registry: NAMES.into(),
         scope: "s".into(),
@@ -147,25 +147,25 @@ fn a_count_and_a_list_of_keys_that_differ_are_caught() {
         count: 4,
     };
     assert_eq!(
-        broken(serving().reads(1, &count)),
+        violated(serving().reads(1, &count)),
         ["a_count_is_what_a_scan_counts"]
     );
     let keys = Reading::Keys {
         registry: NAMES.into(),
-        process: of(1, 2),
+        process: pid(1, 2),
         keys: vec![key("w/1")],
     };
-    assert_eq!(broken(serving().reads(1, &keys)), ["both_tables_agree"]);
+    assert_eq!(violated(serving().reads(1, &keys)), ["both_tables_agree"]);
 }
 
 #[test]
-fn a_reading_without_a_meaning_is_caught() {
+fn malformed_reading_is_reported() {
     let note = format!("{}{{}}", Reading::PREFIX);
-    assert_eq!(broken(serving().note(&note)), ["a_reading_can_be_read"]);
+    assert_eq!(violated(serving().note(&note)), ["a_reading_can_be_read"]);
 }
 
 #[test]
-fn conditions_mean_what_the_documents_say() {
+fn conditions_have_their_documented_semantics() {
     let metadata = tier(2).with("roles", vec!["a", "b"]);
     let means = |field: &str, condition| {
         let fields = vec![(field.into(), condition)];
@@ -173,7 +173,7 @@ fn conditions_mean_what_the_documents_say() {
             fields,
             ..Asked::default()
         };
-        asked.means(&key("x"), of(1, 1), &metadata)
+        asked.means(&key("x"), pid(1, 1), &metadata)
     };
     assert!(means("roles", Condition::Is("b".into())));
     assert!(means("tier", Condition::Less(3.into())));

@@ -1,66 +1,69 @@
-//! Claims about the checker of names in a store.
+//! Tests of the checker of names in a store.
 
-use super::fixture::{key, of};
-use crate::check::fixture::History;
+use super::fixture::{key, pid};
+use crate::check::fixture::Trace;
 use crate::check::{Exclusive, Reading};
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Exclusive::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Exclusive::new())
 }
 
 /// Two nodes, of which the first holds `a`.
-fn shared(backend: &str) -> History {
+fn shared(backend: &str) -> Trace {
     (1..=2)
-        .fold(History::new(), |history, node| {
-            history.on(node, 1).started().serves(backend)
+        .fold(Trace::new(), |trace, node| {
+            trace.on(node, 1).started().serves(backend)
         })
         .on(1, 1)
-        .registered("a", of(1, 1), 1)
+        .registered("a", pid(1, 1), 1)
 }
 
 const TWICE: [&str; 1] = ["a_name_has_one_holder_everywhere"];
 
 #[test]
-fn a_name_that_goes_from_one_node_to_the_other_is_fine() {
-    let moved = shared("consistent").left("a", of(1, 1), 1);
-    assert!(broken(moved.on(2, 1).registered("a", of(2, 1), 1)).is_empty());
+fn name_moving_between_nodes_passes() {
+    let moved = shared("consistent").left("a", pid(1, 1), 1);
+    assert!(violated(moved.on(2, 1).registered("a", pid(2, 1), 1)).is_empty());
     let crashed = shared("consistent").crashed();
-    assert!(broken(crashed.on(2, 1).registered("a", of(2, 1), 1)).is_empty());
-    // What another node holds is seen by all.
-    let seen = shared("consistent").on(2, 1).registered("a", of(1, 1), 1);
-    assert!(broken(seen).is_empty());
-    let groups = shared("consistent").joined("g", of(1, 1), 2);
-    assert!(broken(groups.on(2, 1).joined("g", of(2, 1), 1)).is_empty());
+    assert!(violated(crashed.on(2, 1).registered("a", pid(2, 1), 1)).is_empty());
+    // A replica of another node's registration is not a second holder.
+    let seen = shared("consistent").on(2, 1).registered("a", pid(1, 1), 1);
+    assert!(violated(seen).is_empty());
+    let groups = shared("consistent").joined("g", pid(1, 1), 2);
+    assert!(violated(groups.on(2, 1).joined("g", pid(2, 1), 1)).is_empty());
 }
 
 #[test]
-fn two_holders_on_two_nodes_are_caught() {
-    let both = shared("consistent").on(2, 1).registered("a", of(2, 1), 1);
-    assert_eq!(broken(both), TWICE);
-    let alone = || shared("memory").on(2, 1).registered("a", of(2, 1), 1);
-    assert!(broken(alone()).is_empty());
+fn two_holders_on_two_nodes_are_reported() {
+    let both = shared("consistent").on(2, 1).registered("a", pid(2, 1), 1);
+    assert_eq!(violated(both), TWICE);
+    let alone = || shared("memory").on(2, 1).registered("a", pid(2, 1), 1);
+    assert!(violated(alone()).is_empty());
     let one = || alone().switched("consistent");
-    assert!(broken(one()).is_empty());
-    assert_eq!(broken(one().on(1, 1).switched("consistent")), TWICE);
+    assert!(violated(one()).is_empty());
+    assert_eq!(violated(one().on(1, 1).switched("consistent")), TWICE);
 }
 
 #[test]
-fn who_says_that_it_lets_go_may_be_seen_a_little_longer() {
+fn holder_with_noted_release_may_overlap_its_successor() {
     let leaves = Reading::Leaves {
         registry: "names".into(),
-        process: of(1, 1),
+        process: pid(1, 1),
         key: key("a"),
     };
     let leaving = || shared("consistent").reads(1, &leaves);
-    assert!(broken(leaving().on(2, 1).registered("a", of(2, 1), 1)).is_empty());
-    let again = leaving().on(1, 1).registered("a", of(1, 1), 2);
-    assert_eq!(broken(again.on(2, 1).registered("a", of(2, 1), 1)), TWICE);
+    assert!(violated(leaving().on(2, 1).registered("a", pid(2, 1), 1)).is_empty());
+    let again = leaving().on(1, 1).registered("a", pid(1, 1), 2);
+    assert_eq!(
+        violated(again.on(2, 1).registered("a", pid(2, 1), 1)),
+        TWICE
+    );
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        let both = shared("consistent").on(2, 1).registered("a", of(2, 1), 1);
-        broken(both.switched("memory").shuffled(seed));
+        let both = shared("consistent").on(2, 1).registered("a", pid(2, 1), 1);
+        violated(both.switched("memory").shuffled(seed));
     }
 }

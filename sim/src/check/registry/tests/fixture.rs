@@ -1,4 +1,4 @@
-//! What registries announce in hand-made histories.
+//! Registry events for handwritten traces.
 
 use steadfast::event::{Event, RegistryEvent};
 use steadfast::process::ProcessId;
@@ -6,14 +6,14 @@ use steadfast::registry::{Cause, Keys, Metadata, RegistryKey, Rule};
 use steadfast::runtime::{Incarnation, NodeId};
 
 use crate::check::Reading;
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::trace::{RunEvent, TraceEvent};
 
-/// The registry of all these histories.
+/// The name of the registry in all traces.
 pub(super) const NAMES: &str = "names";
 
 /// A process of the first incarnation of a node.
-pub(super) const fn of(node: u32, local: u64) -> ProcessId {
+pub(super) const fn pid(node: u32, local: u64) -> ProcessId {
     ProcessId {
         node: NodeId(node),
         incarnation: Incarnation(1),
@@ -21,7 +21,7 @@ pub(super) const fn of(node: u32, local: u64) -> ProcessId {
     }
 }
 
-/// A name in the scope that every history has open.
+/// A name in the scope that `serves` opens.
 pub(super) fn key(name: &str) -> RegistryKey {
     RegistryKey::new("s", name)
 }
@@ -31,12 +31,12 @@ pub(super) fn lost_to(winner: ProcessId) -> Cause {
     Cause::Conflict { winner, rule }
 }
 
-impl History {
+impl Trace {
     pub(super) fn registry(self, event: RegistryEvent) -> Self {
         self.core(Event::Registry(event))
     }
 
-    /// A registry begins to serve, with the scope `s` of unique names and the scope
+    /// Starts a registry with the scope `s` of unique names and the scope
     /// `groups`.
     pub(super) fn serves(self, backend: &str) -> Self {
         let (registry, backend) = (NAMES.into(), backend.into());
@@ -104,7 +104,7 @@ impl History {
         })
     }
 
-    pub(super) fn went(
+    pub(super) fn unregistered(
         self,
         key: RegistryKey,
         process: ProcessId,
@@ -121,7 +121,7 @@ impl History {
     }
 
     pub(super) fn left(self, name: &str, process: ProcessId, revision: u64) -> Self {
-        self.went(key(name), process, revision, Cause::Unregistered)
+        self.unregistered(key(name), process, revision, Cause::Unregistered)
     }
 
     pub(super) fn refused(self, name: &str, process: ProcessId, holder: ProcessId) -> Self {

@@ -1,28 +1,28 @@
-//! Claims about the checkers of what the dead hold, of refusals and of hand-over.
+//! Tests of the checkers of exited holders, rejections and restarted children.
 
 use steadfast::process::ExitReason;
 use steadfast::registry::Cause;
 use steadfast::supervision::Strategy;
 
-use super::fixture::{key, of};
-use crate::check::fixture::History;
+use super::fixture::{key, pid};
+use crate::check::fixture::Trace;
 use crate::check::{Handover, NoDeadHolders, Refusals};
 
 const NORMAL: ExitReason = ExitReason::Normal;
 
-fn tree() -> History {
-    History::tree(Strategy::OneForOne, &["a", "b"]).serves("memory")
+fn tree() -> Trace {
+    Trace::tree(Strategy::OneForOne, &["a", "b"]).serves("memory")
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     tree()
-        .registered("a", of(1, 2), 1)
-        .refused("a", of(1, 3), of(1, 2))
-        .left("a", of(1, 2), 1)
+        .registered("a", pid(1, 2), 1)
+        .refused("a", pid(1, 3), pid(1, 2))
+        .left("a", pid(1, 2), 1)
         .fail_child(1, "a", 2)
-        .registered("a", of(1, 3), 2)
+        .registered("a", pid(1, 3), 2)
         .start_child(1, "a", 4)
-        .refused("a", of(1, 4), of(1, 3))
+        .refused("a", pid(1, 4), pid(1, 3))
         .crashed()
         .on(1, 2)
         .started()
@@ -30,114 +30,116 @@ fn good() -> History {
 }
 
 #[test]
-fn names_that_go_before_their_holders_are_fine() {
-    assert!(good().broken(&mut NoDeadHolders::new()).is_empty());
-    assert!(good().broken(&mut Refusals::new()).is_empty());
-    assert!(good().broken(&mut Handover::new()).is_empty());
+fn names_removed_before_exit_pass() {
+    assert!(valid().violated(&mut NoDeadHolders::new()).is_empty());
+    assert!(valid().violated(&mut Refusals::new()).is_empty());
+    assert!(valid().violated(&mut Handover::new()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        good().shuffled(seed).broken(&mut NoDeadHolders::new());
-        good().shuffled(seed).broken(&mut Refusals::new());
-        good().shuffled(seed).broken(&mut Handover::new());
+        valid().shuffled(seed).violated(&mut NoDeadHolders::new());
+        valid().shuffled(seed).violated(&mut Refusals::new());
+        valid().shuffled(seed).violated(&mut Handover::new());
     }
 }
 
 #[test]
-fn a_name_of_a_process_that_exits_is_caught_at_its_exit() {
-    let held = tree().registered("a", of(1, 2), 1).exited(2, NORMAL);
+fn name_held_at_exit_is_reported() {
+    let held = tree().registered("a", pid(1, 2), 1).exited(2, NORMAL);
     assert_eq!(
-        held.broken(&mut NoDeadHolders::new()),
+        held.violated(&mut NoDeadHolders::new()),
         ["the_dead_hold_nothing"]
     );
-    let group = tree().joined("g", of(1, 2), 1).exited(2, NORMAL);
+    let group = tree().joined("g", pid(1, 2), 1).exited(2, NORMAL);
     assert_eq!(
-        group.broken(&mut NoDeadHolders::new()),
+        group.violated(&mut NoDeadHolders::new()),
         ["the_dead_hold_nothing"]
     );
-    // Another node learns of the end later.
+    // Other nodes remove the registration later.
     let other = tree()
         .on(2, 1)
         .started()
         .serves("replicated")
-        .registered("a", of(1, 2), 1)
+        .registered("a", pid(1, 2), 1)
         .on(1, 1)
         .exited(2, NORMAL);
-    assert!(other.broken(&mut NoDeadHolders::new()).is_empty());
+    assert!(other.violated(&mut NoDeadHolders::new()).is_empty());
 }
 
 #[test]
-fn a_registration_of_the_dead_is_caught() {
-    let dead = tree().exited(2, NORMAL).registered("a", of(1, 2), 1);
+fn registration_of_dead_process_is_reported() {
+    let dead = tree().exited(2, NORMAL).registered("a", pid(1, 2), 1);
     assert_eq!(
-        dead.broken(&mut NoDeadHolders::new()),
+        dead.violated(&mut NoDeadHolders::new()),
         ["the_dead_register_nothing"]
     );
-    let unborn = tree().registered("a", of(1, 9), 1);
+    let unspawned = tree().registered("a", pid(1, 9), 1);
     assert_eq!(
-        unborn.broken(&mut NoDeadHolders::new()),
+        unspawned.violated(&mut NoDeadHolders::new()),
         ["the_dead_register_nothing"]
     );
 }
 
 #[test]
-fn an_exit_that_does_not_happen_is_caught() {
-    let said = || {
-        let held = tree().registered("a", of(1, 2), 1);
-        held.went(key("a"), of(1, 2), 1, Cause::Exited)
+fn removal_as_exited_without_exit_is_reported() {
+    let unregistered = || {
+        let held = tree().registered("a", pid(1, 2), 1);
+        held.unregistered(key("a"), pid(1, 2), 1, Cause::Exited)
     };
     assert!(
-        said()
+        unregistered()
             .exited(2, NORMAL)
-            .broken(&mut NoDeadHolders::new())
+            .violated(&mut NoDeadHolders::new())
             .is_empty()
     );
-    let lives = ["only_the_dead_have_exited"];
+    let invariant = ["only_the_dead_have_exited"];
     assert_eq!(
-        said().exited(3, NORMAL).broken(&mut NoDeadHolders::new()),
-        lives
+        unregistered()
+            .exited(3, NORMAL)
+            .violated(&mut NoDeadHolders::new()),
+        invariant
     );
     let both = tree()
-        .registered("a", of(1, 2), 1)
-        .registered("b", of(1, 3), 2);
-    let both = both.went(key("a"), of(1, 2), 1, Cause::Exited);
-    let both = both.went(key("b"), of(1, 3), 2, Cause::Exited);
+        .registered("a", pid(1, 2), 1)
+        .registered("b", pid(1, 3), 2);
+    let both = both.unregistered(key("a"), pid(1, 2), 1, Cause::Exited);
+    let both = both.unregistered(key("b"), pid(1, 3), 2, Cause::Exited);
     let both = both.exited(3, NORMAL);
-    assert_eq!(both.broken(&mut NoDeadHolders::new()), lives);
+    assert_eq!(both.violated(&mut NoDeadHolders::new()), invariant);
 }
 
 #[test]
-fn a_refusal_that_names_somebody_else_is_caught() {
-    let lie = ["a_refusal_names_the_holder"];
-    let held = || tree().registered("a", of(1, 2), 1);
-    let nobody = tree().refused("a", of(1, 3), of(1, 2));
-    assert_eq!(nobody.broken(&mut Refusals::new()), lie);
-    let other = held().refused("a", of(1, 3), of(1, 1));
-    assert_eq!(other.broken(&mut Refusals::new()), lie);
-    let itself = held().refused("a", of(1, 2), of(1, 2));
+fn rejection_naming_wrong_holder_is_reported() {
+    let invariant = ["a_refusal_names_the_holder"];
+    let held = || tree().registered("a", pid(1, 2), 1);
+    let unheld = tree().refused("a", pid(1, 3), pid(1, 2));
+    assert_eq!(unheld.violated(&mut Refusals::new()), invariant);
+    let other = held().refused("a", pid(1, 3), pid(1, 1));
+    assert_eq!(other.violated(&mut Refusals::new()), invariant);
+    let itself = held().refused("a", pid(1, 2), pid(1, 2));
     assert_eq!(
-        itself.broken(&mut Refusals::new()),
+        itself.violated(&mut Refusals::new()),
         ["nobody_is_refused_what_it_holds"]
     );
 }
 
 #[test]
-fn a_successor_that_meets_its_predecessor_is_caught() {
+fn restart_while_predecessor_holds_name_is_reported() {
     let early = tree()
-        .registered("a", of(1, 2), 1)
+        .registered("a", pid(1, 2), 1)
         .fail_child(1, "a", 2)
         .start_child(1, "a", 4);
     assert_eq!(
-        early.broken(&mut Handover::new()),
+        early.violated(&mut Handover::new()),
         ["a_successor_finds_no_predecessor"]
     );
-    let another = tree().registered("b", of(1, 3), 1).fail_child(1, "a", 2);
+    let another = tree().registered("b", pid(1, 3), 1).fail_child(1, "a", 2);
     assert!(
         another
             .start_child(1, "a", 4)
-            .broken(&mut Handover::new())
+            .violated(&mut Handover::new())
             .is_empty()
     );
 }

@@ -1,14 +1,14 @@
-//! Claims about the checker of watchers.
+//! Tests of the checker of watchers.
 
 use steadfast::process::ProcessId;
 use steadfast::registry::{Cause, Condition, Metadata};
 
-use super::fixture::{NAMES, of};
-use crate::check::fixture::History;
+use super::fixture::{NAMES, pid};
+use crate::check::fixture::Trace;
 use crate::check::{Asked, Heard, Reading, Row, Watchers};
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Watchers::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Watchers::new())
 }
 
 fn tier(tier: i64) -> Metadata {
@@ -33,16 +33,16 @@ fn snapshot(asked: Asked, rows: Vec<Row>) -> Reading {
     }
 }
 
-const fn heard(change: Heard) -> Reading {
+const fn received(change: Heard) -> Reading {
     Reading::Heard { watch: 1, change }
 }
 
 fn registered(name: &str, process: ProcessId) -> Reading {
-    heard(Heard::Registered(row(name, process, Metadata::new())))
+    received(Heard::Registered(row(name, process, Metadata::new())))
 }
 
 fn gone(name: &str, process: ProcessId) -> Reading {
-    heard(Heard::Unregistered {
+    received(Heard::Unregistered {
         name: name.into(),
         process,
         cause: Cause::Unregistered,
@@ -51,97 +51,97 @@ fn gone(name: &str, process: ProcessId) -> Reading {
 
 const QUIET: Reading = Reading::Quiet { watch: 1 };
 
-/// One name is held, then somebody watches everything.
-fn watched() -> History {
-    let history = History::new().started().serves("memory");
-    let held = row("a", of(1, 1), Metadata::new());
-    history
-        .registered("a", of(1, 1), 1)
+/// One registered name, and an unfiltered subscription.
+fn watched() -> Trace {
+    let trace = Trace::new().started().serves("memory");
+    let held = row("a", pid(1, 1), Metadata::new());
+    trace
+        .registered("a", pid(1, 1), 1)
         .reads(1, &snapshot(Asked::default(), vec![held]))
 }
 
-/// Two changes that the watcher has not been told.
-fn changed() -> History {
+/// Two changes that the watcher has not received.
+fn changed() -> Trace {
     watched()
-        .registered("b", of(1, 2), 2)
-        .left("a", of(1, 1), 1)
+        .registered("b", pid(1, 2), 2)
+        .left("a", pid(1, 1), 1)
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     changed()
-        .reads(1, &registered("b", of(1, 2)))
-        .reads(1, &gone("a", of(1, 1)))
+        .reads(1, &registered("b", pid(1, 2)))
+        .reads(1, &gone("a", pid(1, 1)))
         .reads(1, &QUIET)
-        .registered("c", of(1, 2), 3)
+        .registered("c", pid(1, 2), 3)
         .reads(1, &Reading::Ended { watch: 1 })
         .reads(1, &QUIET)
 }
 
 #[test]
-fn a_watcher_that_hears_everything_is_fine() {
-    assert!(broken(good()).is_empty());
+fn watcher_receiving_every_change_passes() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn a_wrong_snapshot_is_caught() {
-    let history = History::new().started().serves("memory");
-    let early = history.registered("a", of(1, 1), 1);
+fn wrong_snapshot_is_reported() {
+    let trace = Trace::new().started().serves("memory");
+    let early = trace.registered("a", pid(1, 1), 1);
     let empty = early.reads(1, &snapshot(Asked::default(), Vec::new()));
-    assert_eq!(broken(empty), ["a_snapshot_is_what_a_scan_finds"]);
+    assert_eq!(violated(empty), ["a_snapshot_is_what_a_scan_finds"]);
 }
 
 #[test]
-fn a_gap_and_a_double_are_caught() {
+fn skipped_duplicate_or_invented_change_is_reported() {
     let once = ["a_watcher_sees_every_change_once"];
-    let gap = changed().reads(1, &gone("a", of(1, 1)));
-    assert_eq!(broken(gap), once);
+    let gap = changed().reads(1, &gone("a", pid(1, 1)));
+    assert_eq!(violated(gap), once);
     let double = changed()
-        .reads(1, &registered("b", of(1, 2)))
-        .reads(1, &registered("b", of(1, 2)));
-    assert_eq!(broken(double), once);
-    let invented = watched().reads(1, &registered("b", of(1, 2)));
-    assert_eq!(broken(invented), once);
+        .reads(1, &registered("b", pid(1, 2)))
+        .reads(1, &registered("b", pid(1, 2)));
+    assert_eq!(violated(double), once);
+    let invented = watched().reads(1, &registered("b", pid(1, 2)));
+    assert_eq!(violated(invented), once);
 }
 
 #[test]
-fn a_change_that_is_never_told_is_caught() {
+fn undelivered_change_is_reported() {
     let missed = changed()
-        .reads(1, &registered("b", of(1, 2)))
+        .reads(1, &registered("b", pid(1, 2)))
         .reads(1, &QUIET);
-    assert_eq!(broken(missed), ["a_watcher_misses_nothing"]);
+    assert_eq!(violated(missed), ["a_watcher_misses_nothing"]);
 }
 
 #[test]
-fn a_fresh_snapshot_takes_the_place_of_what_was_missed() {
-    let rows = vec![row("b", of(1, 2), Metadata::new())];
+fn new_snapshot_replaces_missed_changes() {
+    let rows = vec![row("b", pid(1, 2), Metadata::new())];
     let fresh = changed().reads(1, &snapshot(Asked::default(), rows));
-    assert!(broken(fresh.reads(1, &QUIET)).is_empty());
+    assert!(violated(fresh.reads(1, &QUIET)).is_empty());
 }
 
 #[test]
-fn whoever_watches_some_entries_hears_of_those_that_come_and_go() {
+fn filtered_watcher_receives_entries_that_enter_or_leave_the_filter() {
     let asked = Asked {
         fields: vec![("tier".into(), Condition::Is(2.into()))],
         ..Asked::default()
     };
-    let watched = History::new()
+    let watched = Trace::new()
         .started()
         .serves("memory")
-        .registered("a", of(1, 1), 1)
+        .registered("a", pid(1, 1), 1)
         .reads(1, &snapshot(asked, Vec::new()))
-        .updated("a", of(1, 1), tier(2), 2)
-        .updated("a", of(1, 1), tier(3), 3)
-        .updated("a", of(1, 1), tier(4), 4);
-    let told = watched
-        .reads(1, &heard(Heard::Updated(row("a", of(1, 1), tier(2)))))
-        .reads(1, &heard(Heard::Updated(row("a", of(1, 1), tier(3)))))
+        .updated("a", pid(1, 1), tier(2), 2)
+        .updated("a", pid(1, 1), tier(3), 3)
+        .updated("a", pid(1, 1), tier(4), 4);
+    let delivered = watched
+        .reads(1, &received(Heard::Updated(row("a", pid(1, 1), tier(2)))))
+        .reads(1, &received(Heard::Updated(row("a", pid(1, 1), tier(3)))))
         .reads(1, &QUIET);
-    assert!(broken(told).is_empty());
+    assert!(violated(delivered).is_empty());
 }

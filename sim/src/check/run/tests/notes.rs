@@ -1,27 +1,27 @@
-//! Claims about checks over notes.
+//! Tests of the checkers of notes.
 
-use crate::check::fixture::History;
+use crate::check::fixture::Trace;
 use crate::check::{Claims, NoteChecker};
 
 #[test]
-fn a_failed_claim_names_its_invariant_and_what_was_seen() {
-    let history = History::new()
+fn failed_claim_is_split_into_invariant_and_detail() {
+    let trace = Trace::new()
         .note("all is well")
         .note("failed: one leader: n1 and n3: both")
         .note("failed: no more");
-    let violations = history.violations(&mut Claims::new());
-    let said: Vec<_> = violations
+    let violations = trace.violations(&mut Claims::new());
+    let actual: Vec<_> = violations
         .iter()
         .map(|violation| (&*violation.invariant, &*violation.detail))
         .collect();
     assert_eq!(
-        said,
+        actual,
         [("one leader", "n1 and n3: both"), ("no more", "no more")]
     );
 }
 
 #[test]
-fn a_note_checker_keeps_state_and_has_the_last_word() {
+fn note_checker_keeps_state_until_finish() {
     let checker = || {
         NoteChecker::new(
             "pairs",
@@ -39,12 +39,12 @@ fn a_note_checker_keeps_state_and_has_the_last_word() {
             },
         )
     };
-    let history = |notes: &[&str]| {
+    let trace = |notes: &[&str]| {
         notes
             .iter()
-            .fold(History::new().started(), |history, note| history.note(note))
+            .fold(Trace::new().started(), |trace, note| trace.note(note))
     };
-    assert!(history(&["begin", "end"]).broken(&mut checker()).is_empty());
-    assert_eq!(history(&["end"]).broken(&mut checker()), ["begin_first"]);
-    assert_eq!(history(&["begin"]).broken(&mut checker()), ["end_at_last"]);
+    assert!(trace(&["begin", "end"]).violated(&mut checker()).is_empty());
+    assert_eq!(trace(&["end"]).violated(&mut checker()), ["begin_first"]);
+    assert_eq!(trace(&["begin"]).violated(&mut checker()), ["end_at_last"]);
 }

@@ -1,17 +1,17 @@
-//! Claims about the checker of boots.
+//! Tests of the checker of boots.
 
 use steadfast::event::{BootEvent, Event, HealthStatus};
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, Strategy};
 
-use crate::check::fixture::{GENTLE, History};
+use crate::check::fixture::{GRACEFUL, Trace};
 use crate::check::{BootNote, Boots, ServiceRules};
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut Boots::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut Boots::new())
 }
 
-impl History {
+impl Trace {
     fn boots(self, event: BootEvent) -> Self {
         self.core(Event::Boot(event))
     }
@@ -30,10 +30,10 @@ impl History {
             process: self.process(2),
             result,
         };
-        self.noted(&checked.to_string())
+        self.node_note(&checked.to_string())
     }
 
-    fn feels(self, from: HealthStatus, to: HealthStatus) -> Self {
+    fn health_changed(self, from: HealthStatus, to: HealthStatus) -> Self {
         self.boots(BootEvent::HealthChanged {
             service: "store".into(),
             from,
@@ -44,7 +44,7 @@ impl History {
 }
 
 /// A boot of two services, of which the second needs the first.
-fn planned(order: [&str; 2]) -> History {
+fn planned(order: [&str; 2]) -> Trace {
     let rules = |service: &str, depends_on: &[&str]| ServiceRules {
         service: service.into(),
         phase: "first".into(),
@@ -60,18 +60,18 @@ fn planned(order: [&str; 2]) -> History {
     };
     let order = order.map(Into::into).to_vec();
     let phase = "first".into();
-    History::new()
+    Trace::new()
         .started()
-        .noted(&spec.to_string())
+        .node_note(&spec.to_string())
         .spawned(1, 0, "services")
         .supervisor(1, Strategy::DependentsForOne, 9, 9_000)
         .boots(BootEvent::Planned { order })
         .boots(BootEvent::PhaseStarted { phase })
-        .child(1, "store", 0, Restart::Permanent, GENTLE)
-        .child(1, "api", 1, Restart::Permanent, GENTLE)
+        .child(1, "store", 0, Restart::Permanent, GRACEFUL)
+        .child(1, "api", 1, Restart::Permanent, GRACEFUL)
 }
 
-fn up() -> History {
+fn up() -> Trace {
     planned(["store", "api"])
         .starts_service("store", 2)
         .starts_service("api", 3)
@@ -79,41 +79,48 @@ fn up() -> History {
 }
 
 #[test]
-fn services_start_in_order() {
-    assert!(broken(up()).is_empty());
+fn services_must_start_in_dependency_order() {
+    assert!(violated(up()).is_empty());
     let needs = "services_start_after_what_they_need";
-    assert_eq!(broken(planned(["api", "store"])), [needs]);
+    assert_eq!(violated(planned(["api", "store"])), [needs]);
     assert_eq!(
-        broken(planned(["store", "api"]).starts_service("api", 2)),
+        violated(planned(["store", "api"]).starts_service("api", 2)),
         [needs]
     );
     let early = planned(["store", "api"])
         .starts_service("store", 2)
         .boots(BootEvent::Completed);
-    assert_eq!(broken(early), ["a_boot_is_complete_with_all_services"]);
+    assert_eq!(violated(early), ["a_boot_is_complete_with_all_services"]);
 }
 
 #[test]
-fn what_happens_is_told_at_once() {
+fn boot_event_must_directly_follow_service_exit() {
     let reason = || ExitReason::failed("boom");
     let ended = || {
         up().exited(2, reason())
             .child_exited(1, "store", 2, reason(), false)
     };
     let service = "store".into();
-    let told = ended().boots(BootEvent::ServiceStopped { service });
-    assert!(broken(told).is_empty());
+    let reported = ended().boots(BootEvent::ServiceStopped { service });
+    assert!(violated(reported).is_empty());
     let silent = ended().scheduled(1, "store", 0, 1);
-    assert_eq!(broken(silent), ["a_boot_tells_what_happens"]);
+    assert_eq!(violated(silent), ["a_boot_tells_what_happens"]);
 }
 
 #[test]
-fn health_follows_from_checks() {
+fn health_must_follow_from_checks() {
     use HealthStatus::{Healthy, Unhealthy};
-    let sick = || up().checked(Unhealthy).checked(Unhealthy);
-    assert!(broken(sick().feels(Healthy, Unhealthy).checked(Healthy)).is_empty());
-    let says = "health_is_what_checks_say";
-    assert_eq!(broken(sick().checked(Healthy)), [says]);
-    let early = up().checked(Unhealthy).feels(Healthy, Unhealthy);
-    assert_eq!(broken(early), [says]);
+    let unhealthy = || up().checked(Unhealthy).checked(Unhealthy);
+    assert!(
+        violated(
+            unhealthy()
+                .health_changed(Healthy, Unhealthy)
+                .checked(Healthy)
+        )
+        .is_empty()
+    );
+    let invariant = "health_is_what_checks_say";
+    assert_eq!(violated(unhealthy().checked(Healthy)), [invariant]);
+    let early = up().checked(Unhealthy).health_changed(Healthy, Unhealthy);
+    assert_eq!(violated(early), [invariant]);
 }

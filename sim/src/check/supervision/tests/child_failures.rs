@@ -1,67 +1,67 @@
-//! Claims about the checker of failures that supervisors tell of.
+//! Tests of the checker of child failures.
 
 use steadfast::failure::Severity;
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, Strategy};
 
 use crate::check::ChildFailures;
-use crate::check::fixture::{GENTLE, History};
+use crate::check::fixture::{GRACEFUL, Trace};
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut ChildFailures::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut ChildFailures::new())
 }
 
-fn tree() -> History {
-    History::new()
+fn tree() -> Trace {
+    Trace::new()
         .started()
         .spawned(1, 0, "top")
         .supervisor(1, Strategy::OneForOne, 1, 1_000)
-        .child(1, "a", 0, Restart::Permanent, GENTLE)
+        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .start_child(1, "a", 2)
 }
 
-fn told(history: History, failure: u64, severity: Severity) -> History {
-    history.delivered(failure, 1).incident(failure, severity)
+fn reported(trace: Trace, failure: u64, severity: Severity) -> Trace {
+    trace.delivered(failure, 1).incident(failure, severity)
 }
 
-fn stopped(history: History) -> History {
-    history.supervisor_stopping(1).supervisor_stopped(1)
+fn stopped(trace: Trace) -> Trace {
+    trace.supervisor_stopping(1).supervisor_stopped(1)
 }
 
 #[test]
-fn failures_that_are_told_of_are_fine() {
-    let restarted = told(tree().fail_child(1, "a", 2), 1, Severity::Warning)
+fn reported_failures_pass() {
+    let restarted = reported(tree().fail_child(1, "a", 2), 1, Severity::Warning)
         .scheduled(1, "a", 0, 1)
         .start_child(1, "a", 3);
     let given_up =
-        told(restarted.fail_child(1, "a", 3), 2, Severity::Error).intensity_exceeded(1, "a", 2);
-    assert!(broken(stopped(given_up)).is_empty());
+        reported(restarted.fail_child(1, "a", 3), 2, Severity::Error).intensity_exceeded(1, "a", 2);
+    assert!(violated(stopped(given_up)).is_empty());
 }
 
 #[test]
-fn an_end_that_was_asked_for_is_no_failure() {
-    assert!(broken(stopped(tree().stop_child(1, "a", 2))).is_empty());
+fn requested_stop_is_not_a_failure() {
+    assert!(violated(stopped(tree().stop_child(1, "a", 2))).is_empty());
 }
 
 #[test]
-fn a_failure_that_nobody_is_told_of_is_caught() {
+fn undelivered_child_failure_is_reported() {
     let silent = stopped(tree().fail_child(1, "a", 2));
-    assert_eq!(broken(silent), ["a_failed_child_is_a_failure"]);
-    // Nor is a stop that fails.
+    assert_eq!(violated(silent), ["a_failed_child_is_a_failure"]);
+    // A failure during a requested stop must be delivered, too.
     let reason = || ExitReason::failed("no");
     let bad_stop = tree()
-        .child_stopping(1, "a", 2, GENTLE)
+        .child_stopping(1, "a", 2, GRACEFUL)
         .exited(2, reason())
         .child_exited(1, "a", 2, reason(), true);
-    assert_eq!(broken(stopped(bad_stop)), ["a_failed_child_is_a_failure"]);
+    assert_eq!(violated(stopped(bad_stop)), ["a_failed_child_is_a_failure"]);
 }
 
 #[test]
-fn the_severity_says_whether_the_child_is_restarted() {
-    let error = told(tree().fail_child(1, "a", 2), 1, Severity::Error);
+fn severity_must_match_whether_child_is_restarted() {
+    let error = reported(tree().fail_child(1, "a", 2), 1, Severity::Error);
     let restarted = error.clone().scheduled(1, "a", 0, 1);
-    assert_eq!(broken(restarted), ["a_restart_is_a_warning"]);
-    let warning = told(tree().fail_child(1, "a", 2), 1, Severity::Warning);
+    assert_eq!(violated(restarted), ["a_restart_is_a_warning"]);
+    let warning = reported(tree().fail_child(1, "a", 2), 1, Severity::Warning);
     let given_up = warning.limit_exceeded(1, "a");
-    assert_eq!(broken(given_up), ["a_child_given_up_is_an_error"]);
+    assert_eq!(violated(given_up), ["a_child_given_up_is_an_error"]);
 }

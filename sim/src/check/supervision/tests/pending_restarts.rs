@@ -1,29 +1,29 @@
-//! Claims about lost restarts.
+//! Tests of lost restarts.
 
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, ShutdownPolicy, Strategy};
 
 use crate::check::RestartBudget;
-use crate::check::fixture::{GENTLE, History};
+use crate::check::fixture::{GRACEFUL, Trace};
 use crate::fault::{Fault, Target};
 
 const LOST: &str = "no_restart_is_lost";
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut RestartBudget::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut RestartBudget::new())
 }
 
-/// Much later, something else happens.
-fn later(history: History) -> Vec<String> {
-    broken(history.after(20_000).note("").after(20_000).note(""))
+/// Returns the violated invariants after much more time has passed.
+fn later(trace: Trace) -> Vec<String> {
+    violated(trace.after(20_000).note("").after(20_000).note(""))
 }
 
 /// Children a, b, c, d: processes 2, 3, 4, 5.
-fn tree(strategy: Strategy) -> History {
-    History::tree(strategy, &["a", "b", "c", "d"])
+fn tree(strategy: Strategy) -> Trace {
+    Trace::tree(strategy, &["a", "b", "c", "d"])
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     tree(Strategy::OneForAll)
         .fail_child(1, "b", 3)
         .scheduled(1, "b", 500, 1)
@@ -43,39 +43,39 @@ fn good() -> History {
 }
 
 #[test]
-fn restarts_that_come_in_time_are_fine() {
-    assert!(later(good()).is_empty());
+fn timely_restarts_pass() {
+    assert!(later(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        later(good().shuffled(seed));
+        later(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn a_failure_without_any_decision_is_caught() {
+fn failure_without_scheduled_restart_is_reported() {
     let lost = || tree(Strategy::OneForOne).fail_child(1, "b", 3);
     assert_eq!(later(lost()), [LOST]);
-    assert_eq!(broken(lost().after(1_101).note("")), [LOST]);
-    assert!(broken(lost().after(1_000).note("")).is_empty());
+    assert_eq!(violated(lost().after(1_101).note("")), [LOST]);
+    assert!(violated(lost().after(1_000).note("")).is_empty());
 }
 
 #[test]
-fn a_decision_that_is_not_carried_out_is_caught() {
-    let decided = || {
+fn scheduled_restart_that_never_happens_is_reported() {
+    let scheduled = || {
         tree(Strategy::OneForOne)
             .fail_child(1, "b", 3)
             .scheduled(1, "b", 5_000, 1)
     };
-    assert_eq!(later(decided()), [LOST]);
-    assert!(broken(decided().after(6_000).note("")).is_empty());
-    assert!(later(decided().after(5_000).start_child(1, "b", 6)).is_empty());
+    assert_eq!(later(scheduled()), [LOST]);
+    assert!(violated(scheduled().after(6_000).note("")).is_empty());
+    assert!(later(scheduled().after(5_000).start_child(1, "b", 6)).is_empty());
 }
 
 #[test]
-fn a_start_that_fails_in_a_restart_is_owed_again() {
+fn failed_start_keeps_restart_pending() {
     let failing = || {
         tree(Strategy::OneForOne)
             .fail_child(1, "b", 3)
@@ -94,31 +94,31 @@ fn a_start_that_fails_in_a_restart_is_owed_again() {
 }
 
 #[test]
-fn whatever_settles_a_restart_is_accepted() {
-    let owed = || {
+fn every_way_of_resolving_a_restart_passes() {
+    let pending = || {
         tree(Strategy::OneForOne)
             .fail_child(1, "b", 3)
             .scheduled(1, "b", 500, 1)
     };
-    assert!(later(owed().ignored(1, "b")).is_empty());
-    assert!(later(owed().removed(1, "b")).is_empty());
-    assert!(later(owed().cancelled(1, "b")).is_empty());
-    assert!(later(owed().supervisor_stopping(1)).is_empty());
-    assert!(later(owed().crashed()).is_empty());
-    let killed = [2, 4, 5, 1].into_iter().fold(owed(), |history, process| {
-        history.exited(process, ExitReason::Killed)
+    assert!(later(pending().ignored(1, "b")).is_empty());
+    assert!(later(pending().removed(1, "b")).is_empty());
+    assert!(later(pending().cancelled(1, "b")).is_empty());
+    assert!(later(pending().supervisor_stopping(1)).is_empty());
+    assert!(later(pending().crashed()).is_empty());
+    let killed = [2, 4, 5, 1].into_iter().fold(pending(), |trace, process| {
+        trace.exited(process, ExitReason::Killed)
     });
     assert!(later(killed).is_empty());
 }
 
 #[test]
-fn ends_that_ask_for_no_restart_leave_none_pending() {
+fn exit_that_requires_no_restart_leaves_none_pending() {
     let child = |restart| {
-        History::new()
+        Trace::new()
             .started()
             .spawned(1, 0, "top")
             .supervisor(1, Strategy::OneForOne, 1, 1_000)
-            .child(1, "a", 0, restart, GENTLE)
+            .child(1, "a", 0, restart, GRACEFUL)
             .start_child(1, "a", 2)
     };
     let normal = |restart| {
@@ -141,7 +141,7 @@ fn ends_that_ask_for_no_restart_leave_none_pending() {
 }
 
 #[test]
-fn siblings_that_were_stopped_for_a_restart_are_owed_too() {
+fn siblings_stopped_for_a_restart_must_restart_too() {
     let group = |strategy| {
         tree(strategy)
             .fail_child(1, "b", 3)
@@ -157,7 +157,7 @@ fn siblings_that_were_stopped_for_a_restart_are_owed_too() {
         assert_eq!(later(group(strategy)), [LOST]);
         assert!(later(group(strategy).start_child(1, "d", 7)).is_empty());
     }
-    // In one_for_one that stop was a caller's.
+    // With one_for_one, a caller must have requested that stop.
     let alone = tree(Strategy::OneForOne)
         .fail_child(1, "b", 3)
         .scheduled(1, "b", 500, 1)
@@ -167,7 +167,7 @@ fn siblings_that_were_stopped_for_a_restart_are_owed_too() {
 }
 
 #[test]
-fn siblings_that_wait_for_a_cancelled_restart_stay_down() {
+fn siblings_waiting_for_cancelled_restart_may_stay_down() {
     let cancelled = tree(Strategy::OneForAll)
         .fail_child(1, "b", 3)
         .scheduled(1, "b", 500, 1)
@@ -177,7 +177,7 @@ fn siblings_that_wait_for_a_cancelled_restart_stay_down() {
 }
 
 #[test]
-fn a_failure_during_the_restart_of_its_group_goes_along_with_it() {
+fn failure_during_group_restart_joins_that_restart() {
     let restarting = tree(Strategy::RestForOne)
         .fail_child(1, "c", 4)
         .scheduled(1, "c", 500, 1)
@@ -192,7 +192,7 @@ fn a_failure_during_the_restart_of_its_group_goes_along_with_it() {
 }
 
 #[test]
-fn a_supervisor_that_is_busy_pays_later() {
+fn busy_supervisor_may_restart_later() {
     let busy = || {
         tree(Strategy::OneForOne)
             .child_stopping(1, "a", 2, ShutdownPolicy::Infinite)
@@ -204,28 +204,28 @@ fn a_supervisor_that_is_busy_pays_later() {
             .after(1_000)
             .note("")
     };
-    let paid = busy().scheduled(1, "b", 0, 1).start_child(1, "b", 6);
-    assert!(later(paid).is_empty());
+    let restarted = busy().scheduled(1, "b", 0, 1).start_child(1, "b", 6);
+    assert!(later(restarted).is_empty());
     assert_eq!(later(busy()), [LOST]);
 }
 
 #[test]
-fn a_dynamic_supervisor_does_many_things_at_once() {
-    let history = History::new()
+fn busy_dynamic_supervisor_gets_no_extension() {
+    let trace = Trace::new()
         .started()
         .spawned(1, 0, "top")
         .supervisor_of_kind(1, Strategy::OneForOne, (3, 5_000), true)
-        .child(1, "a", 0, Restart::Permanent, GENTLE)
+        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .start_child(1, "a", 2)
-        .child(1, "b", 1, Restart::Permanent, GENTLE)
+        .child(1, "b", 1, Restart::Permanent, GRACEFUL)
         .start_child(1, "b", 3)
         .child_stopping(1, "a", 2, ShutdownPolicy::Infinite)
         .fail_child(1, "b", 3);
-    assert_eq!(later(history), [LOST]);
+    assert_eq!(later(trace), [LOST]);
 }
 
 #[test]
-fn a_start_that_is_called_off_on_request_is_not_pending_but_one_that_hangs_is() {
+fn cancelled_start_resolves_restart_but_timed_out_start_does_not() {
     let stopped = || {
         tree(Strategy::OneForOne)
             .fail_child(1, "b", 3)
@@ -240,7 +240,7 @@ fn a_start_that_is_called_off_on_request_is_not_pending_but_one_that_hangs_is() 
 }
 
 #[test]
-fn faults_of_time_give_more_time() {
+fn pause_or_slowdown_extends_the_deadline() {
     let lost = || tree(Strategy::OneForOne).fail_child(1, "b", 3);
     let paused = lost().paused(1).after(20_000).note("").resumed(1);
     let paused = paused.scheduled(1, "b", 0, 1).start_child(1, "b", 6);

@@ -1,39 +1,39 @@
-//! Claims about the checker of restart limits.
+//! Tests of the checker of restart limits.
 
 use steadfast::process::ExitReason;
 use steadfast::supervision::{Restart, Strategy};
 
 use crate::check::RestartBudget;
-use crate::check::fixture::{GENTLE, History};
+use crate::check::fixture::{GRACEFUL, Trace};
 use crate::fault::{Fault, Target};
 
-fn broken(history: History) -> Vec<String> {
-    history.broken(&mut RestartBudget::new())
+fn violated(trace: Trace) -> Vec<String> {
+    trace.violated(&mut RestartBudget::new())
 }
 
 /// One permanent child a, process 2, that may be restarted twice in a second.
-fn tree() -> History {
-    History::new()
+fn tree() -> Trace {
+    Trace::new()
         .started()
         .spawned(1, 0, "top")
         .supervisor(1, Strategy::OneForOne, 2, 1_000)
-        .child(1, "a", 0, Restart::Permanent, GENTLE)
+        .child(1, "a", 0, Restart::Permanent, GRACEFUL)
         .start_child(1, "a", 2)
 }
 
 /// The child, now this process, fails and is restarted as the next.
-fn restart(history: History, process: u64, in_window: u32) -> History {
-    history
+fn restart(trace: Trace, process: u64, in_window: u32) -> Trace {
+    trace
         .fail_child(1, "a", process)
         .scheduled(1, "a", 0, in_window)
         .start_child(1, "a", process + 1)
 }
 
-fn twice() -> History {
+fn twice() -> Trace {
     restart(restart(tree(), 2, 1).after(1_000), 3, 2)
 }
 
-fn good() -> History {
+fn valid() -> Trace {
     twice()
         .fail_child(1, "a", 4)
         .intensity_exceeded(1, "a", 3)
@@ -45,67 +45,67 @@ fn good() -> History {
 }
 
 #[test]
-fn a_budget_that_is_used_up_is_fine() {
-    assert!(broken(good()).is_empty());
+fn stop_after_exhausted_intensity_passes() {
+    assert!(violated(valid()).is_empty());
 }
 
 #[test]
-fn any_order_of_records_is_survived() {
+fn shuffled_records_cause_no_panic() {
     for seed in 0..200 {
-        broken(good().shuffled(seed));
+        violated(valid().shuffled(seed));
     }
 }
 
 #[test]
-fn a_restart_beyond_the_intensity_is_caught() {
-    assert_eq!(broken(restart(twice(), 4, 3)), ["the_intensity_is_kept"]);
+fn restart_beyond_intensity_is_reported() {
+    assert_eq!(violated(restart(twice(), 4, 3)), ["the_intensity_is_kept"]);
 }
 
 #[test]
-fn a_restart_just_out_of_the_window_counts_no_more() {
+fn restart_just_outside_window_is_not_counted() {
     let later = restart(twice().after(1), 4, 2);
-    assert!(broken(later).is_empty());
+    assert!(violated(later).is_empty());
 }
 
 #[test]
-fn an_end_within_the_budget_is_caught() {
+fn stop_before_intensity_is_exhausted_is_reported() {
     let early = restart(tree(), 2, 1)
         .fail_child(1, "a", 3)
         .intensity_exceeded(1, "a", 3)
         .supervisor_stopping(1);
     assert_eq!(
-        broken(early),
+        violated(early),
         ["the_intensity_is_used_up_first", "restarts_are_counted"]
     );
     let shared = tree()
         .fail_child(1, "a", 2)
         .intensity_exceeded(1, "a", 1)
         .supervisor_stopping(1);
-    assert_eq!(broken(shared), ["the_intensity_is_used_up_first"]);
+    assert_eq!(violated(shared), ["the_intensity_is_used_up_first"]);
 }
 
 #[test]
-fn a_wrong_count_is_caught() {
-    assert_eq!(broken(restart(tree(), 2, 2)), ["restarts_are_counted"]);
+fn wrong_restart_count_is_reported() {
+    assert_eq!(violated(restart(tree(), 2, 2)), ["restarts_are_counted"]);
 }
 
 #[test]
-fn a_supervisor_that_goes_on_is_caught() {
+fn running_after_exceeded_intensity_is_reported() {
     let exceeded = || twice().fail_child(1, "a", 4).intensity_exceeded(1, "a", 3);
     let invariant = "an_exceeded_intensity_ends_the_supervisor";
-    assert_eq!(broken(exceeded().after(1_051).note("")), [invariant]);
+    assert_eq!(violated(exceeded().after(1_051).note("")), [invariant]);
     let restarts = exceeded().after(900).scheduled(1, "a", 0, 3);
-    assert!(broken(restarts).contains(&invariant.to_owned()));
-    assert!(broken(exceeded().crashed().after(9_000).note("")).is_empty());
+    assert!(violated(restarts).contains(&invariant.to_owned()));
+    assert!(violated(exceeded().crashed().after(9_000).note("")).is_empty());
 }
 
 #[test]
-fn a_clock_that_drifts_may_count_either_way() {
+fn clock_drift_allows_either_count() {
     let drift = Fault::ClockDrift { rate_ppm: 10_000 };
     let drifting = |in_window| {
-        let history = tree().fired(0, drift, Target::All);
-        let history = restart(restart(history, 2, 1).after(995), 3, in_window);
-        broken(history)
+        let trace = tree().fired(0, drift, Target::All);
+        let trace = restart(restart(trace, 2, 1).after(995), 3, in_window);
+        violated(trace)
     };
     assert!(drifting(1).is_empty());
     assert!(drifting(2).is_empty());
@@ -113,28 +113,31 @@ fn a_clock_that_drifts_may_count_either_way() {
 }
 
 #[test]
-fn a_change_of_the_limits_applies_from_then_on() {
+fn reconfigured_limits_apply_from_then_on() {
     let tighter = restart(tree(), 2, 1).reconfigured(1, 1, 1_000);
-    assert_eq!(broken(restart(tighter, 3, 2)), ["the_intensity_is_kept"]);
+    assert_eq!(violated(restart(tighter, 3, 2)), ["the_intensity_is_kept"]);
     let longer = restart(tree(), 2, 1)
         .after(1_500)
         .reconfigured(1, 2, 10_000);
-    assert!(broken(restart(longer, 3, 2)).is_empty());
-    // The short period has let the first restart go at the second.
+    assert!(violated(restart(longer, 3, 2)).is_empty());
+    // The first restart left the window before the period was extended.
     let forgotten = restart(restart(tree(), 2, 1).after(1_500), 3, 1);
     let forgotten = || forgotten.clone().reconfigured(1, 2, 10_000).after(1);
-    assert!(broken(restart(forgotten(), 4, 2)).is_empty());
-    assert_eq!(broken(restart(forgotten(), 4, 3)), ["restarts_are_counted"]);
+    assert!(violated(restart(forgotten(), 4, 2)).is_empty());
+    assert_eq!(
+        violated(restart(forgotten(), 4, 3)),
+        ["restarts_are_counted"]
+    );
 }
 
 #[test]
-fn a_restart_that_nothing_asks_for_is_caught() {
+fn unnecessary_restart_is_reported() {
     let child = |restart| {
-        History::new()
+        Trace::new()
             .started()
             .spawned(1, 0, "top")
             .supervisor(1, Strategy::OneForOne, 2, 1_000)
-            .child(1, "a", 0, restart, GENTLE)
+            .child(1, "a", 0, restart, GRACEFUL)
             .start_child(1, "a", 2)
     };
     let normal = |restart| {
@@ -145,36 +148,36 @@ fn a_restart_that_nothing_asks_for_is_caught() {
             .start_child(1, "a", 3)
     };
     let invariant = "only_failures_are_restarted";
-    assert_eq!(broken(normal(Restart::Transient)), [invariant]);
-    assert_eq!(broken(normal(Restart::Temporary)), [invariant]);
-    assert!(broken(normal(Restart::Permanent)).is_empty());
+    assert_eq!(violated(normal(Restart::Transient)), [invariant]);
+    assert_eq!(violated(normal(Restart::Temporary)), [invariant]);
+    assert!(violated(normal(Restart::Permanent)).is_empty());
     let stopped = child(Restart::Permanent).stop_child(1, "a", 2);
     let stopped = stopped.scheduled(1, "a", 0, 1).start_child(1, "a", 3);
-    assert_eq!(broken(stopped), [invariant]);
+    assert_eq!(violated(stopped), [invariant]);
     let failing = child(Restart::Transient)
         .exited(2, ExitReason::Normal)
         .child_exited(1, "a", 2, ExitReason::Normal, false)
         .start_failed(1, "a")
         .scheduled(1, "a", 0, 1)
         .start_child(1, "a", 3);
-    assert!(broken(failing).is_empty());
+    assert!(violated(failing).is_empty());
 }
 
 #[test]
-fn a_child_that_was_given_up_stays_down() {
+fn restart_of_child_above_its_own_limit_is_reported() {
     let given_up = || tree().fail_child(1, "a", 2).limit_exceeded(1, "a");
-    assert!(broken(given_up().after(9_000).note("")).is_empty());
+    assert!(violated(given_up().after(9_000).note("")).is_empty());
     let again = given_up().scheduled(1, "a", 0, 1).start_child(1, "a", 3);
-    assert_eq!(broken(again), ["a_child_given_up_stays_down"]);
+    assert_eq!(violated(again), ["a_child_given_up_stays_down"]);
     let on_request = restart(given_up().start_child(1, "a", 3), 3, 1);
-    assert!(broken(on_request).is_empty());
+    assert!(violated(on_request).is_empty());
 }
 
 #[test]
-fn restarts_that_are_spaced_wider_than_the_window_never_exceed_it() {
-    let mut history = tree();
+fn restarts_further_apart_than_the_period_pass() {
+    let mut trace = tree();
     for process in 2..5_000 {
-        history = restart(history.after(1_001), process, 1);
+        trace = restart(trace.after(1_001), process, 1);
     }
-    assert!(broken(history).is_empty());
+    assert!(violated(trace).is_empty());
 }
